@@ -38,7 +38,7 @@ pub(crate) struct Report {
     /// The heaviest callers of the last five to ten minutes.
     pub(crate) callers: Vec<Caller>,
     /// The tokens whose data takes the most room, as far as the servers know.
-    pub(crate) adders: Vec<Adder>,
+    pub(crate) additions: Vec<Addition>,
     pub(crate) rates: Vec<Rate>,
     /// The servers whose callers are missing, because they did not answer.
     pub(crate) silent_servers: Vec<String>,
@@ -83,7 +83,7 @@ pub(crate) struct Caller {
 /// What one token has added to a part of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Adder {
+pub(crate) struct Addition {
     #[serde(rename = "AccessorID")]
     pub(crate) accessor: String,
     /// The node of its latest write.
@@ -141,7 +141,7 @@ impl Report {
             hide(Resource::Acl, &mut it.accessor);
             hide(Resource::Node, &mut it.node);
         }
-        for it in &mut self.adders {
+        for it in &mut self.additions {
             hide(Resource::Acl, &mut it.accessor);
             hide(Resource::Node, &mut it.node);
         }

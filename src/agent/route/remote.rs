@@ -98,7 +98,7 @@ impl Router {
         let is_bulk = payload.len() > INLINE_BYTES_MAX || request.is_bulk();
         let pools = wan.pools(&name);
         let pool = if is_bulk { pools.bulk } else { pools.small };
-        let in_flight = match local.windows.enter(caller, request, payload.len()).await {
+        let in_flight = match local.links.enter(caller, request, payload.len()).await {
             Ok(in_flight) => in_flight,
             Err(error) => return Attempt::Fatal(error),
         };

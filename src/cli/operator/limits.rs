@@ -170,7 +170,7 @@ fn lines(report: &Report) -> Vec<String> {
         table(["Part", "Size", "Limit"], parts),
         table(["Prefix", "Keys", "Size"], prefixes),
         Vec::from_iter(slash_note.map(str::to_owned)),
-        adders(report),
+        additions(report),
         table(
             [
                 "AccessorID",
@@ -191,8 +191,8 @@ fn or_dash(accessor: &str) -> String {
     if accessor.is_empty() { "-" } else { accessor }.to_owned()
 }
 
-fn adders(report: &Report) -> Vec<String> {
-    let rows = report.adders.iter().map(|it| {
+fn additions(report: &Report) -> Vec<String> {
+    let rows = report.additions.iter().map(|it| {
         let (part, added) = (it.part.as_str().to_owned(), bytes::format(it.bytes));
         [or_dash(&it.accessor), it.node.clone(), part, added]
     });

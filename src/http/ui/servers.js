@@ -26,7 +26,7 @@ function backupState({ Verified: verified, Error: error }, interval) {
 /** How full the state is, and who uses the servers most. */
 function limitsPanel() {
   const limits = ask("operator/limits", { every: 2 * CALM });
-  const { Bytes, Quota, Parts = [], Prefixes = [], Adders = [], Callers = [] } = limits.value ?? {};
+  const { Bytes, Quota, Parts = [], Prefixes = [], Additions = [], Callers = [] } = limits.value ?? {};
   const isFull = Parts.some((part) => part.Bytes >= part.Limit * 0.75);
   const numbers = (...all) => all.map((one) => h("td", { class: "number" }, one.toLocaleString("en")));
   return panel("Quota and callers", "operator/limits", trouble(limits),
@@ -34,7 +34,7 @@ function limitsPanel() {
       ` The state takes ${size(Bytes)} of ${size(Quota)}.`),
     Prefixes.length > 0 && table("Largest prefixes", ["Prefix", "Keys", "Size"], Prefixes.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), ...numbers(one.Keys, size(one.Bytes))))),
-    Adders.length > 0 && table("Who has added the most", ["Token", "Last node", "Part", "Added at least"], Adders.map((one, at) =>
+    Additions.length > 0 && table("Who has added the most", ["Token", "Last node", "Part", "Added at least"], Additions.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.AccessorID || "none"), h("td", {}, one.Node), h("td", {}, one.Part),
         ...numbers(size(one.Bytes))))),
     Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>

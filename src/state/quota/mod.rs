@@ -22,9 +22,12 @@ use crate::types::{CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 const LOCK_VALUE_MAX: usize = 1 << 10;
 
 /// How much the sender of a command has added lately, and how urgent the command is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Writer {
     Heavy,
+    /// A token that is heavy, but has added little through this node. The loop may be on another
+    /// machine, or about to begin on this one too.
+    HeavyElsewhere,
     Modest,
     /// Any sender of a command that [`State::is_urgent`].
     Urgent,
@@ -37,6 +40,7 @@ impl Writer {
         let up_to = |total| room(total).min(quota / 8 * 7);
         match self {
             Self::Heavy => (room(quota) / 5 * 4).min(room(quota / 10 * 9)),
+            Self::HeavyElsewhere => room(quota / 12 * 11).min(quota / 6 * 5),
             // A share of the room alone would fall below a full part once a second one grows.
             Self::Modest if part.holds_records() => up_to(quota / 32 * 31).max(room(quota) / 8 * 7),
             Self::Modest => up_to(quota / 16 * 15),

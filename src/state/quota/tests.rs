@@ -68,6 +68,25 @@ fn program_that_fills_several_parts_leaves_room_in_each_for_modest_writers() {
 }
 
 #[test]
+fn loop_on_one_machine_leaves_room_for_its_token_and_a_loop_on_all_for_other_tokens() {
+    let loops = [key, instance, new_session];
+    for count in 1..=loops.len() {
+        let mut state = after(&[on_node("a", None, Vec::new())]);
+        for (writer, next) in [
+            (Writer::Heavy, Writer::HeavyElsewhere),
+            (Writer::HeavyElsewhere, Writer::Modest),
+        ] {
+            for command in loops.iter().take(count) {
+                fill(&mut state, writer, command);
+            }
+            for share in state.shares(QUOTA, next) {
+                assert!(share.limit > share.bytes + QUOTA / 64, "{share:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn keys_of_many_modest_writers_leave_room_in_a_large_catalog() {
     let mut state = after(&[on_node("a", None, Vec::new())]);
     fill(&mut state, Writer::Heavy, instance);

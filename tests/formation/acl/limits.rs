@@ -154,8 +154,8 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
     run(&server, &["snapshot", "restore", &backup]).await;
     let report = get(&server, ROOT, "operator/limits").await.json();
     assert_eq!(report["Prefixes"][0]["Prefix"], "app/flood/");
-    let mut adders = report["Adders"].as_array().unwrap().iter();
-    assert!(adders.all(|it| it["Part"] != "Keys"), "{report}");
+    let mut additions = report["Additions"].as_array().unwrap().iter();
+    assert!(additions.all(|it| it["Part"] != "Keys"), "{report}");
     eventually("the warning names only the prefix", || async {
         let line = warning(&server, ROOT, "state-filled-by").await;
         line.filter(|it| !it.contains("token"))

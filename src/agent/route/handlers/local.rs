@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
 use super::audit::Outcome;
-use super::limits::{Limiter, Sender, Turns, Windows};
+use super::limits::{Limiter, LinkQueues, Sender, Turns};
 use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -59,7 +59,7 @@ pub(crate) struct Local {
     session_ttl_min: Duration,
     pub(in crate::agent::route) limiter: Arc<Limiter>,
     pub(super) turns: Arc<Turns>,
-    pub(in crate::agent::route) windows: Arc<Windows>,
+    pub(in crate::agent::route) links: Arc<LinkQueues>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
 }
@@ -124,7 +124,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             limiter: Arc::default(),
             turns: Arc::default(),
-            windows: Arc::default(),
+            links: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config
                 .audit

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use super::limits::{Adders, Callers, Quota, Sender};
+use super::limits::{Additions, Callers, Quota, Sender};
 use super::reads::{Rejection, barrier, failed};
 use crate::agent::protocol::{Response, upgrade};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
@@ -33,7 +33,7 @@ pub(crate) struct Writes {
     workers: Workers,
     pub(super) quota: Quota,
     pub(super) callers: Callers,
-    pub(super) adders: Adders,
+    pub(super) additions: Additions,
     /// Lets one attempt to lock a key be in the log at a time. Indexed by a hash of the key.
     turns: [Mutex<()>; 256],
 }
@@ -43,7 +43,7 @@ impl Writes {
         Self {
             quota: Quota::new(memory, workers.clone()),
             callers: Callers::default(),
-            adders: Adders::default(),
+            additions: Additions::default(),
             raft,
             gossip,
             workers,
@@ -65,7 +65,7 @@ impl Writes {
             return Response::NotLeader;
         }
         let writer = |quota| match sender {
-            Some(sender) => self.adders.writer(sender, quota),
+            Some(sender) => self.additions.writer(sender, quota),
             None => ByPart::new(|_| Writer::Modest),
         };
         if !command.locks().is_empty() {
@@ -85,7 +85,7 @@ impl Writes {
         {
             Ok(_pending) => self.commit(command, sender).await,
             Err(error) => {
-                sender.inspect(|it| self.adders.note_refusal(*it));
+                sender.inspect(|it| self.additions.note_refusal(*it));
                 failed(error)
             }
         }
@@ -107,7 +107,7 @@ impl Writes {
         };
         let written = self.raft.write_measuring(command.clone()).await;
         if let (Ok((_, growth)), Some(sender)) = (&written, sender) {
-            self.adders.count(sender, growth);
+            self.additions.count(sender, growth);
         }
         match written.map(|(applied, _growth)| applied) {
             // The keys grew after the dry run.

@@ -6,7 +6,7 @@ use super::growth::{heavy_bytes, largest};
 use super::is_shared;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
-use crate::api::limits::{Adder, Prefix, Scope};
+use crate::api::limits::{Addition, Prefix, Scope};
 use crate::state::quota::{ByPart, Part, Share, Writer};
 use crate::types::bytes;
 use crate::why::{Warning, WarningCode};
@@ -26,7 +26,7 @@ pub(super) struct Filling {
     quiet_polls: usize,
     /// Those of the last report, and what had been freed by then. A leader that ends takes its counts
     /// with it.
-    adders: (Vec<Adder>, ByPart<usize>),
+    additions: (Vec<Addition>, ByPart<usize>),
 }
 
 /// A part at its last notable change.
@@ -59,12 +59,12 @@ impl Filling {
         } else if self.quiet_polls.is_power_of_two()
             && let Ok(report) = local.limits(Scope::Cluster).await
         {
-            self.remember(report.adders, freed);
+            self.remember(report.additions, freed);
             // A part that grows takes room from the others, so it need not be the one that is full.
             let mut causes = shares.iter().filter(|it| {
                 it.bytes > total / 8 || (is_full(it) && it.bytes > heavy_bytes(quota) / 2)
             });
-            let warning = causes.find_map(|it| filled_by(it, &self.adders.0, &report.prefixes));
+            let warning = causes.find_map(|it| filled_by(it, &self.additions.0, &report.prefixes));
             warnings.set(WarningCode::StateFilledBy, warning);
         }
     }
@@ -87,14 +87,14 @@ impl Filling {
         shares.sort_by_key(|it| Reverse((self.trends[it.part].grown_at, it.bytes)));
     }
 
-    fn remember(&mut self, mut adders: Vec<Adder>, freed: ByPart<usize>) {
-        let (known, freed_then) = std::mem::take(&mut self.adders);
-        adders.extend(known.into_iter().map(|it| {
+    fn remember(&mut self, mut additions: Vec<Addition>, freed: ByPart<usize>) {
+        let (known, freed_then) = std::mem::take(&mut self.additions);
+        additions.extend(known.into_iter().map(|it| {
             let since = freed[it.part].saturating_sub(freed_then[it.part]);
             let bytes = it.bytes.saturating_sub(since);
-            Adder { bytes, ..it }
+            Addition { bytes, ..it }
         }));
-        self.adders = (largest(adders, REMEMBERED_MAX, usize::max), freed);
+        self.additions = (largest(additions, REMEMBERED_MAX, usize::max), freed);
     }
 }
 
@@ -125,9 +125,9 @@ fn nearly_full(full: Share, local: &Local) -> Warning {
 }
 
 /// Names only what accounts for much of the part, because anything less may well be innocent.
-fn filled_by(share: &Share, adders: &[Adder], prefixes: &[Prefix]) -> Option<Warning> {
-    let tenths = |it: &Adder| (it.bytes * 10 / share.bytes.max(1)).min(10);
-    let of_part = adders.iter().filter(|it| it.part == share.part);
+fn filled_by(share: &Share, additions: &[Addition], prefixes: &[Prefix]) -> Option<Warning> {
+    let tenths = |it: &Addition| (it.bytes * 10 / share.bytes.max(1)).min(10);
+    let of_part = additions.iter().filter(|it| it.part == share.part);
     let mut named: Vec<_> = of_part
         .filter(|it| tenths(it) > 0)
         .take(NAMED_MAX)
@@ -135,7 +135,7 @@ fn filled_by(share: &Share, adders: &[Adder], prefixes: &[Prefix]) -> Option<War
     if named.iter().map(|it| it.bytes).sum::<usize>() < share.bytes / 3 {
         named.clear();
     }
-    let adders = named.into_iter().map(|it| {
+    let additions = named.into_iter().map(|it| {
         let (percent, part) = (tenths(it) * 10, share.part.as_str());
         let added = format!("has added at least {percent} % of the {part}");
         match (it.accessor.as_str(), &it.node) {
@@ -159,7 +159,7 @@ fn filled_by(share: &Share, adders: &[Adder], prefixes: &[Prefix]) -> Option<War
             slash.unwrap_or_default()
         )
     });
-    let found: Vec<String> = adders.chain(folder).collect();
+    let found: Vec<String> = additions.chain(folder).collect();
     (!found.is_empty()).then(|| {
         Warning::new(
             found.join("; "),
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn token_is_named_after_its_leader_has_ended_until_its_data_may_be_gone() {
-        let adder = Adder {
+        let addition = Addition {
             accessor: "a".to_owned(),
             node: "web1".to_owned(),
             part: Part::Keys,
@@ -205,12 +205,15 @@ mod tests {
         };
         let (mut filling, keys) = (Filling::default(), share(Part::Keys, 1_000));
         for (reported, freed, is_named) in [
-            (vec![adder], 0, true),
+            (vec![addition], 0, true),
             (vec![], 100, true),
             (vec![], 700, false),
         ] {
             filling.remember(reported, ByPart::new(|_| freed));
-            assert_eq!(filled_by(&keys, &filling.adders.0, &[]).is_some(), is_named);
+            assert_eq!(
+                filled_by(&keys, &filling.additions.0, &[]).is_some(),
+                is_named
+            );
         }
     }
 }

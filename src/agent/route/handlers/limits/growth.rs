@@ -12,13 +12,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Sender, is_shared};
-use crate::api::limits::Adder;
+use crate::api::limits::Addition;
 use crate::host::lock;
 use crate::state::quota::{ByPart, Growth, Part, Writer};
 
 /// A token's recent growth is halved after this time, and forgotten after twice as long a pause.
 const PERIOD: Duration = Duration::from_mins(5);
-/// How many tokens the table holds, at about 300 bytes each. Then the lighter half goes.
+/// How many rows the table holds, at about 300 bytes each. Then the lighter half goes.
 const ROWS_MAX: usize = 2_048;
 
 /// How many bytes a token has to add to a part in order to be heavy there.
@@ -26,9 +26,10 @@ pub(super) fn heavy_bytes(quota: usize) -> usize {
     (quota / 1_024).max(256 << 10)
 }
 
-/// What the tokens have added while this server has led.
+/// What the tokens have added while this server has led. A token has one row for all its nodes, and
+/// one for each node.
 #[derive(Debug, Default)]
-pub(in crate::agent::route) struct Adders {
+pub(in crate::agent::route) struct Additions {
     hasher: RandomState,
     rows: Mutex<BTreeMap<u64, Row>>,
 }
@@ -46,6 +47,29 @@ struct Row {
 }
 
 impl Row {
+    fn new(accessor: &str) -> Self {
+        Self {
+            accessor: accessor.to_owned(),
+            node: String::new(),
+            gone_at: ByPart::default(),
+            recent: ByPart::default(),
+            period_began: Instant::now(),
+        }
+    }
+
+    fn add_recent(&mut self, growth: &Growth) {
+        self.age();
+        self.recent = ByPart::new(|it| self.recent[it].saturating_add_signed(growth.bytes[it]));
+    }
+
+    /// A sender that is heavy in two parts is heavy in all.
+    fn is_heavy(&mut self, quota: usize) -> ByPart<bool> {
+        self.age();
+        let is_heavy = self.recent.map(|it| it >= heavy_bytes(quota));
+        let is_runaway = is_heavy.map(usize::from).sum() > 1;
+        is_heavy.map(|it| it || is_runaway)
+    }
+
     fn age(&mut self) {
         let age = self.period_began.elapsed();
         if age >= PERIOD {
@@ -59,12 +83,12 @@ impl Row {
     }
 }
 
-impl Adders {
-    /// A program that runs away on one machine of a scaling group does so on all, so a token counts
-    /// with all its nodes.
-    fn key(&self, [accessor, node]: Sender<'_>) -> u64 {
-        let node = if is_shared(accessor) { node } else { "" };
-        self.hasher.hash_one((accessor, node))
+impl Additions {
+    /// The keys of the token's row and of its row for this node. They are equal for a token that
+    /// unrelated programs share.
+    fn keys(&self, [accessor, node]: Sender<'_>) -> [u64; 2] {
+        let all = if is_shared(accessor) { node } else { "" };
+        [all, node].map(|node| self.hasher.hash_one((accessor, node)))
     }
 
     /// Counts a write that has been applied.
@@ -73,62 +97,58 @@ impl Adders {
             return;
         }
         let ([accessor, node], mut rows) = (sender, lock(&self.rows));
-        if rows.len() >= ROWS_MAX {
+        if rows.len() >= ROWS_MAX - 1 {
             let mut all: Vec<_> = std::mem::take(&mut *rows).into_iter().collect();
             all.sort_by_key(|(_, it)| Reverse(it.left(&growth.freed).sum() + it.recent.sum()));
             rows.extend(all.into_iter().take(ROWS_MAX / 2));
         }
-        let row = rows.entry(self.key(sender)).or_insert_with(|| Row {
-            accessor: accessor.to_owned(),
-            node: String::new(),
-            gone_at: ByPart::default(),
-            recent: ByPart::default(),
-            period_began: Instant::now(),
-        });
-        row.age();
+        let [of_token, of_node] = self.keys(sender);
+        if of_node != of_token {
+            let row = rows.entry(of_node).or_insert_with(|| Row::new(""));
+            row.add_recent(growth);
+        }
+        let row = rows.entry(of_token).or_insert_with(|| Row::new(accessor));
+        row.add_recent(growth);
         node.clone_into(&mut row.node);
         let added = |part| usize::try_from(growth.bytes[part]).unwrap_or(0);
         row.gone_at = ByPart::new(|it| row.gone_at[it].max(growth.freed[it]) + added(it));
-        row.recent = ByPart::new(|it| row.recent[it].saturating_add_signed(growth.bytes[it]));
     }
 
     /// Keeps a loop heavy while the quota refuses it, although it adds nothing then.
     pub(in crate::agent::route) fn note_refusal(&self, sender: Sender<'_>) {
-        if let Some(row) = lock(&self.rows).get_mut(&self.key(sender)) {
-            row.period_began = Instant::now();
+        let mut rows = lock(&self.rows);
+        for key in self.keys(sender) {
+            if let Some(row) = rows.get_mut(&key) {
+                row.period_began = Instant::now();
+            }
         }
     }
 
-    /// Judges a token in each part. One that is heavy in two parts is heavy in all.
+    /// Judges a token at a node in each part.
     pub(in crate::agent::route) fn writer(
         &self,
         sender: Sender<'_>,
         quota: usize,
     ) -> ByPart<Writer> {
         let mut rows = lock(&self.rows);
-        let is_heavy = rows
-            .get_mut(&self.key(sender))
-            .map_or_else(ByPart::default, |row| {
-                row.age();
-                row.recent.map(|it| it >= heavy_bytes(quota))
-            });
-        let is_runaway = is_heavy.map(usize::from).sum() > 1;
-        is_heavy.map(|it| {
-            if it || is_runaway {
-                Writer::Heavy
-            } else {
-                Writer::Modest
-            }
+        let [anywhere, here] = self.keys(sender).map(|key| {
+            let row = rows.get_mut(&key);
+            row.map_or_else(ByPart::default, |row| row.is_heavy(quota))
+        });
+        ByPart::new(|part| match (anywhere[part], here[part]) {
+            (true, true) => Writer::Heavy,
+            (true, false) => Writer::HeavyElsewhere,
+            (false, _) => Writer::Modest,
         })
     }
 
     /// What is certainly left of each token's data, now that `freed` bytes have been freed in all.
-    pub(super) fn all(&self, freed: &ByPart<usize>) -> Vec<Adder> {
+    pub(super) fn all(&self, freed: &ByPart<usize>) -> Vec<Addition> {
         let mut all = Vec::new();
         for row in lock(&self.rows).values() {
             let left = row.left(freed);
             let parts = Part::ALL.into_iter().filter(|it| left[*it] > 0);
-            all.extend(parts.map(|part| Adder {
+            all.extend(parts.map(|part| Addition {
                 accessor: row.accessor.clone(),
                 node: row.node.clone(),
                 part,
@@ -141,11 +161,11 @@ impl Adders {
 
 /// Joins the rows of each token and part with `join`, and returns the `count` largest, in order.
 pub(super) fn largest(
-    mut all: Vec<Adder>,
+    mut all: Vec<Addition>,
     count: usize,
     join: fn(usize, usize) -> usize,
-) -> Vec<Adder> {
-    let key = |it: &Adder| {
+) -> Vec<Addition> {
+    let key = |it: &Addition| {
         let node = is_shared(&it.accessor).then(|| it.node.clone());
         (it.part, it.accessor.clone(), node)
     };
@@ -176,31 +196,43 @@ mod tests {
 
     #[test]
     fn only_data_that_nobody_can_have_deleted_counts() {
-        let adders = Adders::default();
+        let additions = Additions::default();
         for (sender, bytes, freed) in [
             (["producer", "web1"], 900, 0),
             (["consumer", "web1"], -900, 900),
             (["fleet", "web1"], 100, 900),
             (["fleet", "web2"], 200, 900),
         ] {
-            adders.count(sender, &growth(Part::Keys, bytes, freed));
+            additions.count(sender, &growth(Part::Keys, bytes, freed));
         }
         for n in 0..ROWS_MAX * 2 {
-            adders.count(["", &n.to_string()], &growth(Part::Keys, 1, 900));
+            additions.count(["", &n.to_string()], &growth(Part::Keys, 1, 900));
         }
-        assert!(lock(&adders.rows).len() <= ROWS_MAX);
-        let all = adders.all(&growth(Part::Keys, 0, 910).freed);
+        assert!(lock(&additions.rows).len() <= ROWS_MAX);
+        let all = additions.all(&growth(Part::Keys, 0, 910).freed);
         let rows = all.iter().map(|it| (&*it.accessor, &*it.node, it.bytes));
         assert_eq!(rows.collect::<Vec<_>>(), [("fleet", "web2", 290)]);
     }
 
+    #[test]
+    fn node_that_has_added_little_is_told_apart_from_the_loop_with_its_token() {
+        let (additions, much) = (Additions::default(), heavy_bytes(0).cast_signed());
+        additions.count(["a", "web1"], &growth(Part::Catalog, much, 0));
+        additions.count(["a", "web2"], &growth(Part::Catalog, much / 2, 0));
+        let judged = |node| additions.writer(["a", node], 0)[Part::Catalog];
+        assert_eq!(judged("web1"), Writer::Heavy);
+        assert_eq!(["web2", "web3"].map(judged), [Writer::HeavyElsewhere; 2]);
+        additions.count(["a", "web2"], &growth(Part::Catalog, much / 2, 0));
+        assert_eq!(judged("web2"), Writer::Heavy);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn token_is_heavy_where_it_has_added_much_and_while_it_is_refused() {
-        let (adders, sender) = (Adders::default(), ["a", "web1"]);
+        let (additions, sender) = (Additions::default(), ["a", "web1"]);
         let heavy = || {
-            let writer = adders.writer(sender, 0);
+            let writer = additions.writer(sender, 0);
             let parts = Part::ALL.into_iter();
-            parts.filter(|it| writer[*it] == Writer::Heavy).count()
+            parts.filter(|it| writer[*it] != Writer::Modest).count()
         };
         let half = heavy_bytes(0).cast_signed() / 2;
         for (node, part, bytes, parts) in [
@@ -210,13 +242,13 @@ mod tests {
             ("web2", Part::Keys, half, 1),
             ("web1", Part::Sessions, half * 2, 6),
         ] {
-            adders.count(["a", node], &growth(part, bytes, 0));
+            additions.count(["a", node], &growth(part, bytes, 0));
             assert_eq!(heavy(), parts);
         }
         for _ in 0..4 {
             tokio::time::advance(PERIOD / 2).await;
             assert_eq!(heavy(), 6);
-            adders.note_refusal(sender);
+            additions.note_refusal(sender);
         }
         tokio::time::advance(PERIOD).await;
         assert_eq!(heavy(), 0);

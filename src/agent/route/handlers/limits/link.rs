@@ -3,32 +3,29 @@
 //! Probes and the requests of all callers share that link. So each caller may have only a bounded
 //! number of bytes on it, and the rest waits at this server.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use super::turns::WAIT_MAX;
+use super::turns::{QUEUES, WAIT_MAX, queue_of};
 use crate::acl::Secret;
 use crate::agent::protocol::Request;
 use crate::agent::protocol::wan::{Part, WanRequest};
 use crate::api::{ApiCaller, NodeError, overloaded};
 use crate::state::Command;
 
-/// Callers are hashed to this many windows, so nothing grows with their number.
-const WINDOWS: usize = 1_024;
 /// A link of 4 Mbit/s carries this many bytes in half a second.
-const WINDOW_BYTES: usize = 256 << 10;
+const BYTES_MAX: usize = 256 << 10;
 /// What a caller's first responses count as.
 const FIRST_RESPONSE_BYTES: usize = 4 << 10;
 
-/// The windows of one server.
+/// The queues of one server.
 #[derive(Debug)]
-pub(in crate::agent::route) struct Windows(Vec<Window>);
+pub(in crate::agent::route) struct LinkQueues(Vec<LinkQueue>);
 
 #[derive(Debug)]
-struct Window {
+struct LinkQueue {
     room: Semaphore,
     /// The size of a response is not known in advance, so each counts like the latest.
     response_bytes: AtomicUsize,
@@ -48,18 +45,18 @@ impl InFlight<'_> {
     }
 }
 
-impl Default for Windows {
+impl Default for LinkQueues {
     fn default() -> Self {
-        let window = |_| Window {
-            room: Semaphore::new(WINDOW_BYTES),
+        let queue = |_| LinkQueue {
+            room: Semaphore::new(BYTES_MAX),
             response_bytes: FIRST_RESPONSE_BYTES.into(),
-            chunk_bytes: WINDOW_BYTES.into(),
+            chunk_bytes: BYTES_MAX.into(),
         };
-        Self((0..WINDOWS).map(window).collect())
+        Self((0..QUEUES).map(queue).collect())
     }
 }
 
-impl Windows {
+impl LinkQueues {
     /// Waits until the caller has room for a request of this many bytes. Blocking queries, renewals,
     /// backups and restores do not count.
     pub(in crate::agent::route) async fn enter(
@@ -75,20 +72,18 @@ impl Windows {
             _ => false,
         };
         let token = caller.token.as_ref().map(Secret::expose);
-        let name = (token, &caller.origin, &caller.datacenter);
-        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(name);
-        let at = usize::try_from(hash >> 32).unwrap_or_default() % WINDOWS;
-        let Some(window) = self.0.get(at).filter(|_| counts) else {
+        let at = queue_of((token, &caller.origin, &caller.datacenter));
+        let Some(queue) = self.0.get(at).filter(|_| counts) else {
             return Ok(None);
         };
         let latest_bytes = if request.is_relay() {
-            &window.chunk_bytes
+            &queue.chunk_bytes
         } else {
-            &window.response_bytes
+            &queue.response_bytes
         };
         let bytes = bytes + latest_bytes.load(Ordering::Relaxed);
-        let bytes = u32::try_from(bytes.min(WINDOW_BYTES)).unwrap_or(0);
-        match timeout(WAIT_MAX, window.room.acquire_many(bytes)).await {
+        let bytes = u32::try_from(bytes.min(BYTES_MAX)).unwrap_or(0);
+        match timeout(WAIT_MAX, queue.room.acquire_many(bytes)).await {
             Ok(Ok(room)) => Ok(Some(InFlight {
                 latest_bytes,
                 _room: room,
@@ -108,19 +103,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn caller_waits_for_its_own_requests_and_their_likely_responses() {
-        let (windows, write) = (Windows::default(), Request::Write(set("a", "", None)));
+        let (queues, write) = (LinkQueues::default(), Request::Write(set("a", "", None)));
         let [greedy, modest] = ["web1", "web2"].map(|node| {
             let mut caller = ApiCaller::default().in_datacenter("dc2");
             caller.origin = Some(node.into());
             caller
         });
-        let enter = |caller, bytes| windows.enter(caller, &write, bytes);
-        let large = enter(&greedy, WINDOW_BYTES * 2).await.unwrap().unwrap();
+        let enter = |caller, bytes| queues.enter(caller, &write, bytes);
+        let large = enter(&greedy, BYTES_MAX * 2).await.unwrap().unwrap();
         let refusal = enter(&greedy, 1).await.err().unwrap();
         assert!(refusal.to_string().contains("the link to dc2"), "{refusal}");
         assert!(enter(&modest, 1).await.is_ok());
 
-        large.answered(WINDOW_BYTES / 2);
+        large.answered(BYTES_MAX / 2);
         let _first = enter(&greedy, 1).await.unwrap();
         assert!(enter(&greedy, 1).await.is_err());
     }
@@ -132,11 +127,11 @@ mod tests {
             Part::Result { id: 1, offset: 0 },
         );
         let chunk = Request::Wan(WanRequest::Relay(Box::new((at, part))));
-        let (windows, caller) = (Windows::default(), ApiCaller::default());
-        let first = windows.enter(&caller, &chunk, 1).await.unwrap().unwrap();
-        assert!(windows.enter(&caller, &chunk, 1).await.is_err());
-        first.answered(WINDOW_BYTES / 4);
-        let _second = windows.enter(&caller, &chunk, 1).await.unwrap();
-        assert!(windows.enter(&caller, &chunk, 1).await.is_ok());
+        let (queues, caller) = (LinkQueues::default(), ApiCaller::default());
+        let first = queues.enter(&caller, &chunk, 1).await.unwrap().unwrap();
+        assert!(queues.enter(&caller, &chunk, 1).await.is_err());
+        first.answered(BYTES_MAX / 4);
+        let _second = queues.enter(&caller, &chunk, 1).await.unwrap();
+        assert!(queues.enter(&caller, &chunk, 1).await.is_ok());
     }
 }

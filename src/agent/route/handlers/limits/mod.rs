@@ -13,8 +13,8 @@ mod turns;
 mod watch;
 
 pub(super) use callers::Callers;
-pub(super) use growth::Adders;
-pub(super) use link::Windows;
+pub(super) use growth::Additions;
+pub(super) use link::LinkQueues;
 pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
 pub(super) use turns::Turns;

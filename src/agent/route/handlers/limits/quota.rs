@@ -117,12 +117,8 @@ impl Quota {
         let judge = move || {
             let after = state.after(&command);
             let (before, sizes) = (state.sizes(), after.sizes());
-            let is_heavy = |it| sizes[it] > before[it] && writers[it] == Writer::Heavy;
-            let writer = if Part::ALL.into_iter().any(is_heavy) {
-                Writer::Heavy
-            } else {
-                Writer::Modest
-            };
+            let grown = Part::ALL.into_iter().filter(|it| sizes[*it] > before[*it]);
+            let writer = grown.map(|it| writers[it]).min().unwrap_or(Writer::Modest);
             let Reserve { urgent, records } = Reserve::new(ceiling, quota, writer);
             let outgrown = |writer| state.outgrown(&after, quota, writer, pending);
             let has_reserve = || after.bytes() <= urgent || outgrown(Writer::Urgent).is_none();
@@ -155,10 +151,10 @@ impl Reserve {
         let (is_modest, half) = (writer == Writer::Modest, quota / RESERVE_DIVISOR / 2);
         Self {
             urgent: if was_above || is_modest { ceiling } else { 0 },
-            records: if was_above && is_modest {
-                ceiling - half
-            } else {
-                0
+            records: match writer {
+                Writer::Modest if was_above => ceiling - half,
+                Writer::HeavyElsewhere if was_above => ceiling - half - half / 2,
+                _ => 0,
             },
         }
     }

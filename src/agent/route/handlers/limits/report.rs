@@ -43,9 +43,9 @@ impl Local {
 
     /// Any server can report, also without a leader.
     pub(super) async fn limits(&self, scope: Scope) -> Result<Report, NodeError> {
-        let adders = self.writes.adders.all(&self.raft.freed());
+        let additions = self.writes.additions.all(&self.raft.freed());
         let report = Report {
-            adders: largest(adders, CALLERS_PER_SERVER, usize::saturating_add),
+            additions: largest(additions, CALLERS_PER_SERVER, usize::saturating_add),
             memory: self.writes.quota.own_memory,
             smallest_server: self.gossip.own().name.to_string(),
             callers: heaviest(self.writes.callers.all(), CALLERS_PER_SERVER),
@@ -77,7 +77,7 @@ impl Local {
                 continue;
             };
             report.callers.extend(theirs.callers);
-            report.adders.extend(theirs.adders);
+            report.additions.extend(theirs.additions);
         }
         let state = self.state();
         let (quota, limits) = (self.writes.quota.of(&state), state.limits().clone());
@@ -103,7 +103,7 @@ impl Local {
                 .map(|(name, keys, bytes)| Prefix { name, keys, bytes })
                 .collect(),
             callers: heaviest(report.callers, SHOWN),
-            adders: largest(report.adders, SHOWN, usize::saturating_add),
+            additions: largest(report.additions, SHOWN, usize::saturating_add),
             rates: rates.collect(),
             ..report
         })

@@ -7,7 +7,7 @@
 //! Writes that have waited begin in rounds. If each began as soon as another had ended, they would
 //! reach raft one by one, and their many small syncs would use up the disks and CPUs instead.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::api::{NodeError, overloaded};
 use crate::host::lock;
 
 /// Callers are hashed to this many queues, so nothing grows with their number or needs removing.
-const QUEUES: usize = 1_024;
+pub(super) const QUEUES: usize = 1_024;
 /// How much work a caller may have in progress, in units of one small write.
 const WORK_MAX: usize = 32;
 /// The time between two rounds: longer than a write takes on a fast disk, so the servers get a pause.
@@ -34,8 +34,8 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
 /// Counts a write as in progress until it is dropped.
 pub(in crate::agent::route) type Turn<'a> = Result<Option<SemaphorePermit<'a>>, NodeError>;
 
-fn queue_of(sender: Sender<'_>) -> usize {
-    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(sender);
+pub(super) fn queue_of(caller: impl Hash) -> usize {
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(caller);
     usize::try_from(hash >> 32).unwrap_or_default() % QUEUES
 }
 
