@@ -3,20 +3,40 @@
 //! Consul redirects to the cleaned path. Here ids and keys may contain `//`, so only the
 //! endpoint's part of a path is cleaned. A write or a delete thus affects exactly what it names.
 
+use std::sync::LazyLock;
+
 use axum::http::Method;
 
 use crate::http::server::endpoints::{ENDPOINTS, Endpoint};
 
+/// The endpoints for each [`letter`], so that a request is compared with only a few.
+static BY_LETTER: LazyLock<[Vec<&Endpoint>; 256]> = LazyLock::new(|| {
+    std::array::from_fn(|at| {
+        ENDPOINTS
+            .iter()
+            .filter(|it| letter(it.path) == at)
+            .collect()
+    })
+});
+
+/// The byte after `/v1/`.
+fn letter(path: &str) -> usize {
+    let byte = path.as_bytes().get("/v1/".len());
+    byte.map_or(0, |it| usize::from(*it))
+}
+
 /// Returns the endpoint with the longest matching path, and the undecoded rest of `path`.
 pub(super) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endpoint, &'a str)> {
-    // The letter after `/v1/` rules out most endpoints, much faster than a comparison of strings.
-    let letter = |path: &str| path.as_bytes().get("/v1/".len()).copied();
-    let exact =
-        longest(|prefix| (letter(prefix) == letter(path)).then(|| path.strip_prefix(prefix))?);
+    let candidates = BY_LETTER.get(letter(path)).map_or(&[][..], Vec::as_slice);
+    let exact = longest(candidates.iter().copied(), |prefix| {
+        path.strip_prefix(prefix)
+    });
     if exact.is_some() && !path.contains("//") {
         return exact;
     }
-    let (endpoint, rest) = longest(|prefix| strip_loosely(path, prefix, method.is_safe()))?;
+    let (endpoint, rest) = longest(ENDPOINTS, |prefix| {
+        strip_loosely(path, prefix, method.is_safe())
+    })?;
     // Names of nodes and services, unlike keys and ids, never begin with a slash.
     let takes_name = [
         "/v1/catalog/",
@@ -47,8 +67,11 @@ pub(crate) fn route_of(path: &str) -> &'static str {
 }
 
 /// Finds the longest endpoint for whose path `rest_of` returns a fitting rest.
-fn longest<'a>(rest_of: impl Fn(&str) -> Option<&'a str>) -> Option<(&'static Endpoint, &'a str)> {
-    let matching = ENDPOINTS.iter().filter_map(|endpoint| {
+fn longest<'a>(
+    endpoints: impl IntoIterator<Item = &'static Endpoint>,
+    rest_of: impl Fn(&str) -> Option<&'a str>,
+) -> Option<(&'static Endpoint, &'a str)> {
+    let matching = endpoints.into_iter().filter_map(|endpoint| {
         let rest = rest_of(endpoint.path)?;
         (rest.is_empty() || endpoint.path.ends_with('/')).then_some((endpoint, rest))
     });
