@@ -11,7 +11,7 @@ use std::sync::Arc;
 use super::table::{CheckRow, SyncStatus, Table};
 use crate::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
 use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
-use crate::types::encoded_len;
+use crate::types::{Health, encoded_len};
 
 /// Id of the service that the leader registers for each server.
 pub(super) const SERVER_SERVICE: &str = "consul";
@@ -58,6 +58,10 @@ pub(super) enum Queue {
 }
 
 impl Queue {
+    pub(super) const fn is_of_checks(self) -> bool {
+        matches!(self, Self::Checks | Self::PostponedChecks)
+    }
+
     /// Lower ranks are written first. Within a rank, the oldest change is.
     const fn rank(self) -> u8 {
         match self {
@@ -78,10 +82,12 @@ struct Pending<'a> {
 
 impl Pending<'_> {
     fn mark(&self) -> Mark {
-        match self.queue {
-            Queue::Checks | Queue::PostponedChecks => Mark::Check(self.id.clone(), self.version),
-            _ => Mark::Service(self.id.clone(), self.version),
-        }
+        let mark = if self.queue.is_of_checks() {
+            Mark::Check
+        } else {
+            Mark::Service
+        };
+        mark(self.id.clone(), self.version)
     }
 }
 
@@ -331,11 +337,10 @@ impl Table {
     /// later batches. It goes to the end of its queue, so that each change gets its turn. Checks
     /// that came with a new definition of a listed service stay pending, and are sent without it.
     pub(super) fn postpone(&mut self, batch: &Batch) {
-        let is_of_services = !matches!(batch.queue, Queue::Checks | Queue::PostponedChecks);
         for mark in &batch.marks {
             let version = Some(self.next());
             if let Mark::Check(id, _) = mark
-                && is_of_services
+                && !batch.queue.is_of_checks()
                 && self
                     .checks
                     .get(id)
@@ -345,6 +350,31 @@ impl Table {
             }
             self.postpone_one(mark, version);
         }
+    }
+
+    /// Removes a service from the catalog, but not from this table, if ACLs have denied a batch with its
+    /// critical check. It would otherwise stay in DNS. The agent's own token may remove it.
+    pub(super) fn withdraw_failed(&mut self, denied: &Batch) -> Option<()> {
+        let mut checks = denied.marks.iter().filter_map(|mark| match mark {
+            Mark::Check(id, _) if denied.queue.is_of_checks() => self.checks.get(id),
+            _ => None,
+        });
+        let failed = checks.find(|it| it.check.status == Health::Critical)?;
+        let id = failed.check.service_id.clone();
+        let service = self.services.get(&id)?;
+        // With another token than the check's, the service would return at once, and look healthy.
+        (service.is_listed && self.has_token_of(&service.caller, &denied.caller)).then_some(())?;
+        let service = self.services.get_mut(&id)?;
+        service.is_listed = false;
+        let checks = self
+            .checks
+            .values_mut()
+            .filter(|it| it.check.service_id == id);
+        for sync in checks.map(|it| &mut it.sync).chain([&mut service.sync]) {
+            sync.postpone(sync.changed);
+        }
+        self.gone_services.insert(id);
+        Some(())
     }
 
     /// Sets aside the rest of a batch's queue too, in its order. Returns how many changes that were.
@@ -388,8 +418,7 @@ impl Table {
             }
         };
         if let Some(sync) = sync.filter(|it| it.changed == *sent) {
-            let version = new_version.unwrap_or(*sent);
-            (sync.changed, sync.synced, sync.postponed) = (version, version, version);
+            sync.postpone(new_version.unwrap_or(*sent));
         }
     }
 

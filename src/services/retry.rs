@@ -50,10 +50,7 @@ impl Retries {
         self.all_at
             .get_or_insert_with(|| now + ALL_EVERY.at(agents));
         self.is_in_doubt |= kind.is_none() || batch.queue == Queue::Node;
-        let is_health = matches!(
-            batch.queue,
-            Queue::Removals | Queue::Checks | Queue::PostponedChecks
-        );
+        let is_health = batch.queue == Queue::Removals || batch.queue.is_of_checks();
         if is_health && kind == Some(ErrorKind::RateLimited) {
             self.health_at
                 .get_or_insert_with(|| now + HEALTH_EVERY.at(agents));

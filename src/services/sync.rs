@@ -360,6 +360,9 @@ impl Services {
             let is_spent = budgets.spend(token, &batch, kind);
             self.change(|table, _| {
                 table.postpone(&batch);
+                if matches!(kind, Some(ErrorKind::Denied | ErrorKind::UnknownToken)) {
+                    table.withdraw_failed(&batch);
+                }
                 let waiting = is_spent.then(|| table.postpone_queue(&batch));
                 let mut at = (refused.len(), denials.len());
                 if let Some(waiting @ 1..) = waiting {

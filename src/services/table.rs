@@ -67,6 +67,10 @@ impl SyncStatus {
         (self.synced, self.postponed) = (version, 0);
     }
 
+    pub(super) const fn postpone(&mut self, version: u64) {
+        (self.changed, self.synced, self.postponed) = (version, version, version);
+    }
+
     pub(super) const fn was_postponed(self) -> bool {
         self.changed == self.postponed
     }

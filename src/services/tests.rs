@@ -631,6 +631,23 @@ async fn service_keeps_its_health_while_its_new_definition_is_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn service_that_fails_while_its_token_is_denied_leaves_the_catalog_until_that_ends() {
+    let world = World::new().await;
+    world.register(with_ttl("web")).await;
+    world.update_ttl("service:web", Health::Passing, "").await;
+    *world.catalog.denied.lock().unwrap() = Some("service:web");
+    sleep(Duration::from_secs(29)).await;
+    assert_eq!(world.service_ids(), ["web"]);
+    for seconds in [2, 300] {
+        sleep(Duration::from_secs(seconds)).await;
+        assert!(world.service_ids().is_empty() && world.services.denied(false).is_some());
+    }
+    *world.catalog.denied.lock().unwrap() = None;
+    sleep(Duration::from_secs(16)).await;
+    assert_eq!(world.health("service:web").unwrap().0, Health::Critical);
+}
+
+#[tokio::test(start_paused = true)]
 async fn denial_is_reported_behind_three_other_refusals() {
     let world = World::new().await;
     let names = ["a", "b", "c", "d"];
