@@ -86,7 +86,7 @@ pub(crate) struct Caller {
 pub(crate) struct Addition {
     #[serde(rename = "AccessorID")]
     pub(crate) accessor: String,
-    /// The node of its latest write.
+    /// The node through which it has lately added the most.
     pub(crate) node: String,
     pub(crate) part: Part,
     /// At least this much of it is still there.

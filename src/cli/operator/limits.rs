@@ -196,7 +196,7 @@ fn additions(report: &Report) -> Vec<String> {
         let (part, added) = (it.part.as_str().to_owned(), bytes::format(it.bytes));
         [or_dash(&it.accessor), it.node.clone(), part, added]
     });
-    table(["AccessorID", "LastNode", "Part", "AddedAtLeast"], rows)
+    table(["AccessorID", "TopNode", "Part", "AddedAtLeast"], rows)
 }
 
 /// An empty line and a table, unless it has no rows.

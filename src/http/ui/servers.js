@@ -34,7 +34,7 @@ function limitsPanel() {
       ` The state takes ${size(Bytes)} of ${size(Quota)}.`),
     Prefixes.length > 0 && table("Largest prefixes", ["Prefix", "Keys", "Size"], Prefixes.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), ...numbers(one.Keys, size(one.Bytes))))),
-    Additions.length > 0 && table("Who has added the most", ["Token", "Last node", "Part", "Added at least"], Additions.map((one, at) =>
+    Additions.length > 0 && table("Who has added the most", ["Token", "Top node", "Part", "Added at least"], Additions.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.AccessorID || "none"), h("td", {}, one.Node), h("td", {}, one.Part),
         ...numbers(size(one.Bytes))))),
     Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>

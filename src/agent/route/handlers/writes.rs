@@ -22,7 +22,8 @@ use crate::types::{MemberStatus, short_list};
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A lock delay outlives its session and its key, and takes up to 64 bytes. A busy caller gets no
-/// lock while there is more than one delay for this many bytes of the quota.
+/// lock while there is more than one delay for this many bytes of the quota. With twice as many delays,
+/// its token gets none through other nodes either, because the loop may run on all of them.
 const QUOTA_PER_LOCK_DELAY: usize = 1 << 10;
 
 /// The writes of one server.
@@ -71,8 +72,12 @@ impl Writes {
         if !command.locks().is_empty() {
             let quota = self.quota.of(&self.raft.shared_state());
             let delays = self.raft.lock_delay_count();
-            let is_busy = |it| self.callers.is_busy(it, quota);
-            if delays > quota / QUOTA_PER_LOCK_DELAY && sender.is_some_and(is_busy) {
+            let most = quota / QUOTA_PER_LOCK_DELAY;
+            let is_busy = |sender| {
+                let [here, anywhere] = self.callers.is_busy(sender, quota);
+                here || anywhere && delays > most * 2
+            };
+            if delays > most && sender.is_some_and(is_busy) {
                 return failed(overloaded(&format!(
                     "{delays} keys are in their lock delay, and this caller has written a lot"
                 )));

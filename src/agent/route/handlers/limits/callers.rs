@@ -89,20 +89,24 @@ impl Callers {
         periods.current.entry(key).or_insert_with(new).add(counts);
     }
 
-    /// Whether a token, or the node of a shared one, has written or been refused a lot in both periods.
+    /// Whether a token has written or been refused a lot in both periods: through the sender's node, and
+    /// through all nodes. A token that unrelated programs share counts only with the node.
     pub(in crate::agent::route) fn is_busy(
         &self,
         [accessor, node]: Sender<'_>,
         quota: usize,
-    ) -> bool {
-        // A program that runs away on one machine of a scaling group does so on all.
-        let node = if is_shared(accessor) { node } else { "" };
-        let (key, periods) = (self.hasher.hash_one((accessor, node)), lock(&self.periods));
-        let mut sum = Caller::default();
-        for period in [&periods.current, &periods.previous] {
-            period.get(&key).inspect(|it| sum.add(it));
-        }
-        sum.bytes_written >= heavy_bytes(quota) || sum.refused >= BUSY_REFUSALS
+    ) -> [bool; 2] {
+        let (all, periods) = (
+            if is_shared(accessor) { node } else { "" },
+            lock(&self.periods),
+        );
+        [node, all].map(|node| {
+            let (key, mut sum) = (self.hasher.hash_one((accessor, node)), Caller::default());
+            for period in [&periods.current, &periods.previous] {
+                period.get(&key).inspect(|it| sum.add(it));
+            }
+            sum.bytes_written >= heavy_bytes(quota) || sum.refused >= BUSY_REFUSALS
+        })
     }
 
     /// Both periods. A caller may occur twice.
@@ -166,7 +170,7 @@ mod tests {
             callers.count(accessor, node, &write);
         }
         let are_busy = ["a", "b", ""].map(|it| callers.is_busy([it, "web1"], 0));
-        assert_eq!(are_busy, [true, false, false]);
+        assert_eq!(are_busy, [[false, true], [false; 2], [false; 2]]);
         assert_eq!(callers.all().len(), 4);
     }
 }

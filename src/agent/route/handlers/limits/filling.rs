@@ -140,7 +140,9 @@ fn filled_by(share: &Share, additions: &[Addition], prefixes: &[Prefix]) -> Opti
         let added = format!("has added at least {percent} % of the {part}");
         match (it.accessor.as_str(), &it.node) {
             (token, node) if is_shared(token) => format!("the node {node} {added}"),
-            (token, node) => format!("the token {token} {added}, last through the node {node}"),
+            (token, node) => {
+                format!("the token {token} {added}, most of all through the node {node}")
+            }
         }
     });
     // Keys without a common folder leave an innocent prefix as the largest.

@@ -37,7 +37,7 @@ pub(in crate::agent::route) struct Additions {
 #[derive(Debug)]
 struct Row {
     accessor: String,
-    /// The node of the latest write.
+    /// The node through which it has lately added the most.
     node: String,
     /// Once this many bytes have been freed in a part, nothing of this token need be left there.
     gone_at: ByPart<usize>,
@@ -103,13 +103,24 @@ impl Additions {
             rows.extend(all.into_iter().take(ROWS_MAX / 2));
         }
         let [of_token, of_node] = self.keys(sender);
+        let mut is_top = true;
         if of_node != of_token {
             let row = rows.entry(of_node).or_insert_with(|| Row::new(""));
             row.add_recent(growth);
+            let (own, top) = (row.recent.sum(), rows.get(&of_token).map(|it| &*it.node));
+            let top = top
+                .filter(|top| *top != node)
+                .map(|top| self.keys([accessor, top]));
+            if let Some(top) = top.and_then(|[_, key]| rows.get_mut(&key)) {
+                top.age();
+                is_top = own > top.recent.sum();
+            }
         }
         let row = rows.entry(of_token).or_insert_with(|| Row::new(accessor));
         row.add_recent(growth);
-        node.clone_into(&mut row.node);
+        if is_top {
+            node.clone_into(&mut row.node);
+        }
         let added = |part| usize::try_from(growth.bytes[part]).unwrap_or(0);
         row.gone_at = ByPart::new(|it| row.gone_at[it].max(growth.freed[it]) + added(it));
     }
@@ -202,6 +213,7 @@ mod tests {
             (["consumer", "web1"], -900, 900),
             (["fleet", "web1"], 100, 900),
             (["fleet", "web2"], 200, 900),
+            (["fleet", "web3"], 10, 900),
         ] {
             additions.count(sender, &growth(Part::Keys, bytes, freed));
         }
@@ -211,7 +223,7 @@ mod tests {
         assert!(lock(&additions.rows).len() <= ROWS_MAX);
         let all = additions.all(&growth(Part::Keys, 0, 910).freed);
         let rows = all.iter().map(|it| (&*it.accessor, &*it.node, it.bytes));
-        assert_eq!(rows.collect::<Vec<_>>(), [("fleet", "web2", 290)]);
+        assert_eq!(rows.collect::<Vec<_>>(), [("fleet", "web2", 300)]);
     }
 
     #[test]

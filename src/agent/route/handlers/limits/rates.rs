@@ -24,7 +24,8 @@ const CALLER_BURST: Duration = Duration::from_secs(1);
 /// The same for `limits.request_limits`, as in Consul.
 const SERVER_BURST: Duration = Duration::from_secs(10);
 
-/// A token that sends at most this part of a rate for one [`Purpose`] is served before greedy ones.
+/// A token that sends at most this part of a rate through one node, and for one [`Purpose`], is
+/// served before greedy ones.
 const MODEST_DIVISOR: u32 = 4;
 
 /// What a request counts as.
@@ -92,7 +93,7 @@ impl Work {
             Request::Write(Command::Register(all)) if all.iter().all(|it| it.service.is_none()) => {
                 Purpose::Health
             }
-            Request::Write(Command::Deregister(_)) => Purpose::Health,
+            Request::Write(Command::Deregister(_)) => Purpose::Removal,
             Request::Write(Command::KvSet { .. } | Command::KvDelete { .. } | Command::Txn(_)) => {
                 Purpose::Keys
             }
@@ -125,8 +126,11 @@ impl Work {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Purpose {
-    /// What an agent needs to take a failed or stopped service out of DNS.
+    /// What an agent needs to take a failed service out of DNS.
     Health,
+    /// An agent deregisters the services of all programs with its own token. So the rate of a token or
+    /// node could not tell a loop from a program that has stopped, and does not apply.
+    Removal,
     Keys,
     Other,
 }
@@ -137,8 +141,9 @@ enum Bucket {
     Client,
     Server(Class),
     Caller(Subject, String, Class),
-    /// What one token sends of a caller's rate for one purpose, and perhaps for one service.
-    Share(Box<Self>, String, Purpose, Option<String>),
+    /// What one token sends of a caller's rate through one node, for one purpose, and perhaps for one
+    /// service.
+    Share(Box<Self>, [String; 2], Purpose, Option<String>),
 }
 
 /// The rates at one agent.
@@ -186,9 +191,10 @@ impl Limiter {
         [token, node]: Sender<'_>,
     ) -> Result<(), NodeError> {
         let what = class.as_str();
+        let is_limited = !limits.rates.is_empty() && work.purpose != Purpose::Removal;
         for (subject, name) in [(Subject::Token, token), (Subject::Node, node)]
             .into_iter()
-            .filter(|it| !limits.rates.is_empty() && !it.1.is_empty())
+            .filter(|it| is_limited && !it.1.is_empty())
         {
             let rates = limits.rates_of(subject, name).unwrap_or_default();
             let Some(rate) = (if class == Class::Read {
@@ -203,7 +209,7 @@ impl Limiter {
                 _ => name.to_owned(),
             };
             let bucket = Bucket::Caller(subject, owner, class);
-            if !self.take_shared(bucket, token, work, rate) {
+            if !self.take_shared(bucket, [token, node], work, rate) {
                 series::RATE_LIMIT_EXCEEDED.count();
                 let who = if subject == Subject::Token {
                     "token"
@@ -237,10 +243,17 @@ impl Limiter {
 
     /// A loop keeps a rate used up for all that share it. So a modest sender may borrow from the next
     /// second, and the loop waits for that much longer.
-    fn take_shared(&self, bucket: Bucket, token: &str, work: &Work, rate: NonZeroU32) -> bool {
+    fn take_shared(
+        &self,
+        bucket: Bucket,
+        sender: Sender<'_>,
+        work: &Work,
+        rate: NonZeroU32,
+    ) -> bool {
         let interval = Duration::from_secs(1) / rate.get();
         let is_modest = |service| {
-            let share = Bucket::Share(bucket.clone().into(), token.into(), work.purpose, service);
+            let sender = sender.map(str::to_owned);
+            let share = Bucket::Share(bucket.clone().into(), sender, work.purpose, service);
             self.is_modest(share, interval)
         };
         let for_service = work.service.is_some() && is_modest(work.service.clone());
@@ -343,6 +356,24 @@ mod tests {
             tokio::time::advance(Duration::from_millis(10)).await;
         }
         assert!((1_015..=1_020).contains(&total), "{total}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn loop_under_a_token_rate_leaves_room_for_other_nodes_and_for_removals() {
+        let (reads, writes) = (None, NonZeroU32::new(20));
+        let rate = ((Subject::Token, "a".to_owned()), Rates { reads, writes });
+        let limits = Limits {
+            rates: std::sync::Arc::new([rate].into()),
+            ..Limits::default()
+        };
+        let limiter = Limiter::default();
+        let admits = |node, purpose| {
+            let work = (Class::Write, &work(purpose, None));
+            limiter.admit(work, &limits, ["a", node]).is_ok()
+        };
+        while admits("web1", Purpose::Health) {}
+        assert!(admits("web2", Purpose::Health));
+        assert!((0..100).all(|_| admits("web1", Purpose::Removal)));
     }
 
     #[tokio::test(start_paused = true)]
