@@ -1,7 +1,7 @@
 //! A write to the catalog that ACLs refused, and the repair that fits its cause.
 
 use super::Services;
-use super::difference::Batch;
+use super::batch::Batch;
 use super::table::Table;
 use crate::acl::{Rule, TokenSetting};
 use crate::state::NodeInfo;

@@ -11,6 +11,7 @@
 //! agent implements [`Catalogue`] and [`Keeper`] for access to the servers and the data directory.
 
 mod alias;
+mod batch;
 mod counting;
 mod deadlines;
 mod denied;
@@ -18,6 +19,7 @@ mod difference;
 mod files;
 mod permission;
 mod registering;
+mod rejected;
 mod restore;
 mod retry;
 mod room;

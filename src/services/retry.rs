@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::difference::{Batch, Queue};
+use super::batch::{Batch, Queue};
 use crate::acl::Secret;
 use crate::types::{ErrorKind, FleetInterval, encoded_len};
 

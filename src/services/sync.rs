@@ -13,8 +13,8 @@ use rand::RngExt as _;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error, info, warn};
 
+use super::batch::{Batch, Mark, Queue};
 use super::denied::{Denials, Denied};
-use super::difference::{Batch, Mark, Queue};
 use super::retry::{Budgets, Retries};
 use super::table::Table;
 use super::{CatalogFor, Services};

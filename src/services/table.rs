@@ -127,7 +127,7 @@ pub(super) struct Table {
     /// service id.
     pub(super) gone_checks: BTreeMap<String, String>,
     /// The removals that the catalog has rejected since the last retry.
-    pub(super) refused_removals: Vec<super::difference::Mark>,
+    pub(super) refused_removals: Vec<super::batch::Mark>,
     /// The time at which to wake up for the next timed action, such as a TTL expiry. This time may
     /// be earlier than needed.
     pub(super) next_deadline: Option<Instant>,

@@ -1,0 +1,128 @@
+//! Sets aside the changes that the catalog has rejected, and makes them pending again for a retry.
+
+use std::collections::BTreeSet;
+
+use super::batch::{Batch, Mark, Pending, Queue};
+use super::table::{SyncStatus, Table};
+use crate::types::Health;
+
+/// How many rejected removals are tried again. Chosen: more than a node has entries, and a bound on
+/// the requests of an agent whose token never gets the right.
+const REFUSED_REMOVALS_MAX: usize = 256;
+
+impl Table {
+    /// Sets aside what the catalog has rejected until the next retry, so that it does not block
+    /// later batches. It goes to the end of its queue, so that each change gets its turn. Checks
+    /// that came with a new definition of a listed service stay pending, and are sent without it.
+    pub(super) fn postpone(&mut self, batch: &Batch) {
+        for mark in &batch.marks {
+            let version = Some(self.next());
+            if let Mark::Check(id, _) = mark
+                && !batch.queue.is_of_checks()
+                && self
+                    .checks
+                    .get(id)
+                    .is_some_and(|it| !self.waits_for_service(it))
+            {
+                continue;
+            }
+            self.postpone_one(mark, version);
+        }
+    }
+
+    /// Removes a service from the catalog, but not from this table, if ACLs have denied a batch with its
+    /// critical check. It would otherwise stay in DNS. The agent's own token may remove it.
+    pub(super) fn withdraw_failed(&mut self, denied: &Batch) -> Option<()> {
+        let mut checks = denied.marks.iter().filter_map(|mark| match mark {
+            Mark::Check(id, _) if denied.queue.is_of_checks() => self.checks.get(id),
+            _ => None,
+        });
+        let failed = checks.find(|it| it.check.status == Health::Critical)?;
+        let id = failed.check.service_id.clone();
+        let service = self.services.get(&id)?;
+        // With another token than the check's, the service would return at once, and look healthy.
+        (service.is_listed && self.has_token_of(&service.caller, &denied.caller)).then_some(())?;
+        let service = self.services.get_mut(&id)?;
+        service.is_listed = false;
+        let checks = self
+            .checks
+            .values_mut()
+            .filter(|it| it.check.service_id == id);
+        for sync in checks.map(|it| &mut it.sync).chain([&mut service.sync]) {
+            sync.postpone(sync.changed);
+        }
+        self.gone_services.insert(id);
+        Some(())
+    }
+
+    /// Sets aside the rest of a batch's queue too, in its order. Returns how many changes that were.
+    pub(super) fn postpone_queue(&mut self, batch: &Batch) -> usize {
+        let marks: Vec<Mark> = match batch.queue {
+            Queue::Removals => {
+                let services = self.gone_services.iter().cloned().map(Mark::GoneService);
+                let checks = self.gone_checks.keys().cloned().map(Mark::GoneCheck);
+                services.chain(checks).collect()
+            }
+            Queue::Node => Vec::new(),
+            queue => {
+                let queued = self.queued(&batch.caller, queue);
+                let ids: BTreeSet<&String> = queued.iter().map(|it| it.id).collect();
+                let unlisted = self.checks.iter().filter(|(_, row)| {
+                    let service = &row.check.service_id;
+                    ids.contains(service)
+                        && self.services.get(service).is_some_and(|it| !it.is_listed)
+                });
+                let checks = unlisted.map(|(id, row)| Mark::Check(id.clone(), row.sync.changed));
+                queued.iter().map(Pending::mark).chain(checks).collect()
+            }
+        };
+        for mark in &marks {
+            self.postpone_one(mark, None);
+        }
+        marks.len()
+    }
+
+    fn postpone_one(&mut self, mark: &Mark, new_version: Option<u64>) {
+        let (sync, sent) = match mark {
+            Mark::Node(sent) => (Some(&mut self.node_sync), sent),
+            Mark::Service(id, sent) => (self.services.get_mut(id).map(|it| &mut it.sync), sent),
+            Mark::Check(id, sent) => (self.checks.get_mut(id).map(|it| &mut it.sync), sent),
+            Mark::GoneService(_) | Mark::GoneCheck(_) => {
+                self.confirm(std::slice::from_ref(mark));
+                if self.refused_removals.len() < REFUSED_REMOVALS_MAX {
+                    self.refused_removals.push(mark.clone());
+                }
+                return;
+            }
+        };
+        if let Some(sync) = sync.filter(|it| it.changed == *sent) {
+            sync.postpone(new_version.unwrap_or(*sent));
+        }
+    }
+
+    /// Makes the postponed removals and checks pending again.
+    pub(super) fn retry_health(&mut self) {
+        for mark in std::mem::take(&mut self.refused_removals) {
+            match mark {
+                Mark::GoneService(id) => self.queue_service_removal(&id),
+                Mark::GoneCheck(id) => self.queue_check_removal(&id, ""),
+                Mark::Node(_) | Mark::Service(..) | Mark::Check(..) => {}
+            }
+        }
+        retry(self.checks.values_mut().map(|it| &mut it.sync));
+    }
+
+    /// Makes everything that was postponed pending again.
+    pub(super) fn retry_all(&mut self) {
+        self.refused = None;
+        self.retry_health();
+        let services = self.services.values_mut().map(|it| &mut it.sync);
+        retry(services.chain([&mut self.node_sync]));
+    }
+}
+
+fn retry<'a>(all: impl Iterator<Item = &'a mut SyncStatus>) {
+    for sync in all.filter(|it| it.was_postponed()) {
+        sync.synced = 0;
+    }
+}
