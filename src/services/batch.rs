@@ -158,7 +158,7 @@ impl Table {
         let checks = checks.filter(|it| !self.waits_for_service(it.1));
         let checks = checks.map(|(id, row)| {
             let queues = (Queue::Checks, Queue::PostponedChecks);
-            (id, row.sync, &row.caller, queues)
+            (id, row.sync, self.writer_of(row), queues)
         });
         let all = services.chain(checks);
         all.map(|(id, sync, caller, (first, again))| Pending {
@@ -175,6 +175,13 @@ impl Table {
         let service = self.services.get(&row.check.service_id);
         service
             .is_some_and(|it| !(it.is_listed && (it.sync.is_synced() || it.sync.was_postponed())))
+    }
+
+    fn writer_of<'a>(&'a self, row: &'a CheckRow) -> &'a ApiCaller {
+        let service = row
+            .uses_service_token
+            .then(|| self.services.get(&row.check.service_id));
+        service.flatten().map_or(&row.caller, |it| &it.caller)
     }
 
     pub(super) fn has_token_of(&self, one: &ApiCaller, other: &ApiCaller) -> bool {
@@ -259,11 +266,22 @@ impl Table {
                 groups.insert(pending.id, (pending.version, registration, vec![mark]));
             }
         }
+        let is_own = |row| self.has_token_of(self.writer_of(row), caller);
+        // A service would look healthy without a postponed check, whichever token that has.
         checks.extend(self.checks.values().filter(|row| {
-            (!row.sync.is_synced() || row.sync.was_postponed())
+            (row.sync.was_postponed() || !row.sync.is_synced() && is_own(row))
                 && groups.contains_key(row.check.service_id.as_str())
-                && self.has_token_of(&row.caller, caller)
         }));
+        if queue == Queue::Checks {
+            // A check that changes all the time would otherwise take every write that a rate allows.
+            let limited = self.checks.values().filter(|row| {
+                row.was_limited
+                    && row.sync.was_postponed()
+                    && is_own(row)
+                    && !self.waits_for_service(row)
+            });
+            checks.extend(limited.take(CHECKS_MAX));
+        }
         for row in checks {
             let new = || (row.sync.changed, self.registration(), Vec::new());
             let (_, registration, marks) = groups.entry(&row.check.service_id).or_insert_with(new);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::batch::{Batch, Mark, Pending, Queue};
 use super::table::{SyncStatus, Table};
-use crate::types::Health;
+use crate::types::{ErrorKind, Health};
 
 /// How many rejected removals are tried again. Chosen: more than a node has entries, and a bound on
 /// the requests of an agent whose token never gets the right.
@@ -14,7 +14,7 @@ impl Table {
     /// Sets aside what the catalog has rejected until the next retry, so that it does not block
     /// later batches. It goes to the end of its queue, so that each change gets its turn. Checks
     /// that came with a new definition of a listed service stay pending, and are sent without it.
-    pub(super) fn postpone(&mut self, batch: &Batch) {
+    pub(super) fn postpone(&mut self, batch: &Batch, kind: Option<ErrorKind>) {
         for mark in &batch.marks {
             let version = Some(self.next());
             if let Mark::Check(id, _) = mark
@@ -26,22 +26,26 @@ impl Table {
             {
                 continue;
             }
-            self.postpone_one(mark, version);
+            self.postpone_one(mark, kind, version);
         }
     }
 
-    /// Removes a service from the catalog, but not from this table, if ACLs have denied a batch with its
-    /// critical check. It would otherwise stay in DNS. The agent's own token may remove it.
-    pub(super) fn withdraw_failed(&mut self, denied: &Batch) -> Option<()> {
+    /// Gets a service out of DNS although ACLs have denied a batch with its critical check. If the service
+    /// has another token, that one writes the check. Otherwise the agent's own token removes the service
+    /// from the catalog, but not from this table. Returns the id of a service that it removes.
+    pub(super) fn work_around_denial(&mut self, denied: &Batch) -> Option<String> {
         let mut checks = denied.marks.iter().filter_map(|mark| match mark {
             Mark::Check(id, _) if denied.queue.is_of_checks() => self.checks.get(id),
             _ => None,
         });
-        let failed = checks.find(|it| it.check.status == Health::Critical)?;
-        let id = failed.check.service_id.clone();
-        let service = self.services.get(&id)?;
-        // With another token than the check's, the service would return at once, and look healthy.
-        (service.is_listed && self.has_token_of(&service.caller, &denied.caller)).then_some(())?;
+        let failed = &checks.find(|it| it.check.status == Health::Critical)?.check;
+        let (check, id) = (failed.id.clone(), failed.service_id.clone());
+        let service = self.services.get(&id).filter(|it| it.is_listed)?;
+        if !self.has_token_of(&service.caller, &denied.caller) {
+            let (version, row) = (self.next(), self.checks.get_mut(&check)?);
+            (row.uses_service_token, row.sync.changed) = (true, version);
+            return None;
+        }
         let service = self.services.get_mut(&id)?;
         service.is_listed = false;
         let checks = self
@@ -51,12 +55,12 @@ impl Table {
         for sync in checks.map(|it| &mut it.sync).chain([&mut service.sync]) {
             sync.postpone(sync.changed);
         }
-        self.gone_services.insert(id);
-        Some(())
+        self.gone_services.insert(id.clone());
+        Some(id)
     }
 
     /// Sets aside the rest of a batch's queue too, in its order. Returns how many changes that were.
-    pub(super) fn postpone_queue(&mut self, batch: &Batch) -> usize {
+    pub(super) fn postpone_queue(&mut self, batch: &Batch, kind: Option<ErrorKind>) -> usize {
         let marks: Vec<Mark> = match batch.queue {
             Queue::Removals => {
                 let services = self.gone_services.iter().cloned().map(Mark::GoneService);
@@ -77,16 +81,22 @@ impl Table {
             }
         };
         for mark in &marks {
-            self.postpone_one(mark, None);
+            self.postpone_one(mark, kind, None);
         }
         marks.len()
     }
 
-    fn postpone_one(&mut self, mark: &Mark, new_version: Option<u64>) {
+    fn postpone_one(&mut self, mark: &Mark, kind: Option<ErrorKind>, new_version: Option<u64>) {
         let (sync, sent) = match mark {
             Mark::Node(sent) => (Some(&mut self.node_sync), sent),
             Mark::Service(id, sent) => (self.services.get_mut(id).map(|it| &mut it.sync), sent),
-            Mark::Check(id, sent) => (self.checks.get_mut(id).map(|it| &mut it.sync), sent),
+            Mark::Check(id, sent) => {
+                let sync = self.checks.get_mut(id).map(|row| {
+                    row.was_limited = kind == Some(ErrorKind::RateLimited);
+                    &mut row.sync
+                });
+                (sync, sent)
+            }
             Mark::GoneService(_) | Mark::GoneCheck(_) => {
                 self.confirm(std::slice::from_ref(mark));
                 if self.refused_removals.len() < REFUSED_REMOVALS_MAX {

@@ -359,11 +359,14 @@ impl Services {
             let mut line = format!("{}: {why}{}", named(&batch), cause.unwrap_or_default());
             let is_spent = budgets.spend(token, &batch, kind);
             self.change(|table, _| {
-                table.postpone(&batch);
-                if matches!(kind, Some(ErrorKind::Denied | ErrorKind::UnknownToken)) {
-                    table.withdraw_failed(&batch);
+                table.postpone(&batch, kind);
+                let waiting = is_spent.then(|| table.postpone_queue(&batch, kind));
+                if matches!(kind, Some(ErrorKind::Denied | ErrorKind::UnknownToken))
+                    && let Some(service) = table.work_around_denial(&batch)
+                {
+                    line =
+                        format!("{line}; {service} has failed, so it is removed from the catalog");
                 }
-                let waiting = is_spent.then(|| table.postpone_queue(&batch));
                 let mut at = (refused.len(), denials.len());
                 if let Some(waiting @ 1..) = waiting {
                     // Only the first lines are shown, and this one stands for many.

@@ -96,6 +96,10 @@ pub(super) struct CheckRow {
     pub(super) origin: Origin,
     /// Who registered it. It is written to the catalog with that token.
     pub(super) caller: ApiCaller,
+    /// Whether it is written with its service's token instead, because ACLs have denied its failure.
+    pub(super) uses_service_token: bool,
+    /// Whether a rate was the cause when it was last postponed.
+    pub(super) was_limited: bool,
     pub(super) sync: SyncStatus,
     /// The version of the check's definition. If the check is redefined while it runs, the result
     /// of that run carries the old version and is ignored.
@@ -249,6 +253,8 @@ impl Table {
             definition: definition.map(Arc::new),
             origin,
             caller,
+            uses_service_token: false,
+            was_limited: false,
             sync,
             run,
             counter,

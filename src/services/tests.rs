@@ -648,6 +648,55 @@ async fn service_that_fails_while_its_token_is_denied_leaves_the_catalog_until_t
 }
 
 #[tokio::test(start_paused = true)]
+async fn failure_of_a_check_whose_token_is_denied_is_written_with_that_of_its_service() {
+    let (allowed, denying) = (Arc::<FakeCatalog>::default(), Arc::<FakeCatalog>::default());
+    *denying.denied.lock().unwrap() = Some("");
+    let (services, catalog) = (testing::idle("n1"), Arc::clone(&allowed));
+    let deleted = ApiCaller::with_token("deleted");
+    let extra = services.for_caller(deleted.clone());
+    let catalog_for: CatalogFor = Arc::new(move |caller| {
+        Arc::<FakeCatalog>::clone(if caller == deleted {
+            &denying
+        } else {
+            &allowed
+        })
+    });
+    let running = services.clone();
+    let _running = tokio::spawn(async move { running.run_for(catalog_for).await });
+    services
+        .register(definition(json!({"Name": "web"})), false)
+        .await
+        .unwrap();
+    let check = json!({"Name": "extra", "ServiceID": "web", "TTL": "30s", "Status": "passing"});
+    let check = CheckDefinition::read(Loose::new(check).unwrap()).unwrap();
+    extra.register_check(check).await.unwrap();
+    for (seconds, expected) in [(29, vec![]), (2, vec![Health::Critical])] {
+        sleep(Duration::from_secs(seconds)).await;
+        let checks = catalog.items("n1").unwrap().checks;
+        let statuses: Vec<_> = checks.iter().map(|it| it.check.status).collect();
+        assert_eq!(statuses, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn limited_check_goes_along_with_the_next_change_of_its_token() {
+    let world = World::new().await;
+    let services = &world.services;
+    for name in ["quiet", "flapping"] {
+        world.register(with_ttl(name)).await;
+    }
+    for (check, limited) in [("service:quiet", Some("n1")), ("service:flapping", None)] {
+        *world.catalog.limited.lock().unwrap() = limited;
+        services
+            .update_ttl(check, Health::Warning, "")
+            .await
+            .unwrap();
+        services.synced().await.unwrap_err();
+    }
+    assert_eq!(world.health("service:quiet").unwrap().0, Health::Warning);
+}
+
+#[tokio::test(start_paused = true)]
 async fn denial_is_reported_behind_three_other_refusals() {
     let world = World::new().await;
     let names = ["a", "b", "c", "d"];
