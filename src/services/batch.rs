@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::table::{CheckRow, Table};
+use super::table::{CheckRow, Right, Table};
 use crate::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
 use crate::state::{Command, Deregistration, Registration};
 use crate::types::encoded_len;
@@ -178,9 +178,7 @@ impl Table {
     }
 
     fn writer_of<'a>(&'a self, row: &'a CheckRow) -> &'a ApiCaller {
-        let service = row
-            .uses_service_token
-            .then(|| self.services.get(&row.check.service_id));
+        let service = (row.right == Right::Lost).then(|| self.services.get(&row.check.service_id));
         service.flatten().map_or(&row.caller, |it| &it.caller)
     }
 
@@ -267,10 +265,12 @@ impl Table {
             }
         }
         let is_own = |row| self.has_token_of(self.writer_of(row), caller);
-        // A service would look healthy without a postponed check, whichever token that has.
+        // A service that returns would look healthy without a check whose token was denied meanwhile.
         checks.extend(self.checks.values().filter(|row| {
-            (row.sync.was_postponed() || !row.sync.is_synced() && is_own(row))
+            let is_postponed = row.sync.was_postponed();
+            (is_postponed || !row.sync.is_synced())
                 && groups.contains_key(row.check.service_id.as_str())
+                && (is_own(row) || is_postponed && row.right != Right::Unproven)
         }));
         if queue == Queue::Checks {
             // A check that changes all the time would otherwise take every write that a rate allows.
@@ -326,6 +326,7 @@ impl Table {
                     if let Some(row) = self.checks.get_mut(id) {
                         row.sync.confirm(*version);
                         row.output_due = None;
+                        row.right = row.right.max(Right::Proven);
                     }
                 }
                 Mark::GoneService(id) => {

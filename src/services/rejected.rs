@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::batch::{Batch, Mark, Pending, Queue};
-use super::table::{SyncStatus, Table};
+use super::table::{Right, SyncStatus, Table};
 use crate::types::{ErrorKind, Health};
 
 /// How many rejected removals are tried again. Chosen: more than a node has entries, and a bound on
@@ -31,8 +31,8 @@ impl Table {
     }
 
     /// Gets a service out of DNS although ACLs have denied a batch with its critical check. If the service
-    /// has another token, that one writes the check. Otherwise the agent's own token removes the service
-    /// from the catalog, but not from this table. Returns the id of a service that it removes.
+    /// has another token, that one writes a check that the catalog has had. With the same token, the
+    /// agent removes the service from the catalog, but not from this table, and this returns its id.
     pub(super) fn work_around_denial(&mut self, denied: &Batch) -> Option<String> {
         let mut checks = denied.marks.iter().filter_map(|mark| match mark {
             Mark::Check(id, _) if denied.queue.is_of_checks() => self.checks.get(id),
@@ -43,7 +43,9 @@ impl Table {
         let service = self.services.get(&id).filter(|it| it.is_listed)?;
         if !self.has_token_of(&service.caller, &denied.caller) {
             let (version, row) = (self.next(), self.checks.get_mut(&check)?);
-            (row.uses_service_token, row.sync.changed) = (true, version);
+            if row.right == Right::Proven {
+                (row.right, row.sync.changed) = (Right::Lost, version);
+            }
             return None;
         }
         let service = self.services.get_mut(&id)?;

@@ -89,6 +89,16 @@ pub(super) struct ServiceRow {
     pub(super) bytes: usize,
 }
 
+/// What is known about the right of a check's token to write it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Right {
+    /// The catalog has not had the check. No other token may bring it there.
+    Unproven,
+    Proven,
+    /// ACLs have denied its failure since, so its service's token writes it.
+    Lost,
+}
+
 #[derive(Debug, Clone)]
 pub(super) struct CheckRow {
     pub(super) check: Arc<Check>,
@@ -96,8 +106,7 @@ pub(super) struct CheckRow {
     pub(super) origin: Origin,
     /// Who registered it. It is written to the catalog with that token.
     pub(super) caller: ApiCaller,
-    /// Whether it is written with its service's token instead, because ACLs have denied its failure.
-    pub(super) uses_service_token: bool,
+    pub(super) right: Right,
     /// Whether a rate was the cause when it was last postponed.
     pub(super) was_limited: bool,
     pub(super) sync: SyncStatus,
@@ -229,6 +238,8 @@ impl Table {
         let is_changed = old
             .as_ref()
             .is_none_or(|old| *old.check != check || old.caller != caller);
+        let of_caller = old.as_ref().filter(|old| old.caller == caller);
+        let right = of_caller.map_or(Right::Unproven, |old| old.right);
         let critical_since = old.as_ref().and_then(|old| old.critical_since);
         let same = old.filter(|old| old.definition.as_deref() == definition.as_ref());
         let run = same.map(|old| (old.run, old.counter, old.is_restored));
@@ -253,7 +264,7 @@ impl Table {
             definition: definition.map(Arc::new),
             origin,
             caller,
-            uses_service_token: false,
+            right,
             was_limited: false,
             sync,
             run,

@@ -1,6 +1,7 @@
 //! Services with a catalog, in virtual time.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -651,15 +652,14 @@ async fn service_that_fails_while_its_token_is_denied_leaves_the_catalog_until_t
 async fn failure_of_a_check_whose_token_is_denied_is_written_with_that_of_its_service() {
     let (allowed, denying) = (Arc::<FakeCatalog>::default(), Arc::<FakeCatalog>::default());
     *denying.denied.lock().unwrap() = Some("");
+    let is_deleted = Arc::new(AtomicBool::new(false));
+    let denies = Arc::clone(&is_deleted);
     let (services, catalog) = (testing::idle("n1"), Arc::clone(&allowed));
     let deleted = ApiCaller::with_token("deleted");
     let extra = services.for_caller(deleted.clone());
     let catalog_for: CatalogFor = Arc::new(move |caller| {
-        Arc::<FakeCatalog>::clone(if caller == deleted {
-            &denying
-        } else {
-            &allowed
-        })
+        let is_denied = caller == deleted && denies.load(Ordering::Relaxed);
+        Arc::<FakeCatalog>::clone(if is_denied { &denying } else { &allowed })
     });
     let running = services.clone();
     let _running = tokio::spawn(async move { running.run_for(catalog_for).await });
@@ -667,15 +667,20 @@ async fn failure_of_a_check_whose_token_is_denied_is_written_with_that_of_its_se
         .register(definition(json!({"Name": "web"})), false)
         .await
         .unwrap();
-    let check = json!({"Name": "extra", "ServiceID": "web", "TTL": "30s", "Status": "passing"});
-    let check = CheckDefinition::read(Loose::new(check).unwrap()).unwrap();
-    extra.register_check(check).await.unwrap();
-    for (seconds, expected) in [(29, vec![]), (2, vec![Health::Critical])] {
-        sleep(Duration::from_secs(seconds)).await;
-        let checks = catalog.items("n1").unwrap().checks;
-        let statuses: Vec<_> = checks.iter().map(|it| it.check.status).collect();
-        assert_eq!(statuses, expected);
+    for name in ["before", "after"] {
+        let check = json!({"Name": name, "ServiceID": "web", "TTL": "30s", "Status": "passing"});
+        let check = CheckDefinition::read(Loose::new(check).unwrap()).unwrap();
+        extra.register_check(check).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        is_deleted.store(true, Ordering::Relaxed);
     }
+    sleep(Duration::from_secs(31)).await;
+    let checks = catalog.items("n1").unwrap().checks;
+    let found: Vec<_> = checks
+        .iter()
+        .map(|it| (it.check.id.as_str(), it.check.status))
+        .collect();
+    assert_eq!(found, [("before", Health::Critical)]);
 }
 
 #[tokio::test(start_paused = true)]
