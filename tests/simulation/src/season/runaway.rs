@@ -39,6 +39,8 @@ impl Season {
         let statuses = self.start_loop(at)?;
         let count = |status| statuses.lock().unwrap().get(&status).copied().unwrap_or(0);
         self.expect(STEP_MS * 2, "a loop: no refusal", |_| count(507) > 0)?;
+        // Only the leader counts what a token adds, so the others must have asked it once.
+        self.pass_until(self.world.now + 6_000);
         self.world.computers[leader].kill();
         self.expect_write(STEP_MS, "the leader of a full cluster was killed")?;
         self.world.start(leader);
