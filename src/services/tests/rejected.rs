@@ -1,0 +1,219 @@
+//! What the agent does with changes that the catalog rejects.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn rejected_write_is_an_error_until_it_is_repaired() {
+    let world = World::new().await;
+    world.register(with_ttl("web")).await;
+    // The catalog rejects a check whose service it doesn't have.
+    world.catalog.apply(&Command::Deregister(Deregistration {
+        node: "n1".to_owned(),
+        service_id: Some("web".to_owned()),
+        check_id: None,
+    }));
+    let services = &world.services;
+    services
+        .update_ttl("service:web", Health::Passing, "")
+        .await
+        .unwrap();
+    for _ in 0..2 {
+        let error = services.synced().await.unwrap_err();
+        assert!(error.contains("check service:web"), "{error}");
+    }
+    sleep(Duration::from_secs(16)).await;
+    services.synced().await.unwrap();
+    assert_eq!(world.service_ids(), ["web"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn write_beyond_its_rate_holds_up_no_other_and_is_repeated() {
+    let world = World::new().await;
+    let services = &world.services;
+    *world.catalog.limited.lock().unwrap() = Some("service:greedy");
+    for name in ["greedy", "web"] {
+        services
+            .register(definition(with_ttl(name)), false)
+            .await
+            .unwrap();
+        services.synced().await.unwrap_err();
+    }
+    assert_eq!(world.service_ids(), ["web"]);
+    *world.catalog.limited.lock().unwrap() = None;
+    sleep(Duration::from_secs(16)).await;
+    assert_eq!(world.service_ids(), ["greedy", "web"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_rejected_services_cost_few_writes_and_each_gets_its_turn() {
+    let world = World::new().await;
+    let (catalog, runaway) = (&world.catalog, ApiCaller::with_token("runaway"));
+    let runaway = world.services.for_caller(runaway);
+    *catalog.denied.lock().unwrap() = Some("loop-");
+    let names = (0..100).map(|n| format!("loop-a{n}"));
+    for name in names.chain(["loop-z".to_owned()]) {
+        let service = definition(with_ttl(&name));
+        runaway.register(service, false).await.unwrap();
+    }
+    runaway.synced().await.unwrap_err();
+    let counts = || [&catalog.rejections, &catalog.looks].map(|it| *it.lock().unwrap());
+    let [rejections, looks] = counts();
+    sleep(Duration::from_secs(46)).await;
+    assert_eq!(counts(), [rejections + 3 * 17, looks]);
+    let (denied, _advice) = world.services.denied(false).unwrap();
+    assert!(denied.contains("more changes wait"), "{denied}");
+
+    *catalog.denied.lock().unwrap() = Some("loop-a");
+    sleep(Duration::from_mins(2)).await;
+    assert_eq!(world.service_ids(), ["loop-z"]);
+    *catalog.denied.lock().unwrap() = None;
+    sleep(Duration::from_secs(16)).await;
+    assert_eq!(
+        (world.items().checks.len(), world.service_ids().len()),
+        (101, 101)
+    );
+    assert_eq!(world.services.denied(false), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn limited_change_of_health_is_repeated_soon_and_before_rejected_services() {
+    let world = World::new().await;
+    let (catalog, services) = (&world.catalog, &world.services);
+    world.register(with_ttl("web")).await;
+    *catalog.limited.lock().unwrap() = Some("n1");
+    let register = async |name: &str| {
+        let service = definition(with_ttl(name));
+        services.register(service, false).await.unwrap();
+        services.synced().await.unwrap_err();
+    };
+    register("first").await;
+    let updated = services.update_ttl("service:web", Health::Warning, "");
+    updated.await.unwrap();
+    services.synced().await.unwrap_err();
+
+    // Further rejections put off neither retry.
+    *catalog.limited.lock().unwrap() = None;
+    *catalog.denied.lock().unwrap() = Some("loop-");
+    for second in (2..=16).step_by(2) {
+        sleep(Duration::from_secs(2)).await;
+        register(&format!("loop-{second}")).await;
+        let has_health = world.health("service:web").unwrap().0 == Health::Warning;
+        let has_service = world.service_ids() == ["first", "web"];
+        let expected = (second > 5, second > 15);
+        assert_eq!((has_health, has_service), expected, "after {second} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn service_keeps_its_health_while_its_new_definition_is_rejected() {
+    let world = World::new().await;
+    let services = &world.services;
+    world.register(with_ttl("web")).await;
+    *world.catalog.denied.lock().unwrap() = Some("new-tag");
+    let changed = json!({"Name": "web", "Tags": ["new-tag"], "Check": {"TTL": "30s"}});
+    services.register(definition(changed), false).await.unwrap();
+    for (status, seconds) in [(Health::Passing, 16), (Health::Critical, 0)] {
+        services
+            .update_ttl("service:web", status, "")
+            .await
+            .unwrap();
+        services.synced().await.unwrap_err();
+        assert_eq!(world.health("service:web").unwrap().0, status);
+        sleep(Duration::from_secs(seconds)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn service_that_fails_while_its_token_is_denied_leaves_the_catalog_until_that_ends() {
+    let world = World::new().await;
+    world.register(with_ttl("web")).await;
+    world.update_ttl("service:web", Health::Passing, "").await;
+    *world.catalog.denied.lock().unwrap() = Some("service:web");
+    sleep(Duration::from_secs(29)).await;
+    assert_eq!(world.service_ids(), ["web"]);
+    for seconds in [2, 300] {
+        sleep(Duration::from_secs(seconds)).await;
+        assert!(world.service_ids().is_empty() && world.services.denied(false).is_some());
+    }
+    *world.catalog.denied.lock().unwrap() = None;
+    sleep(Duration::from_secs(16)).await;
+    assert_eq!(world.health("service:web").unwrap().0, Health::Critical);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_of_a_check_whose_token_is_denied_is_written_with_that_of_its_service() {
+    let (allowed, denying) = (Arc::<FakeCatalog>::default(), Arc::<FakeCatalog>::default());
+    *denying.denied.lock().unwrap() = Some("");
+    let is_deleted = Arc::new(AtomicBool::new(false));
+    let denies = Arc::clone(&is_deleted);
+    let (services, catalog) = (testing::idle("n1"), Arc::clone(&allowed));
+    let deleted = ApiCaller::with_token("deleted");
+    let extra = services.for_caller(deleted.clone());
+    let catalog_for: CatalogFor = Arc::new(move |caller| {
+        let is_denied = caller == deleted && denies.load(Ordering::Relaxed);
+        Arc::<FakeCatalog>::clone(if is_denied { &denying } else { &allowed })
+    });
+    let running = services.clone();
+    let _running = tokio::spawn(async move { running.run_for(catalog_for).await });
+    services
+        .register(definition(json!({"Name": "web"})), false)
+        .await
+        .unwrap();
+    for name in ["before", "after"] {
+        let check = json!({"Name": name, "ServiceID": "web", "TTL": "30s", "Status": "passing"});
+        let check = CheckDefinition::read(Loose::new(check).unwrap()).unwrap();
+        extra.register_check(check).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        is_deleted.store(true, Ordering::Relaxed);
+    }
+    sleep(Duration::from_secs(31)).await;
+    let checks = catalog.items("n1").unwrap().checks;
+    let found: Vec<_> = checks
+        .iter()
+        .map(|it| (it.check.id.as_str(), it.check.status))
+        .collect();
+    assert_eq!(found, [("before", Health::Critical)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn limited_check_goes_along_with_the_next_change_of_its_token() {
+    let world = World::new().await;
+    let services = &world.services;
+    for name in ["quiet", "flapping"] {
+        world.register(with_ttl(name)).await;
+    }
+    for (check, limited) in [("service:quiet", Some("n1")), ("service:flapping", None)] {
+        *world.catalog.limited.lock().unwrap() = limited;
+        services
+            .update_ttl(check, Health::Warning, "")
+            .await
+            .unwrap();
+        services.synced().await.unwrap_err();
+    }
+    assert_eq!(world.health("service:quiet").unwrap().0, Health::Warning);
+}
+
+#[tokio::test(start_paused = true)]
+async fn denial_is_reported_behind_three_other_refusals() {
+    let world = World::new().await;
+    let names = ["a", "b", "c", "d"];
+    for name in names {
+        world.register(with_ttl(name)).await;
+    }
+    *world.catalog.denied.lock().unwrap() = Some("service:d");
+    for name in names {
+        world.catalog.apply(&Command::Deregister(Deregistration {
+            node: "n1".to_owned(),
+            service_id: Some(name.to_owned()),
+            check_id: None,
+        }));
+        let (services, check) = (&world.services, format!("service:{name}"));
+        let updated = services.update_ttl(&check, Health::Passing, "");
+        updated.await.unwrap();
+    }
+    world.services.synced().await.unwrap_err();
+    let (denied, _advice) = world.services.denied(false).unwrap();
+    assert!(denied.starts_with("check service:d"), "{denied}");
+}
