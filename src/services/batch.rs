@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::table::{CheckRow, Right, Table};
+use super::table::{CheckRow, Table};
 use crate::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
 use crate::state::{Command, Deregistration, Registration};
 use crate::types::encoded_len;
@@ -152,13 +152,15 @@ impl Table {
         let services = self.services.iter().filter(|it| !it.1.sync.is_synced());
         let services = services.map(|(id, row)| {
             let queues = (Queue::Services, Queue::PostponedServices);
-            (id, row.sync, &row.caller, queues)
+            let failed = self.withholding_check(row);
+            let writer = failed.map_or(&row.caller, |it| &it.caller);
+            (id, row.sync, writer, queues)
         });
         let checks = self.checks.iter().filter(|it| !it.1.sync.is_synced());
         let checks = checks.filter(|it| !self.waits_for_service(it.1));
         let checks = checks.map(|(id, row)| {
             let queues = (Queue::Checks, Queue::PostponedChecks);
-            (id, row.sync, self.writer_of(row), queues)
+            (id, row.sync, &row.caller, queues)
         });
         let all = services.chain(checks);
         all.map(|(id, sync, caller, (first, again))| Pending {
@@ -175,11 +177,6 @@ impl Table {
         let service = self.services.get(&row.check.service_id);
         service
             .is_some_and(|it| !(it.is_listed && (it.sync.is_synced() || it.sync.was_postponed())))
-    }
-
-    fn writer_of<'a>(&'a self, row: &'a CheckRow) -> &'a ApiCaller {
-        let service = (row.right == Right::Lost).then(|| self.services.get(&row.check.service_id));
-        service.flatten().map_or(&row.caller, |it| &it.caller)
     }
 
     pub(super) fn has_token_of(&self, one: &ApiCaller, other: &ApiCaller) -> bool {
@@ -264,13 +261,11 @@ impl Table {
                 groups.insert(pending.id, (pending.version, registration, vec![mark]));
             }
         }
-        let is_own = |row| self.has_token_of(self.writer_of(row), caller);
-        // A service that returns would look healthy without a check whose token was denied meanwhile.
+        let is_own = |row: &CheckRow| self.has_token_of(&row.caller, caller);
         checks.extend(self.checks.values().filter(|row| {
-            let is_postponed = row.sync.was_postponed();
-            (is_postponed || !row.sync.is_synced())
+            !row.sync.is_accepted()
                 && groups.contains_key(row.check.service_id.as_str())
-                && (is_own(row) || is_postponed && row.right != Right::Unproven)
+                && is_own(row)
         }));
         if queue == Queue::Checks {
             // A check that changes all the time would otherwise take every write that a rate allows.
@@ -319,14 +314,13 @@ impl Table {
                 Mark::Service(id, version) => {
                     if let Some(row) = self.services.get_mut(id) {
                         row.sync.confirm(*version);
-                        row.is_listed = true;
+                        (row.is_listed, row.withheld_for) = (true, None);
                     }
                 }
                 Mark::Check(id, version) => {
                     if let Some(row) = self.checks.get_mut(id) {
                         row.sync.confirm(*version);
                         row.output_due = None;
-                        row.right = row.right.max(Right::Proven);
                     }
                 }
                 Mark::GoneService(id) => {

@@ -7,6 +7,9 @@ use crate::acl::{Rule, TokenSetting};
 use crate::state::NodeInfo;
 use crate::types::ErrorKind;
 
+/// How many rejected writes a message names.
+const SHOWN: usize = 3;
+
 /// The token that a write was sent with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Token {
@@ -143,6 +146,12 @@ fn grant_advice(node: &str) -> String {
 /// The refusals of one sync, each with its line for the operator.
 pub(super) type Denials = Vec<(String, Denied)>;
 
+pub(super) fn summary(refused: &[String]) -> String {
+    let mut lines: Vec<String> = refused.iter().take(SHOWN).cloned().collect();
+    lines.extend((refused.len() > SHOWN).then(|| format!("and {} more", refused.len() - SHOWN)));
+    lines.join("; ")
+}
+
 impl Services {
     /// What ACLs have kept out of the catalog in the last sync, and the advice for it. `has_grant`
     /// says that the services of the files depend on what the agent's enrolment grants.
@@ -158,19 +167,19 @@ impl Services {
             };
             let lines: Vec<_> = table.denied.iter().map(line).collect();
             let mut advice = Vec::new();
-            for (_, denied) in table.denied.iter().take(super::sync::SHOWN) {
+            for (_, denied) in table.denied.iter().take(SHOWN) {
                 let next = denied.advice(&table.node, has_grant);
                 if !advice.contains(&next) {
                     advice.push(next);
                 }
             }
-            (!lines.is_empty()).then(|| (super::sync::summary(&lines), advice.join(" ")))
+            (!lines.is_empty()).then(|| (summary(&lines), advice.join(" ")))
         })
     }
 
     /// What the servers have kept out of the catalog for another reason than ACLs.
     pub(crate) fn refused(&self) -> Option<String> {
-        let line = self.read(|table| super::sync::summary(&table.refused_otherwise));
+        let line = self.read(|table| summary(&table.refused_otherwise));
         (!line.is_empty()).then_some(line)
     }
 

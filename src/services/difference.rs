@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::table::{Right, SyncStatus, Table};
+use super::table::{SyncStatus, Table};
 use crate::state::{NodeItems, SERF_HEALTH};
 
 /// Id of the service that the leader registers for each server.
@@ -77,7 +77,6 @@ impl Table {
                 }
                 continue;
             };
-            row.right = row.right.max(Right::Proven);
             if row.is_restored {
                 // The check has not run since the agent restarted, so adopt its last known state
                 // from the catalog.

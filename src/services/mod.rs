@@ -16,6 +16,7 @@ mod counting;
 mod deadlines;
 mod denied;
 mod difference;
+mod explanation;
 mod files;
 mod permission;
 mod registering;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::batch::{Batch, Mark, Pending, Queue};
-use super::table::{Right, SyncStatus, Table};
+use super::table::{CheckRow, Origin, ServiceRow, SyncStatus, Table};
 use crate::types::{ErrorKind, Health};
 
 /// How many rejected removals are tried again. Chosen: more than a node has entries, and a bound on
@@ -30,35 +30,57 @@ impl Table {
         }
     }
 
-    /// Gets a service out of DNS although ACLs have denied a batch with its critical check. If the service
-    /// has another token, that one writes a check that the catalog has had. With the same token, the
-    /// agent removes the service from the catalog, but not from this table, and this returns its id.
-    pub(super) fn work_around_denial(&mut self, denied: &Batch) -> Option<String> {
-        let mut checks = denied.marks.iter().filter_map(|mark| match mark {
-            Mark::Check(id, _) if denied.queue.is_of_checks() => self.checks.get(id),
+    /// Gets a service out of DNS although ACLs or the quota have rejected its critical check: the agent
+    /// removes the service from the catalog, but not from this table.
+    pub(super) fn withhold(&mut self, rejected: &Batch, kind: Option<ErrorKind>) {
+        use ErrorKind::{Denied, QuotaExceeded, UnknownToken};
+        if !rejected.queue.is_of_checks()
+            || !matches!(kind, Some(Denied | UnknownToken | QuotaExceeded))
+        {
+            return;
+        }
+        let mut checks = rejected.marks.iter().filter_map(|mark| match mark {
+            Mark::Check(id, _) => self.checks.get(id),
             _ => None,
         });
-        let failed = &checks.find(|it| it.check.status == Health::Critical)?.check;
-        let (check, id) = (failed.id.clone(), failed.service_id.clone());
-        let service = self.services.get(&id).filter(|it| it.is_listed)?;
-        if !self.has_token_of(&service.caller, &denied.caller) {
-            let (version, row) = (self.next(), self.checks.get_mut(&check)?);
-            if row.right == Right::Proven {
-                (row.right, row.sync.changed) = (Right::Lost, version);
-            }
-            return None;
+        let Some(failed) = checks.find(|it| self.hides_failure(it)) else {
+            return;
+        };
+        let (check, id) = (failed.check.id.clone(), failed.check.service_id.clone());
+        if let Some(service) = self.services.get_mut(&id) {
+            (service.is_listed, service.withheld_for) = (false, Some(check));
+            service.sync.postpone(service.sync.changed);
         }
-        let service = self.services.get_mut(&id)?;
-        service.is_listed = false;
-        let checks = self
-            .checks
-            .values_mut()
-            .filter(|it| it.check.service_id == id);
-        for sync in checks.map(|it| &mut it.sync).chain([&mut service.sync]) {
-            sync.postpone(sync.changed);
+        let checks = self.checks.values_mut();
+        for row in checks.filter(|it| it.check.service_id == id) {
+            row.sync.postpone(row.sync.changed);
         }
-        self.gone_services.insert(id.clone());
-        Some(id)
+        self.gone_services.insert(id);
+    }
+
+    /// Whether a failed service looks healthy in the catalog, because that lacks this check's state.
+    fn hides_failure(&self, rejected: &CheckRow) -> bool {
+        let id = &rejected.check.service_id;
+        let Some(service) = self.services.get(id).filter(|it| it.is_listed) else {
+            return false;
+        };
+        // The agent has checked the right of a registration over the API, but not that of a file.
+        let never_had_right = rejected.origin == Origin::File
+            && self.tokens.token_of(&rejected.caller).is_none()
+            && !self.has_token_of(&rejected.caller, &service.caller);
+        let is_failure =
+            |it: &CheckRow| it.check.status == Health::Critical && it.check.service_id == *id;
+        let is_shown = |it: &CheckRow| is_failure(it) && it.sync.is_accepted();
+        is_failure(rejected) && !never_had_right && !self.checks.values().any(is_shown)
+    }
+
+    /// The check that keeps a withheld service out of the catalog, while it is critical. The service
+    /// is written with the token of that check, so that it cannot return without the check.
+    pub(super) fn withholding_check(&self, service: &ServiceRow) -> Option<&CheckRow> {
+        let row = self.checks.get(service.withheld_for.as_ref()?)?;
+        let has_failed =
+            row.check.service_id == service.service.id && row.check.status == Health::Critical;
+        (has_failed && !service.is_listed).then_some(row)
     }
 
     /// Sets aside the rest of a batch's queue too, in its order. Returns how many changes that were.

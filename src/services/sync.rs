@@ -13,14 +13,15 @@ use rand::RngExt as _;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error, info, warn};
 
-use super::batch::{Batch, Mark, Queue};
-use super::denied::{Denials, Denied};
+use super::batch::{Mark, Queue};
+use super::denied::summary;
+use super::explanation::Rejections;
 use super::retry::{Budgets, Retries};
 use super::table::Table;
 use super::{CatalogFor, Services};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
-use crate::types::{ErrorKind, FleetInterval, Health, NodeId, short_list};
+use crate::types::{ErrorKind, FleetInterval, Health, NodeId};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
 /// with the catalog. Random jitter can make the actual wait up to twice as long.
@@ -39,9 +40,6 @@ const RETRY_EVERY: FleetInterval = FleetInterval {
     least: Duration::from_secs(2),
     per_second: 100,
 };
-
-/// How many rejected writes a message names.
-pub(super) const SHOWN: usize = 3;
 
 /// The result of reading a node from the catalog, as `(raft index, node)`. The node is `None` if
 /// it is not registered. Pass the index to a blocking query to wait for the next change.
@@ -283,7 +281,8 @@ impl Services {
         } else if state.retries.take_health() {
             self.change(|table, _| table.retry_health());
         }
-        let (mut lines, denied) = self.write_all(catalog_for, &mut state.retries).await?;
+        let Rejections { mut lines, denied } =
+            self.write_all(catalog_for, &mut state.retries).await?;
         let refused = (!lines.is_empty()).then(|| summary(&lines));
         if refused != state.refused
             && let Some(error) = &refused
@@ -322,15 +321,14 @@ impl Services {
         Ok(())
     }
 
-    /// Writes all pending local changes to the catalog. Returns a line for each that was rejected,
-    /// and those that ACLs denied.
+    /// Writes all pending local changes to the catalog.
     async fn write_all(
         &self,
         catalog_for: &CatalogFor,
         retries: &mut Retries,
-    ) -> Result<(Vec<String>, Denials), String> {
+    ) -> Result<Rejections, String> {
         let (mut one_at_a_time, mut budgets) = (false, Budgets::default());
-        let (mut refused, mut denials) = (Vec::new(), Denials::new());
+        let mut rejections = Rejections::default();
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
             let caller = self.read(|table| table.tokens.identify(&batch.caller));
             let (token, catalog) = (caller.token.clone(), catalog_for(caller));
@@ -354,33 +352,17 @@ impl Services {
                 continue;
             }
             retries.schedule(&batch, kind, catalog.agents());
-            let denied = kind.and_then(|kind| self.read(|table| Denied::new(kind, &batch, table)));
-            let cause = denied.as_ref().map(|it| format!(" ({})", it.cause()));
-            let mut line = format!("{}: {why}{}", named(&batch), cause.unwrap_or_default());
             let is_spent = budgets.spend(token, &batch, kind);
             self.change(|table, _| {
                 table.postpone(&batch, kind);
                 let waiting = is_spent.then(|| table.postpone_queue(&batch, kind));
-                if matches!(kind, Some(ErrorKind::Denied | ErrorKind::UnknownToken))
-                    && let Some(service) = table.work_around_denial(&batch)
-                {
-                    line =
-                        format!("{line}; {service} has failed, so it is removed from the catalog");
-                }
-                let mut at = (refused.len(), denials.len());
-                if let Some(waiting @ 1..) = waiting {
-                    // Only the first lines are shown, and this one stands for many.
-                    (line, at) = (format!("{line} ({waiting} more changes wait)"), (0, 0));
-                }
-                if let Some(denied) = denied {
-                    denials.insert(at.1, (line.clone(), denied));
-                }
-                refused.insert(at.0, line);
-                table.refused = Some(summary(&refused));
+                table.withhold(&batch, kind);
+                rejections.add(table, &batch, (&why, kind), waiting.unwrap_or(0));
+                table.refused = Some(summary(&rejections.lines));
             });
             one_at_a_time = !is_spent && batch.queue != Queue::Node;
         }
-        Ok((refused, denials))
+        Ok(rejections)
     }
 }
 
@@ -391,12 +373,6 @@ fn is_of_live_other(entry: &NodeItems, own: Option<NodeId>) -> bool {
     let mut checks = entry.checks.iter().map(|it| &it.check);
     holder.zip(own).is_some_and(|(holder, own)| holder != own)
         && checks.any(|it| it.id == SERF_HEALTH && it.status != Health::Critical)
-}
-
-pub(super) fn summary(refused: &[String]) -> String {
-    let mut lines: Vec<String> = refused.iter().take(SHOWN).cloned().collect();
-    lines.extend((refused.len() > SHOWN).then(|| format!("and {} more", refused.len() - SHOWN)));
-    lines.join("; ")
 }
 
 /// A guard held by the sync task. When the task ends, the guard releases all callers that are
@@ -415,15 +391,6 @@ fn next_comparison(agents: usize) -> Instant {
     let doublings = agents.div_ceil(SCALE_THRESHOLD).next_power_of_two().ilog2();
     let every = COMPARE_EVERY * (doublings + 1);
     Instant::now() + every + every.mul_f64(rand::rng().random())
-}
-
-fn named(batch: &Batch) -> String {
-    let names = batch.marks.iter().map(|mark| match mark {
-        Mark::Node(_) => "node".to_owned(),
-        Mark::Service(id, _) | Mark::GoneService(id) => format!("service {id}"),
-        Mark::Check(id, _) | Mark::GoneCheck(id) => format!("check {id}"),
-    });
-    short_list(names)
 }
 
 fn log(marks: &[Mark]) {

@@ -71,6 +71,11 @@ impl SyncStatus {
         (self.changed, self.synced, self.postponed) = (version, version, version);
     }
 
+    /// Whether the catalog has the current version.
+    pub(super) const fn is_accepted(self) -> bool {
+        self.is_synced() && !self.was_postponed()
+    }
+
     pub(super) const fn was_postponed(self) -> bool {
         self.changed == self.postponed
     }
@@ -85,18 +90,10 @@ pub(super) struct ServiceRow {
     pub(super) sync: SyncStatus,
     /// Whether the catalog has this service, perhaps with a former definition.
     pub(super) is_listed: bool,
+    /// The check because of which the agent has [withheld](Table::withhold) it from the catalog.
+    pub(super) withheld_for: Option<String>,
     /// What it counts as in [`Table::room`].
     pub(super) bytes: usize,
-}
-
-/// What is known about the right of a check's token to write it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Right {
-    /// The catalog has not had the check. No other token may bring it there.
-    Unproven,
-    Proven,
-    /// ACLs have denied its failure since, so its service's token writes it.
-    Lost,
 }
 
 #[derive(Debug, Clone)]
@@ -106,7 +103,6 @@ pub(super) struct CheckRow {
     pub(super) origin: Origin,
     /// Who registered it. It is written to the catalog with that token.
     pub(super) caller: ApiCaller,
-    pub(super) right: Right,
     /// Whether a rate was the cause when it was last postponed.
     pub(super) was_limited: bool,
     pub(super) sync: SyncStatus,
@@ -203,6 +199,7 @@ impl Table {
     pub(super) fn set_service(&mut self, service: Service, (origin, caller): (Origin, ApiCaller)) {
         let old = self.services.get(&service.id);
         let (mut sync, is_listed) = old.map(|old| (old.sync, old.is_listed)).unwrap_or_default();
+        let withheld_for = old.and_then(|old| old.withheld_for.clone());
         if old.is_none_or(|old| *old.service != service || old.caller != caller) {
             sync.changed = self.next();
         }
@@ -214,6 +211,7 @@ impl Table {
             caller,
             sync,
             is_listed,
+            withheld_for,
         };
         self.room.taken += row.bytes;
         let old = self.services.insert(row.service.id.clone(), row);
@@ -238,8 +236,6 @@ impl Table {
         let is_changed = old
             .as_ref()
             .is_none_or(|old| *old.check != check || old.caller != caller);
-        let of_caller = old.as_ref().filter(|old| old.caller == caller);
-        let right = of_caller.map_or(Right::Unproven, |old| old.right);
         let critical_since = old.as_ref().and_then(|old| old.critical_since);
         let same = old.filter(|old| old.definition.as_deref() == definition.as_ref());
         let run = same.map(|old| (old.run, old.counter, old.is_restored));
@@ -264,7 +260,6 @@ impl Table {
             definition: definition.map(Arc::new),
             origin,
             caller,
-            right,
             was_limited: false,
             sync,
             run,

@@ -95,9 +95,11 @@ pub(super) struct FakeCatalog {
     pub(super) denied: Mutex<Option<&'static str>>,
     /// A rate limit refuses each write that mentions this text.
     pub(super) limited: Mutex<Option<&'static str>>,
+    /// The quota refuses each write that mentions this text.
+    pub(super) over_quota: Mutex<Option<&'static str>>,
     /// Every command that was written.
     pub(super) written: Mutex<Vec<Command>>,
-    /// How many writes were denied or limited.
+    /// How many writes were refused.
     pub(super) rejections: Mutex<usize>,
     /// How often a node was read.
     pub(super) looks: Mutex<usize>,
@@ -110,6 +112,7 @@ impl Default for FakeCatalog {
             failure: Mutex::default(),
             denied: Mutex::default(),
             limited: Mutex::default(),
+            over_quota: Mutex::default(),
             written: Mutex::default(),
             rejections: Mutex::default(),
             looks: Mutex::default(),
@@ -181,6 +184,7 @@ impl Catalogue for FakeCatalog {
             let refusals = [
                 (&self.denied, ErrorKind::Denied),
                 (&self.limited, ErrorKind::RateLimited),
+                (&self.over_quota, ErrorKind::QuotaExceeded),
             ];
             for (text, kind) in refusals {
                 if text

@@ -1,7 +1,5 @@
 //! What the agent does with changes that the catalog rejects.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use super::*;
 
 #[tokio::test(start_paused = true)]
@@ -142,39 +140,75 @@ async fn service_that_fails_while_its_token_is_denied_leaves_the_catalog_until_t
     assert_eq!(world.health("service:web").unwrap().0, Health::Critical);
 }
 
-#[tokio::test(start_paused = true)]
-async fn failure_of_a_check_whose_token_is_denied_is_written_with_that_of_its_service() {
-    let (allowed, denying) = (Arc::<FakeCatalog>::default(), Arc::<FakeCatalog>::default());
-    *denying.denied.lock().unwrap() = Some("");
-    let is_deleted = Arc::new(AtomicBool::new(false));
-    let denies = Arc::clone(&is_deleted);
-    let (services, catalog) = (testing::idle("n1"), Arc::clone(&allowed));
-    let deleted = ApiCaller::with_token("deleted");
-    let extra = services.for_caller(deleted.clone());
+/// An agent with the stored files of `keeper`, whose writes with the token `other` go to `refusing`.
+async fn with_refused_token(keeper: Arc<MemoryKeeper>, refusing: &Arc<FakeCatalog>) -> World {
+    let services = Services::new(RULES, node("n1"), Arc::<MemoryKeeper>::clone(&keeper));
+    services.restore().await;
+    let catalog = Arc::<FakeCatalog>::default();
+    let (allowing, refusing) = (Arc::clone(&catalog), Arc::clone(refusing));
     let catalog_for: CatalogFor = Arc::new(move |caller| {
-        let is_denied = caller == deleted && denies.load(Ordering::Relaxed);
-        Arc::<FakeCatalog>::clone(if is_denied { &denying } else { &allowed })
+        let is_refused = caller == ApiCaller::with_token("other");
+        Arc::<FakeCatalog>::clone(if is_refused { &refusing } else { &allowing })
     });
     let running = services.clone();
-    let _running = tokio::spawn(async move { running.run_for(catalog_for).await });
-    services
-        .register(definition(json!({"Name": "web"})), false)
-        .await
-        .unwrap();
-    for name in ["before", "after"] {
-        let check = json!({"Name": name, "ServiceID": "web", "TTL": "30s", "Status": "passing"});
-        let check = CheckDefinition::read(Loose::new(check).unwrap()).unwrap();
-        extra.register_check(check).await.unwrap();
-        sleep(Duration::from_secs(1)).await;
-        is_deleted.store(true, Ordering::Relaxed);
+    let running = tokio::spawn(async move { running.run_for(catalog_for).await });
+    World {
+        services,
+        catalog,
+        keeper,
+        running,
     }
-    sleep(Duration::from_secs(31)).await;
-    let checks = catalog.items("n1").unwrap().checks;
-    let found: Vec<_> = checks
-        .iter()
-        .map(|it| (it.check.id.as_str(), it.check.status))
-        .collect();
-    assert_eq!(found, [("before", Health::Critical)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn service_is_out_of_the_catalog_while_a_rejected_check_of_another_token_is_critical() {
+    for is_denied in [true, false] {
+        let refusing = Arc::<FakeCatalog>::default();
+        *refusing.denied.lock().unwrap() = is_denied.then_some("");
+        *refusing.over_quota.lock().unwrap() = Some("");
+        let world = with_refused_token(Arc::default(), &refusing).await;
+        world.register(json!({"Name": "web"})).await;
+        let check = json!({"Name": "extra", "ServiceID": "web", "TTL": "1h"});
+        let check = CheckDefinition::read(Loose::new(check).unwrap()).unwrap();
+        let other = world.services.for_caller(ApiCaller::with_token("other"));
+        other.register_check(check).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        assert!(world.service_ids().is_empty());
+
+        // After a leave, the catalog has nothing of the node.
+        world.running.abort();
+        let world = with_refused_token(world.keeper, &refusing).await;
+        sleep(Duration::from_secs(1)).await;
+        let writes = || world.catalog.written.lock().unwrap().len();
+        let before = writes();
+        sleep(Duration::from_mins(5)).await;
+        assert_eq!((world.service_ids().len(), writes()), (0, before));
+        let line = world.services.synced().await.unwrap_err();
+        assert!(line.starts_with("check extra: "), "{line}");
+        assert!(line.contains("web has failed"), "{line}");
+
+        for (status, seconds, listed) in [(Health::Passing, 16, 1), (Health::Critical, 1, 0)] {
+            world
+                .services
+                .update_ttl("extra", status, "")
+                .await
+                .unwrap();
+            sleep(Duration::from_secs(seconds)).await;
+            assert_eq!(world.service_ids().len(), listed, "{status:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn service_that_the_catalog_shows_as_critical_stays_although_another_check_is_rejected() {
+    let world = World::new().await;
+    world.register(with_ttl("web")).await;
+    *world.catalog.over_quota.lock().unwrap() = Some("extra");
+    let check = json!({"Name": "extra", "ServiceID": "web", "TTL": "1h"});
+    let check = CheckDefinition::read(Loose::new(check).unwrap()).unwrap();
+    world.services.register_check(check).await.unwrap();
+    world.services.synced().await.unwrap_err();
+    assert_eq!(world.service_ids(), ["web"]);
 }
 
 #[tokio::test(start_paused = true)]
