@@ -23,10 +23,10 @@ settings! {
     "limits.request_limits.mode" => rates.mode = |it| it.parse(mode), default("disabled"), reloaded;
 
     /// How many reads a second the server answers for all callers together. -1 means no limit.
-    "limits.request_limits.read_rate" => rates.read_rate = rate, default("-1"), reloaded;
+    "limits.request_limits.read_rate" => rates.read_rate = server_rate, default("-1"), reloaded;
 
     /// The same for writes.
-    "limits.request_limits.write_rate" => rates.write_rate = rate, default("-1"), reloaded;
+    "limits.request_limits.write_rate" => rates.write_rate = server_rate, default("-1"), reloaded;
 
     /// On a server: write a line to the audit log for each write and each refusal.
     "audit.enabled" => audit.enabled = is_audited, default("false");
@@ -74,6 +74,17 @@ fn rate(it: &mut Reader<'_>) -> Option<Rate> {
     }
 }
 
+fn server_rate(it: &mut Reader<'_>) -> Option<Rate> {
+    let rate = rate(it)?;
+    if it.config.rates.mode == RateMode::Disabled {
+        let key = it.setting.key;
+        it.report.warn(format!(
+            "{key} has no effect without limits.request_limits.mode = \"enforcing\""
+        ));
+    }
+    Some(rate)
+}
+
 fn mode(word: &str) -> Result<RateMode, &'static str> {
     let mut all = RateMode::ALL.into_iter();
     all.find(|it| it.as_str().eq_ignore_ascii_case(word))
@@ -90,7 +101,14 @@ fn is_audited(it: &mut Reader<'_>) -> Option<bool> {
 }
 
 fn sink(it: &mut Reader<'_>) -> Option<AuditSink> {
-    let block = it.value().filter(|_| it.config.audit.enabled)?;
+    let block = it.value()?;
+    if !it.merged.is_on("audit.enabled") {
+        it.report
+            .warn("audit.sink has no effect without audit.enabled = true");
+    }
+    if !it.config.audit.enabled {
+        return None;
+    }
     let parsed = parse_sink(&serde_json::to_value(block).unwrap_or_default());
     it.accept(block, parsed.map_err(|why| format!("is invalid: {why}")))?
 }
@@ -114,6 +132,10 @@ fn parse_sink(named: &Value) -> Result<Option<AuditSink>, Box<dyn std::error::Er
         }
     }
     let max_age = sink.duration("rotate_duration")?.filter(|it| !it.is_zero());
+    // A number without a unit counts nanoseconds, so each line would rotate an older one away.
+    if max_age.is_some_and(|it| it.as_secs() == 0) {
+        return Err("rotate_duration is below one second; give a unit, as in \"24h\"".into());
+    }
     let kept = sink.number::<usize>("rotate_max_files")?;
     let rotation = crate::telemetry::Rotation {
         max_bytes: sink.number("rotate_bytes")?.unwrap_or(default.max_bytes),

@@ -316,6 +316,9 @@ pub(super) fn company(key: &str) -> &'static [&'static str] {
         _ if key.starts_with("secure_join.secret") => &["--server"],
         "backup.url" | "snapshot_agent" => &["--server", BACKUP_KEY],
         "backup.restore_at_bootstrap" => &["--server", BACKUP_KEY, "--backup-url=gs://b"],
+        "limits.request_limits.read_rate" | "limits.request_limits.write_rate" => {
+            &["--hcl=limits { request_limits { mode = \"enforcing\" } }"]
+        }
         "audit.enabled" => &["--server"],
         "audit.sink" => &["--server", "--hcl=audit { enabled = true }"],
         "encrypt_accept" => &["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="],

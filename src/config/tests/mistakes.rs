@@ -459,3 +459,31 @@ fn empty_duration_is_refused() {
         assert!(told[0].contains("invalid duration: is empty"), "{told:?}");
     }
 }
+
+#[test]
+fn limit_or_audit_log_that_would_not_work_is_reported() {
+    for (block, wanted) in [
+        ("limits { request_limits { write_rate = 5 } }", true),
+        (
+            "limits { request_limits { mode = \"permissive\" write_rate = 5 } }",
+            false,
+        ),
+        ("audit { sink \"a\" { path = \"a\" } }", true),
+        (
+            "audit { enabled = true sink \"a\" { path = \"a\" } }",
+            false,
+        ),
+    ] {
+        let warnings = load(&["--dev", &format!("--hcl={block}")])
+            .unwrap()
+            .warnings;
+        let is_warned = warnings.concat().contains("has no effect without");
+        assert_eq!(is_warned, wanted, "{block}");
+    }
+    let no_unit = "--hcl=audit { enabled = true sink \"a\" { rotate_duration = 24 } }";
+    assert!(
+        mistakes(&["--dev", no_unit])
+            .concat()
+            .contains("give a unit")
+    );
+}
