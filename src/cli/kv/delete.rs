@@ -1,6 +1,6 @@
 //! `kv delete`.
 
-use super::{PATH, is_done, missing_key, one_key};
+use super::{PATH, is_done, is_refusal, missing_key, one_key};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::{Failure, World};
 
@@ -47,12 +47,11 @@ impl Delete {
         params.extend(self.recurse.then_some(("recurse", "")));
         let answer = is_done(client.delete(PATH, key, &params).await);
         let is_deleted = answer.map_err(|error| {
-            Failure::new(if self.recurse {
-                format!("Error! Did not delete prefix {key}: {error}")
-            } else if self.cas {
-                format!("Error! Did not delete key {key}: {error}")
+            let what = if self.recurse { "prefix" } else { "key" };
+            Failure::new(if (self.recurse || self.cas) && is_refusal(&error) {
+                format!("Error! Did not delete {what} {key}: {error}")
             } else {
-                format!("Error deleting key {key}: {error}")
+                format!("Error deleting {what} {key}: {error}")
             })
         })?;
         if !is_deleted {

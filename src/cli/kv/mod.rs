@@ -78,6 +78,18 @@ fn missing_key() -> Failure {
     Failure::new("Error! Missing KEY argument")
 }
 
+/// Whether a write that failed with this error has certainly not been applied. After a timeout or a
+/// server's error it may have been, or still be.
+const fn is_refusal(error: &ClientError) -> bool {
+    matches!(
+        error,
+        ClientError::Status {
+            status: 400..500 | 507,
+            ..
+        }
+    )
+}
+
 /// Returns whether the agent applied a write. A conditional write, such as one with `-cas`, yields
 /// false if the condition was not met.
 fn is_done(answer: Result<Got, ClientError>) -> Result<bool, ClientError> {

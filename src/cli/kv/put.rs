@@ -1,6 +1,6 @@
 //! `kv put`.
 
-use super::{PATH, is_done, missing_key, read_data, too_many, without_slash};
+use super::{PATH, is_done, is_refusal, missing_key, read_data, too_many, without_slash};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::{Failure, World};
 use crate::config::WRITE_BYTES_MAX;
@@ -92,7 +92,7 @@ impl Put {
         params.extend(locking.map(|verb| (verb, session)));
         let answer = client.put(PATH, key, &params, value.into()).await;
         let is_written = is_done(answer).map_err(|error| {
-            Failure::new(if self.cas {
+            Failure::new(if self.cas && is_refusal(&error) {
                 format!("Error! Did not write to {key}: {error}")
             } else {
                 format!("Error! Failed writing data: {error}")

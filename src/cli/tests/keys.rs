@@ -230,3 +230,19 @@ async fn invalid_or_failed_delete_prints_reason() {
     let stderr = "Error! Did not delete key a: CAS failed\n";
     assert_eq!(run(&agent, &args).await, failed(stderr));
 }
+
+#[tokio::test]
+async fn write_that_may_still_be_applied_is_not_called_undone() {
+    let served = serve_fake().await;
+    served.node.fail(NodeError::Failed("timed out".to_owned()));
+    for (args, stderr) in [
+        (&["delete", "-recurse", "a"][..], "Error deleting prefix a"),
+        (&["put", "-cas", "a", "x"], "Error! Failed writing data"),
+    ] {
+        let stderr = format!("{stderr}: Unexpected response code: 500 (timed out)\n");
+        assert_eq!(
+            run(&served, &[&["kv"], args].concat()).await,
+            failed(&stderr)
+        );
+    }
+}
