@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
 use super::audit::Outcome;
-use super::limits::{Limiter, LinkQueues, Sender, Turns};
+use super::limits::{Limiter, LinkQueues, Pace, Sender, Turns};
 use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -59,6 +59,7 @@ pub(crate) struct Local {
     session_ttl_min: Duration,
     pub(in crate::agent::route) limiter: Arc<Limiter>,
     pub(super) turns: Arc<Turns>,
+    pub(super) pace: Arc<Pace>,
     pub(in crate::agent::route) links: Arc<LinkQueues>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
@@ -124,6 +125,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             limiter: Arc::default(),
             turns: Arc::default(),
+            pace: Arc::default(),
             links: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config

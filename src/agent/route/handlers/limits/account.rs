@@ -35,6 +35,10 @@ impl Local {
     }
 
     /// A request counts at the server that answers it, not at one that passes it on.
+    fn answers(&self, request: &Request) -> bool {
+        request.is_stale() || self.is_leader()
+    }
+
     pub(in crate::agent::route) fn check_rates(
         &self,
         sender: Sender<'_>,
@@ -44,8 +48,7 @@ impl Local {
         if !self.limiter.has_rates(state.limits()) {
             return Ok(());
         }
-        let is_answered_here = request.is_stale() || self.is_leader();
-        let Some(class) = Class::of(request).filter(|_| is_answered_here) else {
+        let Some(class) = Class::of(request).filter(|_| self.answers(request)) else {
             return Ok(());
         };
         self.limiter
@@ -53,15 +56,23 @@ impl Local {
             .map_err(failed)
     }
 
-    /// Lets other callers go first while this one has many writes in progress. Hold the result until
-    /// the request is answered.
+    /// Lets other callers go first while this one reads very often, or has many writes in progress.
+    /// Hold the result until the request is answered.
     pub(in crate::agent::route) async fn turn(
         &self,
         sender: Sender<'_>,
         request: &Request,
     ) -> Turn<'_> {
-        let (Request::Write(command), Some(Class::Write)) = (request, Class::of(request)) else {
-            return Ok(None);
+        let command = match (request, Class::of(request)) {
+            (Request::Write(command), Some(Class::Write)) => command,
+            // One write can wake thousands of a caller's blocking queries, which all return at once.
+            (_, Some(Class::Read)) if !is_blocking(request) && self.answers(request) => {
+                if let Some(at) = self.pace.begin_at(sender)? {
+                    Box::pin(tokio::time::sleep_until(at)).await;
+                }
+                return Ok(None);
+            }
+            _ => return Ok(None),
         };
         let rows = self.state().rows_written(command, VERY_LARGE_ROWS);
         if rows >= VERY_LARGE_ROWS {
@@ -137,5 +148,13 @@ impl Local {
             ..Caller::default()
         };
         self.writes.callers.count(token, node, &counts);
+    }
+}
+
+fn is_blocking(request: &Request) -> bool {
+    match request {
+        Request::Select(it) => it.min_index.is_some(),
+        Request::Read(it) => it.min_index.is_some(),
+        _ => false,
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use super::turns::{QUEUES, WAIT_MAX, queue_of};
+use super::queues::{QUEUES, WAIT_MAX, queue_of};
 use crate::acl::Secret;
 use crate::agent::protocol::Request;
 use crate::agent::protocol::wan::{Part, WanRequest};

@@ -7,7 +7,6 @@
 //! Writes that have waited begin in rounds. If each began as soon as another had ended, they would
 //! reach raft one by one, and their many small syncs would use up the disks and CPUs instead.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -15,11 +14,10 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Sender;
+use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
 use crate::api::{NodeError, overloaded};
 use crate::host::lock;
 
-/// Callers are hashed to this many queues, so nothing grows with their number or needs removing.
-pub(super) const QUEUES: usize = 1_024;
 /// How much work a caller may have in progress, in units of one small write.
 const WORK_MAX: usize = 32;
 /// The time between two rounds: longer than a write takes on a fast disk, so the servers get a pause.
@@ -28,16 +26,9 @@ const ROUND: Duration = Duration::from_millis(4);
 /// smaller write it ends proportionally sooner, because such writes delay others little, and the
 /// limit can halve their rate.
 const ALONE_AFTER: Duration = Duration::from_secs(1);
-/// Less than `rpc_hold_timeout`, so that a client agent gets the refusal before it gives up.
-pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// Counts a write as in progress until it is dropped.
 pub(in crate::agent::route) type Turn<'a> = Result<Option<SemaphorePermit<'a>>, NodeError>;
-
-pub(super) fn queue_of(caller: impl Hash) -> usize {
-    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(caller);
-    usize::try_from(hash >> 32).unwrap_or_default() % QUEUES
-}
 
 fn permits(work: usize) -> u32 {
     u32::try_from(work.clamp(1, WORK_MAX)).unwrap_or(1)
@@ -47,25 +38,16 @@ fn permits(work: usize) -> u32 {
 #[derive(Debug)]
 pub(in crate::agent::route) struct Turns {
     queues: Vec<Semaphore>,
-    latest: Mutex<Option<Latest>>,
+    writers: Arrivals,
     /// When the latest round began, or the next one will.
     round: Mutex<Instant>,
-}
-
-/// The latest write.
-#[derive(Debug, Clone, Copy)]
-struct Latest {
-    queue: usize,
-    at: Instant,
-    /// When the latest write for any other queue came.
-    other_at: Option<Instant>,
 }
 
 impl Default for Turns {
     fn default() -> Self {
         Self {
             queues: (0..QUEUES).map(|_| Semaphore::new(WORK_MAX)).collect(),
-            latest: Mutex::default(),
+            writers: Arrivals::default(),
             round: Instant::now().into(),
         }
     }
@@ -76,7 +58,7 @@ impl Turns {
     /// `work` is called only if another caller has written lately.
     pub(super) async fn turn(&self, sender: Sender<'_>, work: impl FnOnce() -> usize) -> Turn<'_> {
         let own = queue_of(sender);
-        let alone_for = self.note_write(own);
+        let alone_for = self.writers.note(own, Instant::now());
         if alone_for >= ALONE_AFTER {
             return Ok(None);
         }
@@ -90,7 +72,7 @@ impl Turns {
     /// Waits until the sender has no other counted write in progress, even if it is alone.
     pub(super) async fn whole_turn(&self, sender: Sender<'_>) -> Turn<'_> {
         let own = queue_of(sender);
-        self.note_write(own);
+        self.writers.note(own, Instant::now());
         self.wait(own, WORK_MAX).await
     }
 
@@ -114,24 +96,6 @@ impl Turns {
             *round = now.max(*round + ROUND);
         }
         *round
-    }
-
-    /// Returns how long ago the latest write for another queue came.
-    fn note_write(&self, queue: usize) -> Duration {
-        let (at, mut latest) = (Instant::now(), lock(&self.latest));
-        let other_at = latest.and_then(|it| {
-            if it.queue == queue {
-                it.other_at
-            } else {
-                Some(it.at)
-            }
-        });
-        *latest = Some(Latest {
-            queue,
-            at,
-            other_at,
-        });
-        other_at.map_or(Duration::MAX, |it| at.saturating_duration_since(it))
     }
 }
 

@@ -1,0 +1,90 @@
+//! Keeps a greedy caller's reads from taking all of a server's CPU time.
+//!
+//! A small read is answered at once, so there is no work in progress that could be bounded. The
+//! others wait for a core instead. So while several callers read, each gets a bounded rate.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Sender;
+use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
+use crate::api::{NodeError, overloaded};
+use crate::host::lock;
+
+/// The time between a caller's reads on a server with one core. A small read takes a tenth of it.
+const INTERVAL: Duration = Duration::from_micros(250);
+/// A caller may send the reads of this long at once.
+const BURST: Duration = Duration::from_millis(16);
+/// How long the limit lasts after another caller's last read.
+const ALONE_AFTER: Duration = Duration::from_millis(30);
+
+/// The pace of each caller's reads at one server.
+#[derive(Debug)]
+pub(in crate::agent::route) struct Pace {
+    interval: Duration,
+    readers: Arrivals,
+    /// For each queue, when its reads so far would have been done at the allowed rate.
+    done_at: Vec<Mutex<Instant>>,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        Self::with_cores(u32::try_from(cores).unwrap_or(u32::MAX))
+    }
+}
+
+impl Pace {
+    fn with_cores(cores: u32) -> Self {
+        let now = Instant::now();
+        Self {
+            interval: INTERVAL / cores,
+            readers: Arrivals::default(),
+            done_at: (0..QUEUES).map(|_| Mutex::new(now)).collect(),
+        }
+    }
+
+    /// When a read of this sender may begin; `None` if at once.
+    pub(super) fn begin_at(&self, sender: Sender<'_>) -> Result<Option<Instant>, NodeError> {
+        let (own, now) = (queue_of(sender), Instant::now());
+        let is_alone = self.readers.note(own, now) >= ALONE_AFTER;
+        let Some(mut done_at) = self.done_at.get(own).filter(|_| !is_alone).map(lock) else {
+            return Ok(None);
+        };
+        let wait = done_at.saturating_duration_since(now + BURST);
+        if wait > WAIT_MAX {
+            return Err(overloaded("too many reads of this caller are waiting"));
+        }
+        *done_at = now.max(*done_at) + self.interval;
+        Ok((!wait.is_zero()).then(|| now + wait))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+    use crate::api::ErrorKind;
+
+    const GREEDY: Sender<'_> = ["a", "web1"];
+    const MODEST: Sender<'_> = ["b", "web1"];
+
+    #[tokio::test(start_paused = true)]
+    async fn greedy_reader_is_paced_only_while_another_caller_reads() {
+        let (pace, start) = (Pace::with_cores(2), Instant::now());
+        let last_of = |reads| (0..reads).map(|_| pace.begin_at(GREEDY)).last().unwrap();
+        assert_eq!(last_of(100_000), Ok(None));
+
+        assert_eq!(pace.begin_at(MODEST), Ok(None));
+        assert_eq!(last_of(129), Ok(None));
+        assert_eq!(last_of(8_000), Ok(Some(start + Duration::from_secs(1))));
+        assert_eq!(last_of(25_000).unwrap_err().kind(), ErrorKind::Overloaded);
+        assert_eq!(pace.begin_at(MODEST), Ok(None));
+
+        advance(ALONE_AFTER).await;
+        assert_eq!(last_of(1), Ok(None));
+    }
+}
