@@ -1,8 +1,8 @@
 //! Does for each request what depends on its sender: limits its rate, makes it wait for its
 //! turn, counts it, and audits it.
 
+use super::fairness::Turn;
 use super::rates::{Class, Work};
-use super::turns::Turn;
 use super::{ENROLLED_ELSEWHERE, Sender};
 use crate::acl::{ApiCaller, Authorizer, Pass};
 use crate::agent::protocol::{Payload, Request, Response};

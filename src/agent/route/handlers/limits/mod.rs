@@ -2,25 +2,20 @@
 
 mod account;
 mod callers;
+mod fairness;
 mod filling;
 mod growth;
-mod link;
 mod memory;
-mod pace;
-mod queues;
 mod quota;
 mod rates;
 mod report;
-mod turns;
 mod watch;
 
 pub(super) use callers::Callers;
+pub(super) use fairness::{LinkQueues, Pace, Turns};
 pub(super) use growth::Additions;
-pub(super) use link::LinkQueues;
-pub(super) use pace::Pace;
 pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
-pub(super) use turns::Turns;
 pub(crate) use watch::watch;
 
 /// The accessor of a request's token, and the node whose agent has sent it.

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Sender;
 use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
+use crate::agent::route::handlers::limits::Sender;
 use crate::api::{NodeError, overloaded};
 use crate::host::lock;
 
@@ -47,7 +47,10 @@ impl Pace {
     }
 
     /// When a read of this sender may begin; `None` if at once.
-    pub(super) fn begin_at(&self, sender: Sender<'_>) -> Result<Option<Instant>, NodeError> {
+    pub(in crate::agent::route) fn begin_at(
+        &self,
+        sender: Sender<'_>,
+    ) -> Result<Option<Instant>, NodeError> {
         let (own, now) = (queue_of(sender), Instant::now());
         let is_alone = self.readers.note(own, now) >= ALONE_AFTER;
         let Some(mut done_at) = self.done_at.get(own).filter(|_| !is_alone).map(lock) else {

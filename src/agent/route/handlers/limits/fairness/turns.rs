@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::Sender;
 use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
+use crate::agent::route::handlers::limits::Sender;
 use crate::api::{NodeError, overloaded};
 use crate::host::lock;
 
@@ -56,7 +56,11 @@ impl Default for Turns {
 impl Turns {
     /// Waits until the sender may begin a write, whose work counts until the result is dropped.
     /// `work` is called only if another caller has written lately.
-    pub(super) async fn turn(&self, sender: Sender<'_>, work: impl FnOnce() -> usize) -> Turn<'_> {
+    pub(in crate::agent::route) async fn turn(
+        &self,
+        sender: Sender<'_>,
+        work: impl FnOnce() -> usize,
+    ) -> Turn<'_> {
         let own = queue_of(sender);
         let alone_for = self.writers.note(own, Instant::now());
         if alone_for >= ALONE_AFTER {
@@ -70,7 +74,7 @@ impl Turns {
     }
 
     /// Waits until the sender has no other counted write in progress, even if it is alone.
-    pub(super) async fn whole_turn(&self, sender: Sender<'_>) -> Turn<'_> {
+    pub(in crate::agent::route) async fn whole_turn(&self, sender: Sender<'_>) -> Turn<'_> {
         let own = queue_of(sender);
         self.writers.note(own, Instant::now());
         self.wait(own, WORK_MAX).await
