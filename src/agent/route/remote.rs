@@ -62,18 +62,18 @@ impl Router {
             let name: Datacenter = name.parse().ok()?;
             Some((wan, clusters, wan.pick(&name)?, name))
         });
-        let is_new = |wan: &Datacenters| wan.cluster().is_none() || wan.is_catching_up();
         let (wan, clusters, to, name) = match known {
             Some((wan, clusters, Ok(to), name)) => (wan, clusters, to, name),
             Some((wan, _, Err(cause), name)) => {
+                let text = format!("Remote DC has no server currently reachable: {cause}");
                 if let Some(via) = wan.detour(&name).filter(|_| !caller.is_detour) {
-                    return Box::pin(self.attempt_detour(via, caller, request, deadline)).await;
+                    let detour = self.attempt_detour(via, &text, caller, request, deadline);
+                    return Box::pin(detour).await;
                 }
                 series::CROSS_DC_FAILED.count();
-                let text = format!("Remote DC has no server currently reachable: {cause}");
                 return Attempt::Fatal(NodeError::Failed(text));
             }
-            None if self.datacenters().is_some_and(is_new) => {
+            None if self.datacenters().is_some_and(may_learn_more) => {
                 return Attempt::Retry(NodeError::NoLeader);
             }
             None => return Attempt::Fatal(no_path()),
@@ -128,16 +128,25 @@ impl Router {
     }
 
     /// Passes a request to a server of this cluster that still reaches the caller's datacenter.
+    /// `why` is the error of this server's own link.
     async fn attempt_detour(
         &self,
         via: SocketAddr,
+        why: &str,
         caller: &ApiCaller,
         request: &Request,
         deadline: Instant,
     ) -> Attempt {
-        tokio::select! {
+        let tried = tokio::select! {
             tried = self.send(&via, caller, request, true, deadline) => tried,
             () = self.gone(via), if !request.is_change() => Attempt::Retry(NodeError::NoLeader),
+        };
+        match tried {
+            // The error may be "No cluster leader", although both datacenters have one.
+            Attempt::Retry(error) if !error.is_limit() => Attempt::Retry(NodeError::Failed(
+                format!("{why}; no answer came through the server at {via} either"),
+            )),
+            tried => tried,
         }
     }
 
@@ -251,6 +260,11 @@ impl Router {
     ) -> futures_util::future::BoxFuture<'a, crate::api::Outcome> {
         Box::pin(self.select(caller, select))
     }
+}
+
+/// Whether this server is so new that a datacenter may exist although it has not heard of it.
+fn may_learn_more(wan: &Datacenters) -> bool {
+    wan.cluster().is_none() || wan.is_catching_up()
 }
 
 /// Refuses a request that the server at `to` is too old for.

@@ -23,7 +23,8 @@ async fn server_without_a_link_goes_through_another_and_refuses_to_forget_the_da
     let server = |n, more: &[&str]| server(&net, &world, n, more);
     let link = format!("-retry-join-wan={}", Net::addr(3));
     let _first = server(1, &["-bootstrap", "-retry-interval-wan=1s", &link]);
-    let second = server(2, &[&format!("-retry-join={}", Net::addr(1))]);
+    let hold = r#"-hcl=performance { rpc_hold_timeout = "1s" }"#;
+    let second = server(2, &[hold, &format!("-retry-join={}", Net::addr(1))]);
     let _far = server(3, &["-bootstrap", "-datacenter=dc2"]);
     let reads = || async {
         let (status, _) = second.try_get("/v1/catalog/nodes?dc=dc2").await?;
@@ -41,6 +42,10 @@ async fn server_without_a_link_goes_through_another_and_refuses_to_forget_the_da
     let words = format!("the server at {}:8300 does", Net::addr(1));
     assert!(output.stderr.contains(&words), "{output:?}");
     assert!(reads().await.is_some());
+
+    net.cut(&[&[1], &[2], &[3]]);
+    let (_, error) = second.try_get("/v1/catalog/nodes?dc=dc2").await.unwrap();
+    assert!(error.contains("Remote DC has no server"), "{error}");
 }
 
 #[tokio::test]
