@@ -50,7 +50,8 @@ impl Filling {
         let freed = local.raft.freed();
         self.observe(&mut shares, &freed, quota);
         let is_full = |it: &&Share| it.bytes > it.limit / 4 * 3;
-        let full = shares.iter().find(is_full);
+        let is_large = |it: &Share| it.bytes > total / 8;
+        let full = shares.iter().filter(is_full).min_by_key(|it| !is_large(it));
         let warning = full.map(|it| nearly_full(*it, local));
         warnings.set(WarningCode::StateNearlyFull, warning);
         if full.is_none() {
@@ -61,10 +62,14 @@ impl Filling {
         {
             self.remember(report.additions, freed);
             // A part that grows takes room from the others, so it need not be the one that is full.
-            let mut causes = shares.iter().filter(|it| {
-                it.bytes > total / 8 || (is_full(it) && it.bytes > heavy_bytes(quota) / 2)
-            });
-            let warning = causes.find_map(|it| filled_by(it, &self.additions.0, &report.prefixes));
+            let mut causes = shares
+                .iter()
+                .filter(|it| is_large(it) || (is_full(it) && it.bytes > heavy_bytes(quota) / 2));
+            // Otherwise the advice would be to delete keys that have not filled the state.
+            let largest = shares.iter().max_by_key(|it| it.bytes).map(|it| it.part);
+            let prefixes = (largest == Some(Part::Keys)).then_some(report.prefixes);
+            let prefixes = prefixes.unwrap_or_default();
+            let warning = causes.find_map(|it| filled_by(it, &self.additions.0, &prefixes));
             warnings.set(WarningCode::StateFilledBy, warning);
         }
     }
