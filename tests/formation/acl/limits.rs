@@ -135,8 +135,8 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
     let world = World::new();
     let server = server(&world, "deny").await;
     let greedy = Token::create(&server, "key_prefix app/ write").await;
-    put(&server, "operator/limits", json!({"Quota": 1 << 20})).await;
-    // This writes twice as much as the quota lets the flood write.
+    put(&server, "operator/limits", json!({"Quota": 16 << 20})).await;
+    // This writes eight times as much as makes a token heavy.
     for _ in 0..64 {
         put(&server, "kv/status", json!("x".repeat(32 << 10))).await;
     }

@@ -7,13 +7,13 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use super::limits::{Additions, Callers, Quota, Sender};
+use super::limits::{Additions, Callers, Quota, Sender, Standing};
 use super::reads::{Rejection, barrier, failed};
 use crate::agent::protocol::{Response, upgrade};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
-use crate::state::quota::{ByPart, Writer};
+use crate::state::quota::Writer;
 use crate::state::{Applied, Command, KvVerb, TxnOp};
 use crate::types::{MemberStatus, short_list};
 
@@ -65,9 +65,9 @@ impl Writes {
         if self.raft.role() == ServerState::Follower {
             return Response::NotLeader;
         }
-        let writer = |quota| match sender {
-            Some(sender) => self.additions.writer(sender, quota),
-            None => ByPart::new(|_| Writer::Modest),
+        let standing = |quota| match sender {
+            Some(sender) => self.additions.standing(sender, quota),
+            None => Standing::new(Writer::Modest),
         };
         if !command.locks().is_empty() {
             let quota = self.quota.of(&self.raft.shared_state());
@@ -85,7 +85,7 @@ impl Writes {
         }
         match self
             .quota
-            .admit(self.raft.shared_state(), command, writer)
+            .admit(self.raft.shared_state(), command, standing)
             .await
         {
             Ok(_pending) => self.commit(command, sender).await,

@@ -26,6 +26,23 @@ pub(super) fn heavy_bytes(quota: usize) -> usize {
     (quota / 1_024).max(256 << 10)
 }
 
+/// What the quota needs to know about a token at a node, in each part.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::agent::route) struct Standing {
+    pub(super) writer: ByPart<Writer>,
+    /// What it has lately added through that node.
+    pub(super) recent: ByPart<usize>,
+}
+
+impl Standing {
+    pub(in crate::agent::route) fn new(writer: Writer) -> Self {
+        Self {
+            writer: ByPart::new(|_| writer),
+            recent: ByPart::default(),
+        }
+    }
+}
+
 /// What the tokens have added while this server has led. A token has one row for all its nodes, and
 /// one for each node.
 #[derive(Debug, Default)]
@@ -136,21 +153,18 @@ impl Additions {
     }
 
     /// Judges a token at a node in each part.
-    pub(in crate::agent::route) fn writer(
-        &self,
-        sender: Sender<'_>,
-        quota: usize,
-    ) -> ByPart<Writer> {
+    pub(in crate::agent::route) fn standing(&self, sender: Sender<'_>, quota: usize) -> Standing {
         let mut rows = lock(&self.rows);
-        let [anywhere, here] = self.keys(sender).map(|key| {
+        let [(anywhere, _), (here, recent)] = self.keys(sender).map(|key| {
             let row = rows.get_mut(&key);
-            row.map_or_else(ByPart::default, |row| row.is_heavy(quota))
+            row.map_or_else(Default::default, |row| (row.is_heavy(quota), row.recent))
         });
-        ByPart::new(|part| match (anywhere[part], here[part]) {
+        let writer = ByPart::new(|part| match (anywhere[part], here[part]) {
             (true, true) => Writer::Heavy,
             (true, false) => Writer::HeavyElsewhere,
             (false, _) => Writer::Modest,
-        })
+        });
+        Standing { writer, recent }
     }
 
     /// What is certainly left of each token's data, now that `freed` bytes have been freed in all.
@@ -231,7 +245,7 @@ mod tests {
         let (additions, much) = (Additions::default(), heavy_bytes(0).cast_signed());
         additions.count(["a", "web1"], &growth(Part::Catalog, much, 0));
         additions.count(["a", "web2"], &growth(Part::Catalog, much / 2, 0));
-        let judged = |node| additions.writer(["a", node], 0)[Part::Catalog];
+        let judged = |node| additions.standing(["a", node], 0).writer[Part::Catalog];
         assert_eq!(judged("web1"), Writer::Heavy);
         assert_eq!(["web2", "web3"].map(judged), [Writer::HeavyElsewhere; 2]);
         additions.count(["a", "web2"], &growth(Part::Catalog, much / 2, 0));
@@ -242,7 +256,7 @@ mod tests {
     async fn token_is_heavy_where_it_has_added_much_and_while_it_is_refused() {
         let (additions, sender) = (Additions::default(), ["a", "web1"]);
         let heavy = || {
-            let writer = additions.writer(sender, 0);
+            let writer = additions.standing(sender, 0).writer;
             let parts = Part::ALL.into_iter();
             parts.filter(|it| writer[*it] != Writer::Modest).count()
         };

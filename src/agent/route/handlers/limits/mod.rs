@@ -13,7 +13,7 @@ mod watch;
 
 pub(super) use callers::Callers;
 pub(super) use fairness::{LinkQueues, Pace, Turns};
-pub(super) use growth::Additions;
+pub(super) use growth::{Additions, Standing};
 pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
 pub(crate) use watch::watch;

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use super::growth::Standing;
 use super::memory::MEMORY_PER_QUOTA;
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::host::lock;
@@ -16,8 +17,9 @@ use crate::types::bytes;
 const RESERVE_DIVISOR: usize = 16;
 /// With its indexes, no command adds more to the state than this many times its own size.
 const GROWTH_MAX: usize = 8;
-/// Larger commands count before they are applied, because many at once could add up to the quota.
-const LARGE_BYTES: usize = 16 << 10;
+/// Beyond the limit for heavy writers, one sender may take this part of the room that is left. A new
+/// leader takes a loop for a modest sender, so a fixed amount for each would add up to all of it.
+const SHARE_DIVISOR: usize = 8;
 
 /// The quota at one server.
 #[derive(Debug)]
@@ -28,8 +30,7 @@ pub(in crate::agent::route) struct Quota {
     pub(super) memory: AtomicUsize,
     /// The smallest server, which may be down.
     pub(super) smallest: Mutex<Option<SmallServer>>,
-    /// The bytes of the large commands that were admitted, and are not applied yet.
-    pending: AtomicUsize,
+    in_flight: Arc<Mutex<InFlight>>,
     ceiling: Mutex<Ceiling>,
     workers: Workers,
 }
@@ -50,12 +51,29 @@ struct Reserve {
     records: usize,
 }
 
-/// Counts a command as pending until it is dropped.
-pub(in crate::agent::route) struct Pending<'a>(&'a AtomicUsize, usize);
+/// The commands that were admitted, and are not applied yet.
+#[derive(Debug, Default)]
+struct InFlight {
+    /// Their sizes, or near the limit what they add.
+    bytes: usize,
+    /// What they add beyond the limit for heavy writers.
+    beyond: ByPart<usize>,
+}
 
-impl Drop for Pending<'_> {
+impl InFlight {
+    /// Changes each number by that of `own`.
+    fn change(&mut self, own: &Self, by: fn(usize, usize) -> usize) {
+        self.bytes = by(self.bytes, own.bytes);
+        self.beyond = ByPart::new(|it| by(self.beyond[it], own.beyond[it]));
+    }
+}
+
+/// Counts a command as in flight until it is dropped.
+pub(in crate::agent::route) struct Pending(Arc<Mutex<InFlight>>, InFlight);
+
+impl Drop for Pending {
     fn drop(&mut self) {
-        self.0.fetch_sub(self.1, Ordering::Relaxed);
+        lock(&self.0).change(&self.1, usize::saturating_sub);
     }
 }
 
@@ -65,7 +83,7 @@ impl Quota {
             own_memory: memory,
             memory: memory.into(),
             smallest: Mutex::default(),
-            pending: AtomicUsize::default(),
+            in_flight: Arc::default(),
             ceiling: Mutex::default(),
             workers,
         }
@@ -80,27 +98,36 @@ impl Quota {
     }
 
     /// Checks that there is room for a command. Hold the result until the command is applied.
-    /// `writer` judges the sender by the quota, and is called only near the limit.
+    /// `standing` judges the sender by the quota, and is called only near the limit.
     pub(in crate::agent::route) async fn admit(
         &self,
         state: Arc<State>,
         command: &Command,
-        writer: impl FnOnce(usize) -> ByPart<Writer>,
-    ) -> Result<Option<Pending<'_>>, NodeError> {
+        standing: impl FnOnce(usize) -> Standing,
+    ) -> Result<Option<Pending>, NodeError> {
         if !command.counts_towards_quota() {
             return Ok(None);
         }
         let (size, quota) = (memory_of(command), self.of(&state));
-        let (mut own, mut others) = (None, 0);
-        if size > LARGE_BYTES {
-            others = self.pending.fetch_add(size, Ordering::Relaxed);
-            own = Some(Pending(&self.pending, size));
+        let room = Writer::Heavy.limit(Part::Keys, quota, 0);
+        if let Some(pending) = self.admit_unmeasured(size, room.saturating_sub(state.bytes())) {
+            return Ok(Some(pending));
         }
-        if state.bytes() + (others + size) * GROWTH_MAX > Writer::Heavy.limit(Part::Keys, quota, 0)
-        {
-            Box::pin(self.try_out(state, command, writer(quota), others)).await?;
-        }
-        Ok(own)
+        let tried = Box::pin(self.try_out(state, command, standing(quota)));
+        tried.await.map(Some)
+    }
+
+    /// Admits a command of this size if it certainly fits into `room`.
+    fn admit_unmeasured(&self, size: usize, room: usize) -> Option<Pending> {
+        let mut all = lock(&self.in_flight);
+        ((all.bytes + size) * GROWTH_MAX <= room).then(|| {
+            let own = InFlight {
+                bytes: size,
+                ..InFlight::default()
+            };
+            all.change(&own, usize::saturating_add);
+            Pending(Arc::clone(&self.in_flight), own)
+        })
     }
 
     /// Near the limit, applies the command to a copy of the state to see what it adds.
@@ -108,26 +135,38 @@ impl Quota {
         &self,
         state: Arc<State>,
         command: &Command,
-        writers: ByPart<Writer>,
-        pending: usize,
-    ) -> Result<(), NodeError> {
+        sender: Standing,
+    ) -> Result<Pending, NodeError> {
         let (quota, command) = (self.of(&state), command.clone());
-        let ceiling = self.ceiling(&state, quota);
+        let (ceiling, in_flight) = (self.ceiling(&state, quota), Arc::clone(&self.in_flight));
         let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
         let judge = move || {
             let after = state.after(&command);
             let (before, sizes) = (state.sizes(), after.sizes());
-            let grown = Part::ALL.into_iter().filter(|it| sizes[*it] > before[*it]);
-            let writer = grown.map(|it| writers[it]).min().unwrap_or(Writer::Modest);
+            let added = ByPart::new(|it| sizes[it].saturating_sub(before[it]));
+            let grown = Part::ALL.into_iter().filter(|it| added[*it] > 0);
+            let writers = grown.clone().map(|it| sender.writer[it]);
+            let writer = writers.min().unwrap_or(Writer::Modest);
             let Reserve { urgent, records } = Reserve::new(ceiling, quota, writer);
-            let outgrown = |writer| state.outgrown(&after, quota, writer, pending);
-            let has_reserve = || after.bytes() <= urgent || outgrown(Writer::Urgent).is_none();
-            match outgrown(writer) {
-                Some(_) if state.is_urgent(&command, &after) && has_reserve() => Ok(()),
-                Some(full) if full.part.holds_records() && after.bytes() <= records => Ok(()),
-                Some(full) => Err(exceeded(full, quota, &state)),
-                None => Ok(()),
+            let mut all = lock(&in_flight);
+            let taken = grown.map(|it| sender.recent[it] + all.beyond[it] + added[it]);
+            let left_to_others = taken.max().unwrap_or(0) * (SHARE_DIVISOR - 1);
+            let outgrown = |writer, more| state.outgrown(&after, quota, writer, all.bytes + more);
+            let has_reserve = || after.bytes() <= urgent || outgrown(Writer::Urgent, 0).is_none();
+            let beyond = outgrown(Writer::Heavy, 0);
+            match beyond.filter(|_| outgrown(writer, left_to_others).is_some()) {
+                Some(_) if state.is_urgent(&command, &after) && has_reserve() => {}
+                Some(full) if full.part.holds_records() && after.bytes() <= records => {}
+                Some(full) => return Err(exceeded(full, added[full.part], quota, &state)),
+                None => {}
             }
+            let own = InFlight {
+                bytes: added.sum(),
+                beyond: beyond.map_or_else(ByPart::default, |_| added),
+            };
+            all.change(&own, usize::saturating_add);
+            drop(all);
+            Ok(Pending(in_flight, own))
         };
         self.workers.run(work, judge).await
     }
@@ -160,17 +199,17 @@ impl Reserve {
     }
 }
 
-fn exceeded(full: Share, quota: usize, state: &State) -> NodeError {
+fn exceeded(full: Share, added: usize, quota: usize, state: &State) -> NodeError {
     let cause = if state.limits().lowered_for().is_some() {
         ", which is so low because one server has less memory than the others"
     } else {
         ""
     };
-    let [used, limit, quota] = [full.bytes, full.limit, quota].map(bytes::format);
+    let [used, limit, added, quota] = [full.bytes, full.limit, added, quota].map(bytes::format);
     ErrorKind::QuotaExceeded.error(&format!(
-        ": {} take {used}, and may take {limit} of the quota of {quota}{cause}. Delete some, or \
-         raise the quota with `quorate operator limits set -quota=SIZE`; `quorate operator limits \
-         show` names the heaviest callers",
+        ": {} take {used}, and may take {limit} of the quota of {quota}{cause}; {added} more do not \
+         fit. Delete some, or raise the quota with `quorate operator limits set -quota=SIZE`; \
+         `quorate operator limits show` names the heaviest callers",
         full.part.as_str()
     ))
 }
@@ -191,7 +230,7 @@ mod tests {
         };
         let mut state = after(&[set("a", &"x".repeat(2 << 20), None), node(0, 200_000)]);
         let admits = async |state: &State, command: &Command, writer| {
-            let writer = |_| ByPart::new(|_| writer);
+            let writer = |_| Standing::new(writer);
             let admitted = quota.admit(state.clone().into(), command, writer).await;
             admitted.is_ok()
         };
@@ -215,7 +254,7 @@ mod tests {
             on_node("a", None, vec![check])
         };
         let admits = async |state: &State, command: &Command, writer| {
-            let writer = |_| ByPart::new(|_| writer);
+            let writer = |_| Standing::new(writer);
             let admitted = quota.admit(state.clone().into(), command, writer).await;
             admitted.is_ok()
         };
@@ -228,5 +267,35 @@ mod tests {
         assert!(state.bytes() > Writer::Modest.limit(Part::Catalog, 1 << 20, 0));
         assert!(admits(&state, &set("a", "b", None), Writer::Heavy).await);
         assert!(admits(&state, &health(399, 4_000), Writer::Modest).await);
+    }
+
+    #[tokio::test]
+    async fn loop_that_each_new_leader_takes_for_modest_leaves_room_for_the_others() {
+        let mut state = after(&[set("full", &"x".repeat(8 << 20), None)]);
+        for leader in 0..20 {
+            let quota = Quota::new((10 << 20) * MEMORY_PER_QUOTA, Workers::default());
+            let sender = Standing::new(Writer::Modest);
+            // All writes of the loop are in flight at once.
+            let (before, mut admitted) = (Arc::new(state.clone()), Vec::new());
+            for n in 0..200 {
+                let command = set(
+                    &format!("{leader}/{n}"),
+                    &"x".repeat(100_000 >> (n / 20)),
+                    None,
+                );
+                let pending = quota.admit(Arc::clone(&before), &command, |_| sender).await;
+                admitted.push(pending.inspect(|_| state = state.after(&command)));
+            }
+            drop(admitted);
+            let (other, key) = (Standing::new(Writer::Modest), set("other", "x", None));
+            let admitting = quota.admit(state.clone().into(), &key, |_| other);
+            assert!(admitting.await.is_ok());
+        }
+        assert!(state.bytes() > (8 << 20) + (512 << 10));
+
+        let quota = Quota::new((10 << 20) * MEMORY_PER_QUOTA, Workers::default());
+        let (mut sender, key) = (Standing::new(Writer::Modest), set("more", "x", None));
+        sender.recent[Part::Keys] = 64 << 10;
+        assert!(quota.admit(state.into(), &key, |_| sender).await.is_err());
     }
 }
