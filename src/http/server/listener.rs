@@ -92,15 +92,6 @@ impl Listener {
 }
 
 impl Connection {
-    /// Tries to write a short message without blocking, and ignores errors. This is meant for a
-    /// newly accepted connection, because its send buffer is still empty.
-    pub(in crate::http) fn try_send(&self, message: &[u8]) {
-        drop(match self {
-            Self::Tcp(stream) => stream.try_write(message),
-            Self::Unix(stream) => stream.try_write(message),
-        });
-    }
-
     pub(in crate::http) fn into_stream(self) -> Stream {
         match self {
             Self::Tcp(stream) => Box::new(WriteTimeout::new(stream)),

@@ -21,7 +21,7 @@ pub(super) mod rules;
 mod slots;
 mod timer;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -35,6 +35,7 @@ use futures_util::future::{Either, ready};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -48,7 +49,7 @@ use crate::http::server::endpoint::{Context, NodeFor};
 use crate::http::server::listener::{Connection, Listener, Origin};
 use crate::tls::Tls;
 use crate::why::Warning;
-use slots::{SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
+use slots::{Exceeded, SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
 use timer::HeaderTimer;
 
 /// Maximum size of the request line and headers in bytes; enough for a long percent-encoded key.
@@ -164,6 +165,7 @@ impl Api {
     /// closed.
     async fn accept(&self, listener: &Listener, connections: &mut JoinSet<()>) {
         let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
+        let mut spare_tasks = VecDeque::new();
         loop {
             let accepted = tokio::select! {
                 Some(ended) = connections.join_next() => {
@@ -183,27 +185,24 @@ impl Api {
                 }
             };
             let slot = self.slots.take(origin);
-            if slot.as_ref().is_none_or(|slot| slot.is_spare)
+            if slot.as_ref().is_none_or(|slot| slot.spare.is_some())
                 && let Some(count) = over_limit.tell()
             {
                 let (addr, limit) = (origin.0.map(tracing::field::display), &self.slots.limit);
                 warn!(addr, count, %limit, "http connections rejected: limit reached");
             }
             let Some(slot) = slot else { continue };
-            let is_spare = slot.is_spare;
-            let is_plain = listener.tls().is_none();
-            let Some(permits) = self.admit(slot, &connection, origin, is_plain) else {
-                continue;
-            };
+            let permits = self.admit(slot, origin);
             let (api, tls) = (self.clone(), listener.tls().cloned());
-            if is_spare {
-                let serving = api.serve_connection(connection, tls, origin, true);
+            if let spare @ Some(_) = permits.0.spare {
+                let serving = api.serve_connection(connection, tls, origin, spare);
                 let serving = tokio::time::timeout(SPARE_TIMEOUT, serving);
-                connections.spawn(serving.map(move |_done_or_late| drop(permits)));
+                let task = connections.spawn(serving.map(move |_done_or_late| drop(permits)));
+                self.slots.add_spare(&mut spare_tasks, task);
                 continue;
             }
             connections.spawn(async move {
-                api.serve_connection(connection, tls, origin, false).await;
+                api.serve_connection(connection, tls, origin, None).await;
                 drop(permits);
             });
         }
@@ -215,7 +214,7 @@ impl Api {
         connection: Connection,
         tls: Option<Tls>,
         origin: Origin,
-        is_spare: bool,
+        spare: Option<Exceeded>,
     ) {
         let stream = match tls {
             None => Some(connection.into_stream()),
@@ -227,45 +226,42 @@ impl Api {
             }
         };
         if let Some(mut stream) = stream
-            && self.serve_http(&mut stream, origin, is_spare).await
+            && self.serve_http(&mut stream, origin, spare).await
         {
             Box::pin(self.stopping.run_until_cancelled(drain(&mut stream))).await;
         }
     }
 
     /// Checks a new connection against the per-client connection limit. Returns the permits that
-    /// must be held while the connection is served, or `None` if the client has too many
-    /// connections. Unix socket clients have no IP address and are exempt.
-    fn admit(
-        &self,
-        slot: Slot,
-        connection: &Connection,
-        origin: Origin,
-        is_plain: bool,
-    ) -> Option<(Slot, Option<ClientPermit>)> {
+    /// must be held while the connection is served. Beyond the limit, the connection is a spare one.
+    /// Unix socket clients have no IP address and are exempt.
+    fn admit(&self, mut slot: Slot, origin: Origin) -> (Slot, Option<ClientPermit>) {
         let Some(client) = origin.0 else {
-            return Some((slot, None));
+            return (slot, None);
         };
         let max = self.context.node.http().max_conns_per_client;
-        let Some(permit) = Clients::try_acquire(&self.clients, client, max) else {
-            debug!(addr = %client, "http connection rejected: per-client limit reached");
-            self.slots.refusals.send_replace(Some(Warning::new(
-                format!("a client has reached its limit of {max} connections to the HTTP API"),
-                "Find it (`ss -tnp`), or raise `limits.http_max_conns_per_client` and reload.",
-            )));
-            if is_plain {
-                connection.try_send(TOO_MANY);
-            }
-            return None;
-        };
-        Some((slot, Some(permit)))
+        if let permit @ Some(_) = Clients::try_acquire(&self.clients, client, max) {
+            return (slot, permit);
+        }
+        debug!(addr = %client, "http connection rejected: per-client limit reached");
+        self.slots.refusals.send_replace(Some(Warning::new(
+            format!("a client has reached its limit of {max} connections to the HTTP API"),
+            "Find it (`ss -tnp`), or raise `limits.http_max_conns_per_client` and reload.",
+        )));
+        slot.spare.get_or_insert(Exceeded::PerAddress);
+        (slot, None)
     }
 
     /// Serves HTTP requests on an established stream. Returns whether the client may have a last
     /// response to read.
-    async fn serve_http(&self, stream: &mut Stream, origin: Origin, is_spare: bool) -> bool {
+    async fn serve_http(
+        &self,
+        stream: &mut Stream,
+        origin: Origin,
+        spare: Option<Exceeded>,
+    ) -> bool {
         let mut builder = Builder::new();
-        if is_spare {
+        if spare.is_some() {
             builder
                 .keep_alive(false)
                 .header_read_timeout(SPARE_HEADER_TIMEOUT);
@@ -278,23 +274,30 @@ impl Api {
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
-            let answer = match is_spare.then(|| self.slots.refuse(&request)).flatten() {
+            let answer = match spare.and_then(|it| self.slots.refuse(it, &request)) {
                 Some(refusal) => Either::Left(ready(refusal.into_response())),
                 None => Either::Right(self.context.answer(request.map(Body::new), origin)),
             };
             answer.map(announce_close).never_error()
         });
-        let stream = TokioIo::new(escape::Escaping::new(stream));
-        let mut connection = pin!(builder.serve_connection(stream, service));
-        // Each poll locks the token, so connections do not share one.
-        let stopping = self.stopping.child_token();
-        let ended = tokio::select! {
-            ended = connection.as_mut() => ended,
-            () = stopping.cancelled() => {
-                connection.as_mut().graceful_shutdown();
-                connection.await
+        let ended = {
+            let stream = TokioIo::new(escape::Escaping::new(&mut *stream));
+            let mut connection = pin!(builder.serve_connection(stream, service));
+            // Each poll locks the token, so connections do not share one.
+            let stopping = self.stopping.child_token();
+            tokio::select! {
+                ended = connection.as_mut() => ended,
+                () = stopping.cancelled() => {
+                    connection.as_mut().graceful_shutdown();
+                    connection.await
+                }
             }
         };
+        if spare == Some(Exceeded::PerAddress)
+            && ended.as_ref().is_err_and(hyper::Error::is_timeout)
+        {
+            return stream.write_all(TOO_MANY).await.is_ok();
+        }
         let ended = ended.inspect_err(|error| debug!(%error, "http connection failed"));
         ended.err().is_none_or(|error| error.is_parse())
     }
@@ -363,7 +366,7 @@ impl Drop for ClientPermit {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::io::AsyncReadExt;
     use tokio::net::TcpStream;
 
     use super::*;

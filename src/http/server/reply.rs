@@ -96,6 +96,11 @@ impl Refusal {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, text)
     }
 
+    /// 429 with a custom message.
+    pub(in crate::http) fn over_limit(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::TOO_MANY_REQUESTS, text)
+    }
+
     /// 400: the request uses a Consul feature that Quorate does not support.
     pub(in crate::http) fn unsupported(name: &str, why: &str) -> Self {
         let text = format!("Unsupported query parameter: {name:?} - {why}");

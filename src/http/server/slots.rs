@@ -1,14 +1,17 @@
 //! The limit on all connections to the API. A few are kept spare, so that an agent whose connections
-//! are all taken can still tell why, and answer its probes.
+//! are all taken can still tell why, answer its probes, and keep sessions and checks alive.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{Method, Request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::AbortHandle;
 
 use super::listener::Origin;
 use super::reply::Refusal;
+use crate::api::overloaded;
 use crate::host::connection_limit;
 use crate::why::Warning;
 
@@ -20,6 +23,8 @@ use crate::why::Warning;
 const CONNECTIONS_MAX: usize = 50_000;
 /// How many of them are spare. Chosen: each serves one short request.
 const SPARE_MAX: usize = 8;
+/// How many more are spare for addresses that have reached their own limit.
+const OVERFLOW_MAX: usize = 256;
 /// How long a spare connection may wait for its request. Clients send it at once.
 pub(super) const SPARE_HEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a spare connection lasts. Longer than an agent waits for a leader by default.
@@ -29,8 +34,15 @@ pub(super) const SPARE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Slot {
     _permit: OwnedSemaphorePermit,
-    /// If set, the connection gets one response, and only a diagnosis succeeds.
-    pub(super) is_spare: bool,
+    /// If set, the connection gets one response, and only an essential request succeeds.
+    pub(super) spare: Option<Exceeded>,
+}
+
+/// The limit because of which a connection is a spare one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Exceeded {
+    Total,
+    PerAddress,
 }
 
 #[derive(Debug)]
@@ -39,6 +51,8 @@ pub(super) struct Slots {
     spare: Arc<Semaphore>,
     /// How many spare connections are left for clients on this machine.
     local: usize,
+    /// [`OVERFLOW_MAX`], or fewer if the API takes few connections.
+    overflow: usize,
     /// The limit in words.
     pub(super) limit: String,
     /// Why the latest connection was turned away.
@@ -59,6 +73,7 @@ impl Slots {
             regular: Arc::new(Semaphore::new(count - spare)),
             spare: Arc::new(Semaphore::new(spare)),
             local: spare / 2,
+            overflow: OVERFLOW_MAX.min(count / 8),
             limit,
             refusals: watch::Sender::default(),
         }
@@ -66,14 +81,14 @@ impl Slots {
 
     /// A slot for a new connection; `None` if it must be closed.
     pub(super) fn take(&self, origin: Origin) -> Option<Slot> {
-        let take = |pool: &Arc<Semaphore>, is_spare| {
+        let take = |pool: &Arc<Semaphore>, spare| {
             let permit = Arc::clone(pool).try_acquire_owned().ok()?;
             Some(Slot {
                 _permit: permit,
-                is_spare,
+                spare,
             })
         };
-        if let Some(slot) = take(&self.regular, false) {
+        if let Some(slot) = take(&self.regular, None) {
             return Some(slot);
         }
         self.refusals.send_replace(Some(Warning::new(
@@ -85,22 +100,46 @@ impl Slots {
         if !is_local && self.spare.available_permits() <= self.local {
             return None;
         }
-        take(&self.spare, true)
+        take(&self.spare, Some(Exceeded::Total))
     }
 
-    /// Refuses a request on a spare connection, unless it asks about the agent's condition.
-    pub(super) fn refuse<T>(&self, request: &Request<T>) -> Option<Refusal> {
-        let path = request.uri().path();
-        let is_diagnosis = path.starts_with("/v1/status/")
-            || matches!(
-                path,
-                "/v1/agent/why" | "/v1/agent/self" | "/v1/agent/metrics" | "/v1/operator/why"
-            );
-        (!is_diagnosis || request.method() != Method::GET).then(|| {
-            let why = format!("its HTTP API takes {}", self.limit);
-            crate::api::overloaded(&why).into()
+    /// Adds the task of a new spare connection to `spare`, and ends the oldest if there are too many.
+    /// Turning the new one away instead would let a program that leaks connections take them all.
+    pub(super) fn add_spare(&self, spare: &mut VecDeque<AbortHandle>, new: AbortHandle) {
+        spare.retain(|it| !it.is_finished());
+        if spare.len() >= self.overflow.max(SPARE_MAX) {
+            spare.pop_front().inspect(AbortHandle::abort);
+        }
+        spare.push_back(new);
+    }
+
+    /// Refuses a request on a spare connection, unless it is essential.
+    pub(super) fn refuse<T>(&self, exceeded: Exceeded, request: &Request<T>) -> Option<Refusal> {
+        (!is_essential(request)).then(|| match exceeded {
+            Exceeded::Total => overloaded(&format!("its HTTP API takes {}", self.limit)).into(),
+            Exceeded::PerAddress => Refusal::over_limit("too many connections from this address"),
         })
     }
+}
+
+/// Whether a request asks about the agent's condition, or a program needs it in order to keep its
+/// sessions and its place in DNS. All programs of a machine share an address, and so its limit.
+fn is_essential<T>(request: &Request<T>) -> bool {
+    let path = request.uri().path().strip_prefix("/v1/");
+    let (path, method) = (path.unwrap_or_default(), request.method());
+    let is_diagnosis = path.starts_with("status/")
+        || matches!(
+            path,
+            "agent/why" | "agent/self" | "agent/metrics" | "operator/why"
+        );
+    let folders = [
+        "session/renew/",
+        "session/destroy/",
+        "agent/check/",
+        "agent/service/",
+    ];
+    method == Method::GET && is_diagnosis
+        || method == Method::PUT && folders.iter().any(|it| path.starts_with(it))
 }
 
 #[cfg(test)]
@@ -114,7 +153,20 @@ mod tests {
             std::iter::from_fn(|| slots.take(Origin(Some(ip.into())))).collect()
         };
         let (remote, local) = (take_all([192, 0, 2, 1]), take_all([127, 0, 0, 1]));
-        let spare = |taken: &[Slot]| taken.iter().filter(|slot| slot.is_spare).count();
+        let spare = |taken: &[Slot]| taken.iter().filter(|slot| slot.spare.is_some()).count();
         assert_eq!([remote.len(), spare(&remote), spare(&local)], [14, 2, 2]);
+    }
+
+    #[tokio::test]
+    async fn new_spare_connection_ends_the_oldest_of_too_many() {
+        let (slots, mut spare) = (Slots::new(16, String::new()), VecDeque::new());
+        let silent = || tokio::spawn(std::future::pending::<()>());
+        let mut tasks: VecDeque<_> = std::iter::repeat_with(silent).take(SPARE_MAX + 1).collect();
+        for task in &tasks {
+            slots.add_spare(&mut spare, task.abort_handle());
+        }
+        assert_eq!(spare.len(), SPARE_MAX);
+        assert!(tasks.pop_front().unwrap().await.unwrap_err().is_cancelled());
+        assert!(tasks.iter().all(|it| !it.is_finished()));
     }
 }

@@ -169,6 +169,22 @@ async fn connections_per_address_are_limited() {
     assert!(answer.starts_with("HTTP/1.1 429"), "{answer}");
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     assert!(head.contains(&format!("Content-Length: {}", body.len())));
+
+    // Another program of the same machine keeps its sessions and its checks.
+    for (request, is_refused) in [
+        ("GET /v1/kv/a?index=10", true),
+        ("PUT /v1/session/create", true),
+        ("PUT /v1/session/renew/a", false),
+        ("PUT /v1/agent/check/pass/a", false),
+        ("GET /v1/agent/why", false),
+    ] {
+        let mut spare = TcpStream::connect(served.addr).await.unwrap();
+        let head = format!("{request} HTTP/1.1\r\nHost: a\r\n\r\n");
+        spare.write_all(head.as_bytes()).await.unwrap();
+        let answer = read_all(&mut spare).await;
+        assert!(answer.starts_with("HTTP/1.1 "), "{request}");
+        assert_eq!(answer.ends_with(body), is_refused, "{answer}");
+    }
 }
 
 #[tokio::test]
