@@ -205,11 +205,18 @@ fn exceeded(full: Share, added: usize, quota: usize, state: &State) -> NodeError
     } else {
         ""
     };
+    let sizes = state.sizes();
+    let largest = Part::ALL.into_iter().max_by_key(|it| sizes[*it]);
+    let beside = largest.filter(|it| *it != full.part).map(|it| {
+        let (part, size) = (it.as_str(), bytes::format(sizes[it]));
+        format!(", beside {size} of {part}")
+    });
+    let beside = beside.unwrap_or_default();
     let [used, limit, added, quota] = [full.bytes, full.limit, added, quota].map(bytes::format);
     ErrorKind::QuotaExceeded.error(&format!(
-        ": {} take {used}, and may take {limit} of the quota of {quota}{cause}; {added} more do not \
-         fit. Delete some, or raise the quota with `quorate operator limits set -quota=SIZE`; \
-         `quorate operator limits show` names the heaviest callers",
+        ": {} take {used}, and may take {limit} of the quota of {quota}{cause}{beside}; {added} more \
+         do not fit. Delete some, or raise the quota with `quorate operator limits set \
+         -quota=SIZE`; `quorate operator limits show` names the heaviest callers",
         full.part.as_str()
     ))
 }
@@ -236,6 +243,10 @@ mod tests {
         };
         assert!(!admits(&state, &node(1, 0), Writer::Heavy).await);
         assert!(!admits(&state, &set("b", "", None), Writer::Modest).await);
+        let (new, heavy) = (node(1, 0), Standing::new(Writer::Heavy));
+        let refused = quota.admit(state.clone().into(), &new, |_| heavy).await;
+        let text = refused.err().unwrap().to_string();
+        assert!(text.contains("beside 2.0 MiB of keys"), "{text}");
         let before = state.bytes();
         for command in (1..100).map(|n| node(n, 1_000)) {
             if admits(&state, &command, Writer::Modest).await {
