@@ -17,6 +17,7 @@ mod file_system;
 mod location;
 mod log_limit;
 mod memory;
+mod outbound;
 mod panics;
 mod private;
 mod real;

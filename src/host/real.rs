@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
+use super::outbound::Outbound;
 use super::{Datagrams, Host, Listener, Store, Stream, Volume};
 
 /// The listen backlog. Matches tokio's default.
@@ -37,7 +38,7 @@ impl Host for Real {
     }
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
-        async move { without_nagle(TcpStream::connect(to).await?) }.boxed()
+        async move { outbound(TcpStream::connect(to).await?) }.boxed()
     }
 
     fn connect_from(&self, source: IpAddr, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
@@ -47,7 +48,7 @@ impl Host for Real {
             #[cfg(target_os = "linux")]
             let _works_without = setsockopt(&socket, sockopt::IpBindAddressNoPort, &true);
             socket.bind((source, 0).into())?;
-            without_nagle(socket.connect(to).await?)
+            outbound(socket.connect(to).await?)
         }
         .boxed()
     }
@@ -116,9 +117,13 @@ pub(crate) fn ipv6_loopback_for(addr: SocketAddr) -> Option<SocketAddr> {
 }
 
 /// Disables Nagle's algorithm. If left on, it would add 40 ms to small request-response exchanges.
-fn without_nagle(stream: TcpStream) -> io::Result<Stream> {
+fn without_nagle(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
-    Ok(Box::new(stream))
+    Ok(stream)
+}
+
+fn outbound(stream: TcpStream) -> io::Result<Stream> {
+    Ok(Box::new(Outbound(without_nagle(stream)?)))
 }
 
 #[derive(Debug)]
@@ -135,7 +140,8 @@ impl Listener for RealListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         async {
             let (stream, from) = self.socket.accept().await?;
-            Ok((without_nagle(stream)?, canonical(from)))
+            let stream: Stream = Box::new(without_nagle(stream)?);
+            Ok((stream, canonical(from)))
         }
         .boxed()
     }
