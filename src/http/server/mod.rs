@@ -274,11 +274,19 @@ impl Api {
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
-            let answer = match spare.and_then(|it| self.slots.refuse(it, &request)) {
-                Some(refusal) => Either::Left(ready(refusal.into_response())),
-                None => Either::Right(self.context.answer(request.map(Body::new), origin)),
+            let admitted = spare.map_or(Ok(None), |it| self.slots.admit(it, &request));
+            let (answer, permit) = match admitted {
+                Err(refusal) => (Either::Left(ready(refusal.into_response())), None),
+                Ok(permit) => {
+                    let request = request.map(Body::new);
+                    (Either::Right(self.context.answer(request, origin)), permit)
+                }
             };
-            answer.map(announce_close).never_error()
+            let finish = move |response| {
+                drop(permit);
+                announce_close(response)
+            };
+            answer.map(finish).never_error()
         });
         let ended = {
             let stream = TokioIo::new(escape::Escaping::new(&mut *stream));

@@ -34,7 +34,7 @@ pub(super) const SPARE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Slot {
     _permit: OwnedSemaphorePermit,
-    /// If set, the connection gets one response, and only an essential request succeeds.
+    /// If set, the connection gets one response, which may be [a refusal](Slots::admit).
     pub(super) spare: Option<Exceeded>,
 }
 
@@ -53,6 +53,8 @@ pub(super) struct Slots {
     local: usize,
     /// [`OVERFLOW_MAX`], or fewer if the API takes few connections.
     overflow: usize,
+    /// Lets a quarter of those serve requests that are not essential.
+    ordinary: Arc<Semaphore>,
     /// The limit in words.
     pub(super) limit: String,
     /// Why the latest connection was turned away.
@@ -68,12 +70,13 @@ impl Default for Slots {
 
 impl Slots {
     pub(super) fn new(count: usize, limit: String) -> Self {
-        let spare = SPARE_MAX.min(count / 4);
+        let (spare, overflow) = (SPARE_MAX.min(count / 4), OVERFLOW_MAX.min(count / 8));
         Self {
             regular: Arc::new(Semaphore::new(count - spare)),
             spare: Arc::new(Semaphore::new(spare)),
             local: spare / 2,
-            overflow: OVERFLOW_MAX.min(count / 8),
+            overflow,
+            ordinary: Arc::new(Semaphore::new(overflow / 4)),
             limit,
             refusals: watch::Sender::default(),
         }
@@ -113,13 +116,33 @@ impl Slots {
         spare.push_back(new);
     }
 
-    /// Refuses a request on a spare connection, unless it is essential.
-    pub(super) fn refuse<T>(&self, exceeded: Exceeded, request: &Request<T>) -> Option<Refusal> {
-        (!is_essential(request)).then(|| match exceeded {
-            Exceeded::Total => overloaded(&format!("its HTTP API takes {}", self.limit)).into(),
-            Exceeded::PerAddress => Refusal::over_limit("too many connections from this address"),
-        })
+    /// Decides on the request of a spare connection. Hold the result until the request is answered.
+    pub(super) fn admit<T>(
+        &self,
+        exceeded: Exceeded,
+        request: &Request<T>,
+    ) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
+        if is_essential(request) {
+            return Ok(None);
+        } else if exceeded == Exceeded::Total {
+            return Err(overloaded(&format!("its HTTP API takes {}", self.limit)).into());
+        }
+        let permit = Arc::clone(&self.ordinary).try_acquire_owned().ok();
+        let permit = permit.filter(|_| !may_last(request)).map(Some);
+        permit.ok_or_else(|| Refusal::over_limit("too many connections from this address"))
     }
+}
+
+/// Whether a request may take longer than a spare connection lasts.
+fn may_last<T>(request: &Request<T>) -> bool {
+    let query = request.uri().query().unwrap_or_default();
+    let mut parameters = form_urlencoded::parse(query.as_bytes());
+    let path = request.uri().path().strip_prefix("/v1/");
+    parameters.any(|(name, value)| name == "index" && value != "0" || name == "hash")
+        || matches!(
+            path,
+            Some("snapshot" | "agent/monitor" | "agent/metrics/stream" | "agent/leave")
+        )
 }
 
 /// Whether a request asks about the agent's condition, or a program needs it in order to keep its
@@ -168,5 +191,15 @@ mod tests {
         assert_eq!(spare.len(), SPARE_MAX);
         assert!(tasks.pop_front().unwrap().await.unwrap_err().is_cancelled());
         assert!(tasks.iter().all(|it| !it.is_finished()));
+    }
+
+    #[test]
+    fn ordinary_requests_leave_spare_connections_for_renewals() {
+        let slots = Slots::new(CONNECTIONS_MAX, String::new());
+        let put = |path| slots.admit(Exceeded::PerAddress, &Request::put(path).body(()).unwrap());
+        let writes = std::iter::from_fn(|| put("/v1/kv/a").ok());
+        let held: Vec<_> = writes.take(OVERFLOW_MAX).collect();
+        assert_eq!(held.len(), OVERFLOW_MAX / 4);
+        put("/v1/session/renew/a").unwrap();
     }
 }

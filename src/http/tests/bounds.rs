@@ -170,10 +170,11 @@ async fn connections_per_address_are_limited() {
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     assert!(head.contains(&format!("Content-Length: {}", body.len())));
 
-    // Another program of the same machine keeps its sessions and its checks.
+    // Another program of the same machine goes on, except for requests that hold a connection.
     for (request, is_refused) in [
         ("GET /v1/kv/a?index=10", true),
-        ("PUT /v1/session/create", true),
+        ("GET /v1/snapshot", true),
+        ("GET /v1/kv/a", false),
         ("PUT /v1/session/renew/a", false),
         ("PUT /v1/agent/check/pass/a", false),
         ("GET /v1/agent/why", false),
