@@ -7,19 +7,18 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport};
-use crate::host::{Refused, connection_limit, propagate_panic};
+use crate::host::{OldestFirst, Refused, connection_limit, propagate_panic};
 
-/// Maximum number of open TCP connections. Further connections are closed. The maximum is an
+/// Maximum number of open TCP connections. A further connection ends the oldest. The maximum is an
 /// estimate: most DNS clients use UDP, so few connections are needed. The number of connections is
 /// also capped at 1/12 of the process's file descriptor limit.
-const CONNECTIONS_MAX: usize = 500;
+pub(super) const CONNECTIONS_MAX: usize = 500;
 /// The timeout for an idle connection, and for writing a response. The value is an estimate. DNS
 /// clients send their query immediately and reconnect when needed, so they should not need longer.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,7 +29,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// Accepts and serves connections. Never returns.
 pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
     let (count, limit) = connection_limit(CONNECTIONS_MAX, 4);
-    let slots = Arc::new(Semaphore::new(count));
+    let mut open = OldestFirst::new(count);
     let mut connections = JoinSet::new();
     let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
     loop {
@@ -51,19 +50,22 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
                 continue;
             }
         };
-        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
-            if let Some(count) = over_limit.tell() {
-                warn!(addr = %client, count, limit, "dns connections rejected: limit reached");
-            }
-            continue;
-        };
-        let responder = Arc::clone(&responder);
+        if open.is_full()
+            && let Some(count) = over_limit.tell()
+        {
+            warn!(addr = %client, count, limit, "oldest dns connections closed: limit reached");
+        }
+        let (responder, has_to_end) = (Arc::clone(&responder), open.add());
         connections.spawn(async move {
-            if let Err(error) = serve_connection(stream, &responder).await {
-                debug!(addr = %client, %error, "dns connection failed");
+            tokio::select! {
+                _ = has_to_end => {}
+                served = serve_connection(stream, &responder) => if let Err(error) = served {
+                    debug!(addr = %client, %error, "dns connection failed");
+                },
             }
-            drop(slot);
         });
+        // Lets the oldest close its descriptor before the next one is taken.
+        tokio::task::yield_now().await;
     }
 }
 

@@ -10,7 +10,6 @@ use futures_util::future::BoxFuture;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
-use super::outbound::Outbound;
 use super::{Datagrams, Host, Listener, Store, Stream, Volume};
 
 /// The listen backlog. Matches tokio's default.
@@ -38,7 +37,7 @@ impl Host for Real {
     }
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
-        async move { outbound(TcpStream::connect(to).await?) }.boxed()
+        async move { Ok::<Stream, _>(Box::new(outbound(TcpStream::connect(to).await?)?)) }.boxed()
     }
 
     fn connect_from(&self, source: IpAddr, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
@@ -48,7 +47,7 @@ impl Host for Real {
             #[cfg(target_os = "linux")]
             let _works_without = setsockopt(&socket, sockopt::IpBindAddressNoPort, &true);
             socket.bind((source, 0).into())?;
-            outbound(socket.connect(to).await?)
+            Ok::<Stream, _>(Box::new(outbound(socket.connect(to).await?)?))
         }
         .boxed()
     }
@@ -122,8 +121,13 @@ fn without_nagle(stream: TcpStream) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-fn outbound(stream: TcpStream) -> io::Result<Stream> {
-    Ok(Box::new(Outbound(without_nagle(stream)?)))
+/// Has the system end a connection to another agent, and discard its data, once that data has been
+/// unacknowledged for 5 s. The system would retransmit it for minutes, also after a close. So a write
+/// that had failed during a network cut would arrive when the cut heals, and overwrite a later one.
+fn outbound(stream: TcpStream) -> io::Result<TcpStream> {
+    #[cfg(target_os = "linux")]
+    setsockopt(&stream, sockopt::TcpUserTimeout, &5_000)?;
+    without_nagle(stream)
 }
 
 #[derive(Debug)]
@@ -197,6 +201,15 @@ mod tests {
     use nix::sys::socket::getsockopt;
 
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn retransmissions_end_before_a_caller_gives_up() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let connecting = TcpStream::connect(listener.local_addr().unwrap());
+        let stream = outbound(connecting.await.unwrap()).unwrap();
+        assert_eq!(getsockopt(&stream, sockopt::TcpUserTimeout), Ok(5_000));
+    }
 
     #[test]
     fn udp_receive_buffer_is_enlarged() {

@@ -108,6 +108,21 @@ async fn oversized_tcp_query_closes_connection() {
 }
 
 #[tokio::test]
+async fn leaked_tcp_connections_keep_nobody_out() {
+    let (addr, _stop, _serving) = serve("").await;
+    let (count, _text) = crate::host::connection_limit(tcp::CONNECTIONS_MAX, 4);
+    let (mut leaked, question) = (Vec::new(), question("n1.node.consul.", RecordType::A));
+    for _connection in 0..=count {
+        let mut stream = TcpStream::connect(addr).await.unwrap();
+        tcp::write(&mut stream, &question).await.unwrap();
+        tcp::read(&mut stream, 512).await.unwrap();
+        leaked.push(stream);
+    }
+    let _may_be_closed = tcp::write(&mut leaked[0], &question).await;
+    tcp::read(&mut leaked[0], 512).await.unwrap_err();
+}
+
+#[tokio::test]
 async fn port_in_use_suggests_flag() {
     let taken = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let port = taken.local_addr().unwrap().port();
