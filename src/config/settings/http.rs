@@ -41,7 +41,7 @@ settings! {
     /// Answer requests with ?cached from the agent's cache.
     "http_config.use_cache" => http.use_cache, default("true");
 
-    /// Maximum number of API connections from one address. 0 means no limit.
+    /// Maximum number of API connections from one address with one token. 0 means no limit.
     "limits.http_max_conns_per_client" => http.max_conns_per_client = |it| it.limit::<usize>(),
         default("200"), reloaded;
 

@@ -1,11 +1,12 @@
 //! The HTTP server, which accepts connections and serves the API until shutdown.
 //!
-//! The server limits the number of connections, both in total and per client address. Request
+//! The server limits the number of connections, both in total and per client. Request
 //! headers have a size limit and a timeout; the `request` module enforces the limits for bodies.
 //! A response that the client stops reading and a graceful shutdown have timeouts too.
 //!
 //! Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
 
+mod clients;
 pub(super) mod compression;
 pub(super) mod csrf;
 pub(super) mod endpoint;
@@ -21,11 +22,9 @@ pub(super) mod rules;
 mod slots;
 mod timer;
 
-use std::collections::{HashMap, VecDeque};
 use std::fmt;
-use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -37,18 +36,19 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::api::node::Node;
 use crate::api::{Reader, Workers};
-use crate::host::{Refused, Stream, drain, lock, propagate_panic};
+use crate::host::{Refused, Stream, drain, propagate_panic};
 use crate::http::server::endpoint::{Context, NodeFor};
 use crate::http::server::listener::{Connection, Listener, Origin};
 use crate::tls::Tls;
 use crate::why::Warning;
+use clients::{ClientSlot, Clients};
 use slots::{Exceeded, SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
 use timer::HeaderTimer;
 
@@ -123,7 +123,7 @@ impl Api {
         }
     }
 
-    /// Changes whenever a connection is turned away, and tells why.
+    /// Changes whenever a connection meets a limit, and tells which.
     pub(crate) fn refusals(&self) -> watch::Receiver<Option<Warning>> {
         self.slots.refusals.subscribe()
     }
@@ -165,7 +165,7 @@ impl Api {
     /// closed.
     async fn accept(&self, listener: &Listener, connections: &mut JoinSet<()>) {
         let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
-        let mut spare_tasks = VecDeque::new();
+        let mut spares = self.slots.spare_list();
         loop {
             let accepted = tokio::select! {
                 Some(ended) = connections.join_next() => {
@@ -185,37 +185,27 @@ impl Api {
                 }
             };
             let slot = self.slots.take(origin);
-            if slot.as_ref().is_none_or(|slot| slot.spare.is_some())
+            if slot.as_ref().is_none_or(|slot| slot.is_spare)
                 && let Some(count) = over_limit.tell()
             {
                 let (addr, limit) = (origin.0.map(tracing::field::display), &self.slots.limit);
                 warn!(addr, count, %limit, "http connections rejected: limit reached");
             }
             let Some(slot) = slot else { continue };
-            let permits = self.admit(slot, origin);
+            let accepted = self.count(slot, origin);
+            let has_to_end = accepted.spare.map(|_| spares.add());
             let (api, tls) = (self.clone(), listener.tls().cloned());
-            if let spare @ Some(_) = permits.0.spare {
-                let serving = api.serve_connection(connection, tls, origin, spare);
-                let serving = tokio::time::timeout(SPARE_TIMEOUT, serving);
-                let task = connections.spawn(serving.map(move |_done_or_late| drop(permits)));
-                self.slots.add_spare(&mut spare_tasks, task);
-                continue;
-            }
             connections.spawn(async move {
-                api.serve_connection(connection, tls, origin, None).await;
-                drop(permits);
+                tokio::select! {
+                    () = api.serve_connection(connection, tls, &accepted) => {}
+                    () = accepted.time_is_up(has_to_end) => {}
+                }
             });
         }
     }
 
     /// Serves one connection. If the connection uses TLS, performs the handshake first.
-    async fn serve_connection(
-        self,
-        connection: Connection,
-        tls: Option<Tls>,
-        origin: Origin,
-        spare: Option<Exceeded>,
-    ) {
+    async fn serve_connection(self, connection: Connection, tls: Option<Tls>, accepted: &Accepted) {
         let stream = match tls {
             None => Some(connection.into_stream()),
             Some(tls) => {
@@ -226,41 +216,50 @@ impl Api {
             }
         };
         if let Some(mut stream) = stream
-            && self.serve_http(&mut stream, origin, spare).await
+            && self.serve_http(&mut stream, accepted).await
         {
             Box::pin(self.stopping.run_until_cancelled(drain(&mut stream))).await;
         }
     }
 
-    /// Checks a new connection against the per-client connection limit. Returns the permits that
-    /// must be held while the connection is served. Beyond the limit, the connection is a spare one.
-    /// Unix socket clients have no IP address and are exempt.
-    fn admit(&self, mut slot: Slot, origin: Origin) -> (Slot, Option<ClientPermit>) {
-        let Some(client) = origin.0 else {
-            return (slot, None);
-        };
+    /// Counts a new connection for its address. Unix socket clients have none, and are exempt.
+    fn count(&self, slot: Slot, origin: Origin) -> Accepted {
         let max = self.context.node.http().max_conns_per_client;
-        if let permit @ Some(_) = Clients::try_acquire(&self.clients, client, max) {
-            return (slot, permit);
+        let address = origin.0.filter(|_| max > 0);
+        let client = address.map(|address| self.clients.open(address, max));
+        let beyond = client.as_ref().filter(|it| !it.is_counted());
+        let spare = beyond.map(|it| self.note_limit(it, origin));
+        Accepted {
+            spare: slot.is_spare.then_some(Exceeded::Total).or(spare),
+            slot,
+            client,
+            origin,
         }
-        debug!(addr = %client, "http connection rejected: per-client limit reached");
+    }
+
+    fn note_limit(&self, client: &ClientSlot, origin: Origin) -> Exceeded {
+        let (addr, max) = (origin.0.map(tracing::field::display), client.max);
+        debug!(addr, "http client is at its limit of connections");
         self.slots.refusals.send_replace(Some(Warning::new(
             format!("a client has reached its limit of {max} connections to the HTTP API"),
             "Find it (`ss -tnp`), or raise `limits.http_max_conns_per_client` and reload.",
         )));
-        slot.spare.get_or_insert(Exceeded::PerAddress);
-        (slot, None)
+        Exceeded::PerClient
+    }
+
+    /// The limit that a request's connection is beyond.
+    fn exceeded<T>(&self, accepted: &Accepted, request: &Request<T>) -> Option<Exceeded> {
+        if accepted.slot.is_spare {
+            return Some(Exceeded::Total);
+        }
+        let beyond = accepted.client.as_ref().filter(|it| !it.assign(request));
+        beyond.map(|it| self.note_limit(it, accepted.origin))
     }
 
     /// Serves HTTP requests on an established stream. Returns whether the client may have a last
     /// response to read.
-    async fn serve_http(
-        &self,
-        stream: &mut Stream,
-        origin: Origin,
-        spare: Option<Exceeded>,
-    ) -> bool {
-        let mut builder = Builder::new();
+    async fn serve_http(&self, stream: &mut Stream, accepted: &Accepted) -> bool {
+        let (mut builder, origin, spare) = (Builder::new(), accepted.origin, accepted.spare);
         if spare.is_some() {
             builder
                 .keep_alive(false)
@@ -274,7 +273,8 @@ impl Api {
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
-            let admitted = spare.map_or(Ok(None), |it| self.slots.admit(it, &request));
+            let exceeded = self.exceeded(accepted, &request);
+            let admitted = exceeded.map_or(Ok(None), |it| self.slots.admit(it, &request));
             let (answer, permit) = match admitted {
                 Err(refusal) => (Either::Left(ready(refusal.into_response())), None),
                 Ok(permit) => {
@@ -284,7 +284,7 @@ impl Api {
             };
             let finish = move |response| {
                 drop(permit);
-                announce_close(response)
+                announce_close(response, exceeded.is_some())
             };
             answer.map(finish).never_error()
         });
@@ -301,8 +301,7 @@ impl Api {
                 }
             }
         };
-        if spare == Some(Exceeded::PerAddress)
-            && ended.as_ref().is_err_and(hyper::Error::is_timeout)
+        if spare == Some(Exceeded::PerClient) && ended.as_ref().is_err_and(hyper::Error::is_timeout)
         {
             return stream.write_all(TOO_MANY).await.is_ok();
         }
@@ -316,59 +315,35 @@ impl Api {
     }
 }
 
-/// Tells the client not to reuse a connection on which a request body was left unread.
-fn announce_close(mut response: Response<Body>) -> Response<Body> {
-    if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
+/// Ends a connection that is beyond a limit, or on which a request body was left unread.
+fn announce_close(mut response: Response<Body>, is_beyond_limit: bool) -> Response<Body> {
+    if is_beyond_limit || response.status() == StatusCode::PAYLOAD_TOO_LARGE {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
     }
     response
 }
 
-/// Counts the connections of each client address.
-#[derive(Debug, Default)]
-struct Clients {
-    counts: Mutex<HashMap<IpAddr, usize>>,
+/// Where a connection comes from, and how the limits count it.
+struct Accepted {
+    origin: Origin,
+    slot: Slot,
+    client: Option<ClientSlot>,
+    /// The limit that it was beyond when it was accepted.
+    spare: Option<Exceeded>,
 }
 
-impl Clients {
-    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
-        lock(&self.counts)
-    }
-
-    /// Acquires a permit for one connection from `client`. Returns `None` if the client already has
-    /// `max` connections. A `max` of 0 means no limit.
-    fn try_acquire(clients: &Arc<Self>, client: IpAddr, max: usize) -> Option<ClientPermit> {
-        let mut counts = clients.lock();
-        let count = counts.entry(client).or_default();
-        if max > 0 && *count >= max {
-            return None;
-        }
-        *count += 1;
-        Some(ClientPermit {
-            clients: Arc::clone(clients),
-            client,
-        })
-    }
-}
-
-/// A permit for one connection. It counts against the client's connection limit until it is
-/// dropped.
-#[derive(Debug)]
-struct ClientPermit {
-    clients: Arc<Clients>,
-    client: IpAddr,
-}
-
-impl Drop for ClientPermit {
-    fn drop(&mut self) {
-        let mut counts = self.clients.lock();
-        if let Some(count) = counts.get_mut(&self.client) {
-            *count = count.saturating_sub(1);
-            if *count == 0 {
-                counts.remove(&self.client);
+impl Accepted {
+    /// Completes when a spare connection has to end. One whose request has shown a client with room
+    /// is no longer spare.
+    async fn time_is_up(&self, has_to_end: Option<oneshot::Receiver<()>>) {
+        if let Some(has_to_end) = has_to_end {
+            drop(Box::pin(tokio::time::timeout(SPARE_TIMEOUT, has_to_end)).await);
+            if self.slot.is_spare || !self.client.as_ref().is_some_and(ClientSlot::is_counted) {
+                return;
             }
         }
+        std::future::pending::<()>().await;
     }
 }
 
@@ -403,20 +378,5 @@ mod tests {
             () = api.accept(&listener, &mut connections) => {}
             asked = tokio::time::timeout(HEADER_TIMEOUT / 2, asking) => asked.unwrap(),
         }
-    }
-
-    #[test]
-    fn closed_connection_frees_its_slot() {
-        let clients = Arc::new(Clients::default());
-        let [ip, other] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(IpAddr::from);
-        let permit = |ip| Clients::try_acquire(&clients, ip, 200);
-        let mut permits: Vec<ClientPermit> = std::iter::from_fn(|| permit(ip)).collect();
-        assert_eq!(permits.len(), 200);
-        assert!(permit(other).is_some());
-        assert!(Clients::try_acquire(&clients, ip, 0).is_some());
-        drop(permits.pop());
-        assert!(permit(ip).is_some());
-        drop(permits);
-        assert!(clients.counts.lock().unwrap().is_empty());
     }
 }

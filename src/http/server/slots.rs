@@ -1,18 +1,16 @@
 //! The limit on all connections to the API. A few are kept spare, so that an agent whose connections
 //! are all taken can still tell why, answer its probes, and keep sessions and checks alive.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{Method, Request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::task::AbortHandle;
 
 use super::listener::Origin;
 use super::reply::Refusal;
 use crate::api::overloaded;
-use crate::host::connection_limit;
+use crate::host::{OldestFirst, connection_limit};
 use crate::why::Warning;
 
 /// Maximum number of open HTTP connections. The limit is also capped at a third of the process's
@@ -23,7 +21,7 @@ use crate::why::Warning;
 const CONNECTIONS_MAX: usize = 50_000;
 /// How many of them are spare. Chosen: each serves one short request.
 const SPARE_MAX: usize = 8;
-/// How many more are spare for addresses that have reached their own limit.
+/// How many more are spare for addresses that have too many without a request.
 const OVERFLOW_MAX: usize = 256;
 /// How long a spare connection may wait for its request. Clients send it at once.
 pub(super) const SPARE_HEADER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,14 +33,14 @@ pub(super) const SPARE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct Slot {
     _permit: OwnedSemaphorePermit,
     /// If set, the connection gets one response, which may be [a refusal](Slots::admit).
-    pub(super) spare: Option<Exceeded>,
+    pub(super) is_spare: bool,
 }
 
-/// The limit because of which a connection is a spare one.
+/// The limit because of which a connection gets only one response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Exceeded {
     Total,
-    PerAddress,
+    PerClient,
 }
 
 #[derive(Debug)]
@@ -53,11 +51,11 @@ pub(super) struct Slots {
     local: usize,
     /// [`OVERFLOW_MAX`], or fewer if the API takes few connections.
     overflow: usize,
-    /// Lets a quarter of those serve requests that are not essential.
+    /// Bounds the requests of clients at their limit that are not essential.
     ordinary: Arc<Semaphore>,
     /// The limit in words.
     pub(super) limit: String,
-    /// Why the latest connection was turned away.
+    /// Which limit a connection has met last.
     pub(super) refusals: watch::Sender<Option<Warning>>,
 }
 
@@ -84,14 +82,14 @@ impl Slots {
 
     /// A slot for a new connection; `None` if it must be closed.
     pub(super) fn take(&self, origin: Origin) -> Option<Slot> {
-        let take = |pool: &Arc<Semaphore>, spare| {
+        let take = |pool: &Arc<Semaphore>, is_spare| {
             let permit = Arc::clone(pool).try_acquire_owned().ok()?;
             Some(Slot {
                 _permit: permit,
-                spare,
+                is_spare,
             })
         };
-        if let Some(slot) = take(&self.regular, None) {
+        if let Some(slot) = take(&self.regular, false) {
             return Some(slot);
         }
         self.refusals.send_replace(Some(Warning::new(
@@ -103,20 +101,15 @@ impl Slots {
         if !is_local && self.spare.available_permits() <= self.local {
             return None;
         }
-        take(&self.spare, Some(Exceeded::Total))
+        take(&self.spare, true)
     }
 
-    /// Adds the task of a new spare connection to `spare`, and ends the oldest if there are too many.
-    /// Turning the new one away instead would let a program that leaks connections take them all.
-    pub(super) fn add_spare(&self, spare: &mut VecDeque<AbortHandle>, new: AbortHandle) {
-        spare.retain(|it| !it.is_finished());
-        if spare.len() >= self.overflow.max(SPARE_MAX) {
-            spare.pop_front().inspect(AbortHandle::abort);
-        }
-        spare.push_back(new);
+    /// An empty list for the spare connections of one listener.
+    pub(super) fn spare_list(&self) -> OldestFirst {
+        OldestFirst::new(self.overflow.max(SPARE_MAX))
     }
 
-    /// Decides on the request of a spare connection. Hold the result until the request is answered.
+    /// Decides on a request beyond a limit. Hold the result until the request is answered.
     pub(super) fn admit<T>(
         &self,
         exceeded: Exceeded,
@@ -146,7 +139,7 @@ fn may_last<T>(request: &Request<T>) -> bool {
 }
 
 /// Whether a request asks about the agent's condition, or a program needs it in order to keep its
-/// sessions and its place in DNS. All programs of a machine share an address, and so its limit.
+/// sessions and its place in DNS. Programs that share a token and an address share a limit.
 fn is_essential<T>(request: &Request<T>) -> bool {
     let path = request.uri().path().strip_prefix("/v1/");
     let (path, method) = (path.unwrap_or_default(), request.method());
@@ -176,27 +169,14 @@ mod tests {
             std::iter::from_fn(|| slots.take(Origin(Some(ip.into())))).collect()
         };
         let (remote, local) = (take_all([192, 0, 2, 1]), take_all([127, 0, 0, 1]));
-        let spare = |taken: &[Slot]| taken.iter().filter(|slot| slot.spare.is_some()).count();
+        let spare = |taken: &[Slot]| taken.iter().filter(|slot| slot.is_spare).count();
         assert_eq!([remote.len(), spare(&remote), spare(&local)], [14, 2, 2]);
-    }
-
-    #[tokio::test]
-    async fn new_spare_connection_ends_the_oldest_of_too_many() {
-        let (slots, mut spare) = (Slots::new(16, String::new()), VecDeque::new());
-        let silent = || tokio::spawn(std::future::pending::<()>());
-        let mut tasks: VecDeque<_> = std::iter::repeat_with(silent).take(SPARE_MAX + 1).collect();
-        for task in &tasks {
-            slots.add_spare(&mut spare, task.abort_handle());
-        }
-        assert_eq!(spare.len(), SPARE_MAX);
-        assert!(tasks.pop_front().unwrap().await.unwrap_err().is_cancelled());
-        assert!(tasks.iter().all(|it| !it.is_finished()));
     }
 
     #[test]
     fn ordinary_requests_leave_spare_connections_for_renewals() {
         let slots = Slots::new(CONNECTIONS_MAX, String::new());
-        let put = |path| slots.admit(Exceeded::PerAddress, &Request::put(path).body(()).unwrap());
+        let put = |path| slots.admit(Exceeded::PerClient, &Request::put(path).body(()).unwrap());
         let writes = std::iter::from_fn(|| put("/v1/kv/a").ok());
         let held: Vec<_> = writes.take(OVERFLOW_MAX).collect();
         assert_eq!(held.len(), OVERFLOW_MAX / 4);

@@ -158,7 +158,7 @@ async fn header_case_matches_go() {
 }
 
 #[tokio::test]
-async fn connections_per_address_are_limited() {
+async fn connections_per_client_are_limited() {
     let served = serve_fake().await;
     let mut open = Vec::new();
     for _connection in 0..200 {
@@ -170,10 +170,24 @@ async fn connections_per_address_are_limited() {
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     assert!(head.contains(&format!("Content-Length: {}", body.len())));
 
-    // Another program of the same machine goes on, except for requests that hold a connection.
+    // Silent connections belong to no token, so each of these counts for a client with room.
+    for key in 0..200 {
+        let mut waiting = TcpStream::connect(served.addr).await.unwrap();
+        let blocked = served.node.waits.notified();
+        let request = format!("GET /v1/kv/{key}?index=10 HTTP/1.1\r\nHost: a\r\n\r\n");
+        waiting.write_all(request.as_bytes()).await.unwrap();
+        tokio::select! {
+            () = blocked => {}
+            answer = read_all(&mut waiting) => panic!("{answer}"),
+        }
+        open.push(waiting);
+    }
+
+    // A program with the same token goes on, except for requests that hold a connection.
     for (request, is_refused) in [
         ("GET /v1/kv/a?index=10", true),
         ("GET /v1/snapshot", true),
+        ("GET /v1/kv/a?index=10&wait=1ms&token=other", false),
         ("GET /v1/kv/a", false),
         ("PUT /v1/session/renew/a", false),
         ("PUT /v1/agent/check/pass/a", false),
