@@ -173,7 +173,11 @@ fn append(file: &mut Option<LogFile>, sink: &AuditSink, text: &[u8]) -> io::Resu
     let mut open = if let Some(open) = file.take().filter(|_| sink.path.exists()) {
         open
     } else {
-        std::fs::create_dir_all(sink.path.parent().unwrap_or_else(|| Path::new("")))?;
+        let folder = sink.path.parent().unwrap_or_else(|| Path::new(""));
+        // If a file is in the folder's place, opening names that cause better.
+        if !folder.exists() {
+            std::fs::create_dir_all(folder)?;
+        }
         LogFile::open(&sink.path, sink.rotation)?
     };
     open.write_line(text)?;
