@@ -226,7 +226,7 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
         })
         .await;
     }
-    for (quota, is_too_large) in [(1_100_000_000, true), (900_000_000, false)] {
+    for (quota, is_too_large) in [(550_000_000, true), (450_000_000, false)] {
         put(&first, "operator/limits", json!({"Quota": quota})).await;
         eventually("the warning follows a set quota", || async {
             let is_named = small().await.is_some_and(|it| it.contains("the server n3"));

@@ -115,8 +115,8 @@ fn above_memory(local: &Local) -> Option<Warning> {
     let SmallServer { memory, name } = lock(&local.writes.quota.smallest).clone()?;
     let state = local.state();
     let quota = local.writes.quota.of(&state);
-    // An operator may choose a tight quota. The default promises room for a restore.
-    let states = if state.limits().quota.is_some() { 1 } else { 3 };
+    // An operator may give up the room for a restore, but any server may have to install a snapshot.
+    let states = if state.limits().quota.is_some() { 2 } else { 3 };
     (memory / states < quota).then(|| {
         let [quota, memory] = [quota, memory].map(bytes::format);
         Warning::new(
