@@ -116,8 +116,8 @@ queries! {
     prepared(read: PreparedRead) -> PreparedAnswer {
         Query::Prepared(PreparedRequest(read)), Data::Answer(Answer::Prepared(it)) => it
     }
-    events() -> Vec<(u64, UserEvent)> {
-        Query::Events, Data::Answer(Answer::Events(it)) => it
+    events(name: Option<String>) -> Vec<(u64, UserEvent)> {
+        name.map_or(Query::Events, Query::EventsNamed), Data::Answer(Answer::Events(it)) => it
     }
     acl(lookup: Lookup) -> Vec<Object> {
         Query::from(lookup), Data::Answer(Answer::Acl(AclObjects(it))) => it

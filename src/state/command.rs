@@ -103,6 +103,9 @@ pub enum Command {
     Prepared(super::PreparedCommand),
     /// Changes the quota of the state, or the rates of a caller.
     SetLimits(super::LimitsCommand),
+    /// Like `FireEvent`, but also keeps older events of the names and callers that have few. The leader
+    /// writes this in its place once all servers can apply it.
+    FireEventKeepingOlder(UserEvent),
 }
 
 impl Command {

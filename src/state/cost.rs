@@ -24,7 +24,8 @@ impl State {
             | Query::Node { .. }
             | Query::Sessions(SessionsOf::Id(_))
             | Query::Coordinates { node: Some(_) }
-            | Query::Events => 1,
+            | Query::Events
+            | Query::EventsNamed(_) => 1,
             Query::KvList { prefix }
             | Query::KvKeys { prefix, .. }
             | Query::HeldKeys { prefix }

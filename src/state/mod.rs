@@ -150,6 +150,10 @@ impl State {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);
             }
+            Command::FireEventKeepingOlder(event) => {
+                self.tables.events.add_keeping_older(index, event);
+                changes.note(Topic::Events);
+            }
             Command::RegisterNode(_)
             | Command::DeregisterNode { .. }
             | Command::Register(_)
@@ -338,7 +342,8 @@ impl State {
                 &mut Changes::default(),
             )),
             Query::Prepared(read) => Answer::Prepared(PreparedAnswer(self.read_prepared(&read.0))),
-            Query::Events => Answer::Events(self.tables.events.all()),
+            Query::Events => Answer::Events(self.tables.events.latest()),
+            Query::EventsNamed(name) => Answer::Events(self.tables.events.named(name)),
             Query::Acl(query) => Answer::Acl(AclObjects(self.acls.look_up(&query.0))),
         }
     }
@@ -378,7 +383,7 @@ impl State {
             Query::ServiceNames => self.tables.catalog.services_index(),
             Query::Txn(_) => self.last_index(),
             Query::Prepared(read) => self.index_of_prepared(&read.0),
-            Query::Events => self.tables.events.index(),
+            Query::Events | Query::EventsNamed(_) => self.tables.events.index(),
             Query::Acl(_) => self.acls.index(),
         };
         index.max(self.index_floor(query))
@@ -421,7 +426,7 @@ impl State {
             // Transactions do not block.
             Query::Txn(_) => Interest::Topics(Vec::new()),
             Query::Prepared(read) => Interest::Topics(read.0.topics()),
-            Query::Events => one(Topic::Events),
+            Query::Events | Query::EventsNamed(_) => one(Topic::Events),
             Query::Acl(query) => Interest::Topics(query.0.topics()),
         }
     }

@@ -94,6 +94,8 @@ pub enum Query {
         /// The prefix; empty means all.
         prefix: String,
     },
+    /// The user events of one name, also those that are too old for `Events`.
+    EventsNamed(String),
 }
 
 /// Selects the checks that a query returns.

@@ -40,11 +40,16 @@ pub(crate) const V0_4: Version = (0, 4);
 pub(crate) const V0_5: Version = (0, 5);
 
 /// The first version that understands a request. What it carries may need a later one.
-pub(crate) const fn request_since(request: &Request) -> Version {
+pub(crate) fn request_since(request: &Request) -> Version {
     if let Request::Enrolment(Operation::CreateGrantingToken { .. }) = request {
         return V0_4;
     }
     match request {
+        Request::Select(it)
+            if matches!(it.selection.plain_query(), Some(Query::EventsNamed(_))) =>
+        {
+            V0_5
+        }
         Request::AskPrimary(_)
         | Request::Limits(_)
         | Request::Backups
@@ -101,6 +106,7 @@ const fn command_since(command: &Command) -> Version {
             V0_5
         }
         Command::SetLimits(_)
+        | Command::FireEventKeepingOlder(_)
         | Command::Restore {
             step: RestoreStep::Finish { .. },
             ..
@@ -161,7 +167,7 @@ const fn query_since(query: &Query) -> Version {
         | Query::ServiceNames
         | Query::Txn(_) => V0_2,
         Query::Acl(_) | Query::Prepared(_) => V0_3,
-        Query::HeldKeys { .. } => V0_5,
+        Query::HeldKeys { .. } | Query::EventsNamed(_) => V0_5,
     }
 }
 
@@ -235,6 +241,7 @@ pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
             prefix: prefix.clone(),
         }),
         Query::CatalogNodes => Some(Query::Nodes),
+        Query::EventsNamed(_) => Some(Query::Events),
         _ => None,
     }
 }
@@ -457,6 +464,8 @@ mod tests {
             Some(Query::KvGet { key: "a".into() })
         );
         assert_eq!(for_older(&Query::Events, &mixed), None);
+        let named = Query::EventsNamed("a".into());
+        assert_eq!(for_older(&named, &mixed), Some(Query::Events));
         assert_eq!(from_older(Answer::Entry(None)), Answer::Locked(Vec::new()));
     }
 

@@ -262,6 +262,18 @@ async fn events_from_before_the_start_are_not_listed() {
 }
 
 #[tokio::test]
+async fn event_is_listed_by_its_name_after_a_loop_of_others() {
+    let agent = DevAgent::start().await;
+    accepted(&agent, "event/fire/deploy?token=a", &Value::Null).await;
+    for n in 0..700 {
+        accepted(&agent, &format!("event/fire/{n}?token=b"), &Value::Null).await;
+    }
+    for (path, count) in [("event/list?name=deploy", 1), ("event/list", 256)] {
+        assert_eq!(read(&agent, path).await.as_array().unwrap().len(), count);
+    }
+}
+
+#[tokio::test]
 async fn lists_of_absent_features_are_empty_and_block() {
     let served = serve_fake().await;
     for path in [

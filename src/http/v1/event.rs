@@ -1,7 +1,8 @@
 //! `/v1/event/`: short messages to all agents.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,6 +11,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::catalog::write;
+use crate::acl::Secret;
 use crate::api::{Consistency, Options, query};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -104,7 +106,7 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
     let time = u128::from(context.node.now_ms()) << TIME_SHIFT;
     let id = EventId::random(time | (rand::random::<u128>() >> (u128::BITS - TIME_SHIFT)));
     let mut event = UserEvent {
-        id: EventId::new(id.bits() | VERSION_7),
+        id: EventId::new(id.bits() & !UserEvent::CALLER_BITS | caller_bits(&context) | VERSION_7),
         name: request.rest.clone(),
         payload: bytes::Bytes::new(),
         node_filter: filter("node"),
@@ -132,6 +134,13 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
     Reply::json(&params, &EventJson::new(0, &event))
 }
 
+/// Stands for the caller in an event's id. The key is random, so the bits tell nothing of the token.
+fn caller_bits(context: &Context) -> u128 {
+    static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    let token = context.reader.sender().token.as_ref();
+    u128::from(KEY.hash_one(token.map(Secret::expose))) & UserEvent::CALLER_BITS
+}
+
 /// Lists the events since this agent started whose filters match it, oldest first.
 ///
 /// Here, `X-Consul-Index` is derived from the id of the newest event, as Consul's clients expect.
@@ -152,11 +161,13 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
     let (node, until) = (context.own.name.clone(), Instant::now() + asked.wait);
     loop {
         let waited_at = read.min_index;
-        let found = listing::read_with(&context, query::events(), read).await?;
+        let query = query::events(name.map(str::to_owned));
+        let found = listing::read_with(&context, query, read).await?;
         let (mut events, is_filtered) = (found.value()?.clone(), found.is_filtered);
         let found = found.reading;
         let now_ms = context.node.now_ms();
         context.events.retain_new(&mut events, found.index, now_ms);
+        // A server of version 0.4 sends the events of all names.
         events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
         let services = context.services()?.services();
         events.retain(|(_, event)| is_for(event, node.as_str(), &services));

@@ -53,7 +53,9 @@ impl State {
                 first.map_or(Ok(()), |(_, denial)| Err(denial))
             }
             Command::Prepared(write) => self.permit_prepared(&write.0, authorizer),
-            Command::FireEvent(event) => authorizer.require(Resource::Event, Write, &event.name),
+            Command::FireEvent(event) | Command::FireEventKeepingOlder(event) => {
+                authorizer.require(Resource::Event, Write, &event.name)
+            }
             Command::SetAutopilot { .. } | Command::SetLimits(_) | Command::RemoveServer(_) => {
                 authorizer.require(Resource::Operator, Write, "")
             }

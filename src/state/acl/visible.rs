@@ -70,7 +70,7 @@ impl Query {
             | Self::Checks(ChecksOf::State(_)) => [any(Service), any(Node)],
             Self::Sessions(SessionsOf::Node(node)) => [Some((Session, Some(node))), None],
             Self::Sessions(_) => [any(Session), None],
-            Self::Events => [any(Event), None],
+            Self::Events | Self::EventsNamed(_) => [any(Event), None],
         }
     }
 

@@ -199,6 +199,7 @@ impl Command {
             | Self::BeginSession(_)
             | Self::SetCoordinates(_)
             | Self::FireEvent(_)
+            | Self::FireEventKeepingOlder(_)
             | Self::Enrolment(_)
             | Self::Prepared(_) => true,
             Self::Txn(ops) => ops.iter().any(TxnOp::stores),

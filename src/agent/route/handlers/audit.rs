@@ -223,7 +223,9 @@ fn describe_write(command: &Command) -> Description {
         ),
         Command::BeginSession(it) => ("session.create", vec![short(&it.id), it.node.clone()]),
         Command::EndSession(id) => one("session.destroy", &short(id)),
-        Command::FireEvent(event) => one("event.fire", &event.name),
+        Command::FireEvent(event) | Command::FireEventKeepingOlder(event) => {
+            one("event.fire", &event.name)
+        }
         Command::Prepared(write) => match &write.0 {
             PreparedWrite::Create(it) => ("query.create", vec![short(&it.id), it.name.clone()]),
             PreparedWrite::Update(it) => ("query.update", vec![short(&it.id), it.name.clone()]),
@@ -314,7 +316,7 @@ fn describe_read(query: &Query) -> Description {
         Query::Acl(_) => ("acl.read", Vec::new()),
         Query::Prepared(_) => ("query.read", Vec::new()),
         Query::Sessions(_) => ("session.read", Vec::new()),
-        Query::Events => ("event.read", Vec::new()),
+        Query::Events | Query::EventsNamed(_) => ("event.read", Vec::new()),
         Query::Autopilot => ("operator.read", Vec::new()),
         _ => ("catalog.read", Vec::new()),
     }

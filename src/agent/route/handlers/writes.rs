@@ -13,7 +13,8 @@ use crate::agent::protocol::{Response, upgrade};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
-use crate::state::quota::Writer;
+use crate::state::acl::Change;
+use crate::state::quota::{Part, Writer};
 use crate::state::{Applied, Command, KvVerb, TxnOp};
 use crate::types::{MemberStatus, short_list};
 
@@ -65,6 +66,8 @@ impl Writes {
         if self.raft.role() == ServerState::Follower {
             return Response::NotLeader;
         }
+        let newer = self.in_newer_form(command);
+        let command = newer.as_deref().unwrap_or(command);
         let standing = |quota| match sender {
             Some(sender) => self.additions.standing(sender, quota),
             None => Standing::new(Writer::Modest),
@@ -96,6 +99,15 @@ impl Writes {
         }
     }
 
+    /// The form of a command that has a better effect, if there is one and all servers can apply it.
+    fn in_newer_form(&self, command: &Command) -> Option<Box<Command>> {
+        let Command::FireEvent(event) = command else {
+            return None;
+        };
+        let newer = || Box::new(Command::FireEventKeepingOlder(event.clone()));
+        self.all_run(upgrade::V0_5).then(newer)
+    }
+
     /// Like [`Self::write`], for what an operator cannot do without.
     pub(super) async fn write_beyond_quota(&self, command: &Command) -> Response {
         self.commit(command, None).await
@@ -113,6 +125,12 @@ impl Writes {
         let written = self.raft.write_measuring(command.clone()).await;
         if let (Ok((_, growth)), Some(sender)) = (&written, sender) {
             self.additions.count(sender, growth);
+        }
+        if let (Ok((_, growth)), Command::Acl(change)) = (&written, command)
+            && matches!(*change.0, Change::Replicate(_))
+        {
+            let state = self.raft.shared_state();
+            self.quota.note_copy(&state, growth.bytes[Part::Access]);
         }
         match written.map(|(applied, _growth)| applied) {
             // The keys grew after the dry run.

@@ -180,6 +180,15 @@ impl Quota {
         }
         found.bytes
     }
+
+    /// Keeps the reserve on top of the primary's ACL objects, which a secondary copies whatever its
+    /// quota. `state` has just grown by `bytes` of those.
+    pub(in crate::agent::route) fn note_copy(&self, state: &State, bytes: isize) {
+        let (mut found, quota) = (lock(&self.ceiling), self.of(state));
+        let [least, most] =
+            [quota, state.bytes().max(quota)].map(|it| it + quota / RESERVE_DIVISOR);
+        found.bytes = found.bytes.saturating_add_signed(bytes).clamp(least, most);
+    }
 }
 
 impl Reserve {
@@ -254,6 +263,18 @@ mod tests {
             }
         }
         assert!((28 << 10..=32 << 10).contains(&(state.bytes() - before)));
+    }
+
+    #[test]
+    fn copies_from_the_primary_do_not_use_up_the_reserve() {
+        let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
+        let of_size = |bytes| after(&[set("a", &"x".repeat(bytes), None)]);
+        let reserve = |state: &State| quota.ceiling(state, 1 << 20).checked_sub(state.bytes());
+        let (small, large) = (of_size(0), of_size(2 << 20));
+        assert!(reserve(&small).is_some());
+        assert_eq!(reserve(&large), None);
+        quota.note_copy(&large, 2 << 20);
+        assert_eq!(reserve(&large), Some(64 << 10));
     }
 
     #[tokio::test]
