@@ -18,7 +18,7 @@ use crate::state::quota::{ByPart, Growth, Part, Writer};
 
 /// A token's recent growth is halved after this time, and forgotten after twice as long a pause.
 const PERIOD: Duration = Duration::from_mins(5);
-/// How many rows the table holds, at about 300 bytes each. Then the lighter half goes.
+/// How many rows the table holds, at about 500 bytes each. Then the lighter half goes.
 const ROWS_MAX: usize = 2_048;
 
 /// How many bytes a token has to add to a part in order to be heavy there.
@@ -54,8 +54,8 @@ pub(in crate::agent::route) struct Additions {
 #[derive(Debug)]
 struct Row {
     accessor: String,
-    /// The node through which it has lately added the most.
-    node: String,
+    /// The node through which it has lately added the most to each part.
+    node: ByPart<String>,
     /// Once this many bytes have been freed in a part, nothing of this token need be left there.
     gone_at: ByPart<usize>,
     /// What it has added lately, less what it has deleted itself.
@@ -67,7 +67,7 @@ impl Row {
     fn new(accessor: &str) -> Self {
         Self {
             accessor: accessor.to_owned(),
-            node: String::new(),
+            node: ByPart::default(),
             gone_at: ByPart::default(),
             recent: ByPart::default(),
             period_began: Instant::now(),
@@ -77,6 +77,11 @@ impl Row {
     fn add_recent(&mut self, growth: &Growth) {
         self.age();
         self.recent = ByPart::new(|it| self.recent[it].saturating_add_signed(growth.bytes[it]));
+    }
+
+    fn recent_in(&mut self, part: Part) -> usize {
+        self.age();
+        self.recent[part]
     }
 
     /// A sender that is heavy in two parts is heavy in all.
@@ -120,23 +125,23 @@ impl Additions {
             rows.extend(all.into_iter().take(ROWS_MAX / 2));
         }
         let [of_token, of_node] = self.keys(sender);
-        let mut is_top = true;
+        let mut is_top = growth.bytes.map(|it| it > 0);
         if of_node != of_token {
             let row = rows.entry(of_node).or_insert_with(|| Row::new(""));
             row.add_recent(growth);
-            let (own, top) = (row.recent.sum(), rows.get(&of_token).map(|it| &*it.node));
-            let top = top
-                .filter(|top| *top != node)
-                .map(|top| self.keys([accessor, top]));
-            if let Some(top) = top.and_then(|[_, key]| rows.get_mut(&key)) {
-                top.age();
-                is_top = own > top.recent.sum();
-            }
+            let own = row.recent;
+            is_top = ByPart::new(|part| {
+                let top = rows.get(&of_token).map(|it| &*it.node[part]);
+                let top = top.filter(|top| is_top[part] && *top != node);
+                let key = top.map(|top| self.keys([accessor, top])[1]);
+                let top = key.and_then(|key| rows.get_mut(&key));
+                is_top[part] && top.is_none_or(|top| top.recent_in(part) < own[part])
+            });
         }
         let row = rows.entry(of_token).or_insert_with(|| Row::new(accessor));
         row.add_recent(growth);
-        if is_top {
-            node.clone_into(&mut row.node);
+        for part in Part::ALL.into_iter().filter(|it| is_top[*it]) {
+            node.clone_into(&mut row.node[part]);
         }
         let added = |part| usize::try_from(growth.bytes[part]).unwrap_or(0);
         row.gone_at = ByPart::new(|it| row.gone_at[it].max(growth.freed[it]) + added(it));
@@ -175,7 +180,7 @@ impl Additions {
             let parts = Part::ALL.into_iter().filter(|it| left[*it] > 0);
             all.extend(parts.map(|part| Addition {
                 accessor: row.accessor.clone(),
-                node: row.node.clone(),
+                node: row.node[part].clone(),
                 part,
                 bytes: left[part],
             }));
@@ -238,6 +243,15 @@ mod tests {
         let all = additions.all(&growth(Part::Keys, 0, 910).freed);
         let rows = all.iter().map(|it| (&*it.accessor, &*it.node, it.bytes));
         assert_eq!(rows.collect::<Vec<_>>(), [("fleet", "web2", 300)]);
+    }
+
+    #[test]
+    fn each_part_names_the_node_that_has_added_the_most_to_it() {
+        let additions = Additions::default();
+        additions.count(["a", "web1"], &growth(Part::Keys, 900, 0));
+        additions.count(["a", "web2"], &growth(Part::Sessions, 9, 0));
+        let all = additions.all(&ByPart::default());
+        assert!(all.iter().map(|it| &it.node).eq(["web1", "web2"]));
     }
 
     #[test]
