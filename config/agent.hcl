@@ -562,7 +562,8 @@ http_config {
 }
 
 limits {
-  # Maximum number of API connections from one address with one token. 0 means no limit. Reloadable.
+  # Maximum number of API connections from one address with one token. 0 means no limit.
+  # Reloadable.
   http_max_conns_per_client = 200
 
   # Time limit for the TLS handshake of an API client.

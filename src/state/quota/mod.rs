@@ -21,30 +21,45 @@ use crate::types::{CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 /// The largest value with which a lock may use the reserve, in bytes.
 const LOCK_VALUE_MAX: usize = 1 << 10;
 
-/// How much the sender of a command has added lately, and how urgent the command is.
+/// How much the sender of a command has added lately, and whether the command [`State::is_urgent`].
+/// Each kind of writer stops earlier than the next, and so leaves it room in every part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Writer {
     Heavy,
+    HeavyUrgent,
     /// A token that is heavy, but has added little through this node. The loop may be on another
     /// machine, or about to begin on this one too.
     HeavyElsewhere,
+    HeavyElsewhereUrgent,
     Modest,
-    /// Any sender of a command that [`State::is_urgent`].
-    Urgent,
+    /// The leader also lets this writer go beyond the quota.
+    ModestUrgent,
 }
 
 impl Writer {
+    /// The same sender with an urgent command.
+    pub(crate) const fn urgent(self) -> Self {
+        match self {
+            Self::Heavy | Self::HeavyUrgent => Self::HeavyUrgent,
+            Self::HeavyElsewhere | Self::HeavyElsewhereUrgent => Self::HeavyElsewhereUrgent,
+            Self::Modest | Self::ModestUrgent => Self::ModestUrgent,
+        }
+    }
+
     /// Up to which size this writer may fill a part, if the other parts take `others` bytes.
     pub(crate) fn limit(self, part: Part, quota: usize, others: usize) -> usize {
         let room = |total: usize| total.saturating_sub(others);
         let up_to = |total| room(total).min(quota / 8 * 7);
+        let of = |writer: Self| writer.limit(part, quota, others);
         match self {
             Self::Heavy => (room(quota) / 5 * 4).min(room(quota / 10 * 9)),
+            Self::HeavyUrgent => of(Self::Heavy).midpoint(of(Self::HeavyElsewhere)),
             Self::HeavyElsewhere => room(quota / 12 * 11).min(quota / 6 * 5),
+            Self::HeavyElsewhereUrgent => of(Self::HeavyElsewhere).midpoint(up_to(quota / 16 * 15)),
             // A share of the room alone would fall below a full part once a second one grows.
             Self::Modest if part.holds_records() => up_to(quota / 32 * 31).max(room(quota) / 8 * 7),
             Self::Modest => up_to(quota / 16 * 15),
-            Self::Urgent => room(quota / 16 * 15),
+            Self::ModestUrgent => of(Self::Modest),
         }
     }
 }
@@ -125,13 +140,11 @@ impl State {
     /// The size and the limit of each part.
     pub(crate) fn shares(&self, quota: usize, writer: Writer) -> [Share; 6] {
         // After an upgrade, a restore or a lower quota, one part may exceed the whole quota. It must
-        // not take the room of the others.
-        let most = |part| {
-            writer
-                .limit(part, quota, 0)
-                .min(Writer::Modest.limit(part, quota, 0))
+        // not take the room of the others. All writers count it alike, so that their limits stay in order.
+        let counted = |part| match self.bytes_of(part) {
+            bytes if bytes <= Writer::Modest.limit(part, quota, 0) => bytes,
+            _ => Writer::Heavy.limit(part, quota, 0),
         };
-        let counted = |part| self.bytes_of(part).min(most(part));
         let all: usize = Part::ALL.into_iter().map(counted).sum();
         Part::ALL.map(|part| Share {
             part,

@@ -43,14 +43,6 @@ struct Ceiling {
     basis: (usize, u64),
 }
 
-/// Up to how many bytes one writer may take the state although a part is full.
-struct Reserve {
-    urgent: usize,
-    /// With new nodes, services, sessions and ACL objects. A state that was above its quota from the
-    /// start may have no room left for them in any part.
-    records: usize,
-}
-
 /// The commands that were admitted, and are not applied yet.
 #[derive(Debug, Default)]
 struct InFlight {
@@ -147,18 +139,19 @@ impl Quota {
             let grown = Part::ALL.into_iter().filter(|it| added[*it] > 0);
             let writers = grown.clone().map(|it| sender.writer[it]);
             let writer = writers.min().unwrap_or(Writer::Modest);
-            let Reserve { urgent, records } = Reserve::new(ceiling, quota, writer);
+            let is_urgent = state.is_urgent(&command, &after);
+            let writer = if is_urgent { writer.urgent() } else { writer };
             let mut all = lock(&in_flight);
             let taken = grown.map(|it| sender.recent[it] + all.beyond[it] + added[it]);
-            let left_to_others = taken.max().unwrap_or(0) * (SHARE_DIVISOR - 1);
+            let taken = taken.max().filter(|_| !is_urgent).unwrap_or(0);
             let outgrown = |writer, more| state.outgrown(&after, quota, writer, all.bytes + more);
-            let has_reserve = || after.bytes() <= urgent || outgrown(Writer::Urgent, 0).is_none();
+            let has_reserve = after.bytes() + all.bytes <= reserve_end(ceiling, quota, writer);
             let beyond = outgrown(Writer::Heavy, 0);
-            match beyond.filter(|_| outgrown(writer, left_to_others).is_some()) {
-                Some(_) if state.is_urgent(&command, &after) && has_reserve() => {}
-                Some(full) if full.part.holds_records() && after.bytes() <= records => {}
-                Some(full) => return Err(exceeded(full, added[full.part], quota, &state)),
-                None => {}
+            if let Some(full) = beyond
+                && outgrown(writer, taken * (SHARE_DIVISOR - 1)).is_some()
+                && !(has_reserve && (is_urgent || full.part.holds_records()))
+            {
+                return Err(exceeded(full, added[full.part], quota, &state));
             }
             let own = InFlight {
                 bytes: added.sum(),
@@ -191,21 +184,21 @@ impl Quota {
     }
 }
 
-impl Reserve {
-    /// In a state that began below its quota, a heavy writer gets no reserve, because that would leave
-    /// the other parts no room.
-    fn new(ceiling: usize, quota: usize, writer: Writer) -> Self {
-        let was_above = ceiling > quota + quota / RESERVE_DIVISOR;
-        let (is_modest, half) = (writer == Writer::Modest, quota / RESERVE_DIVISOR / 2);
-        Self {
-            urgent: if was_above || is_modest { ceiling } else { 0 },
-            records: match writer {
-                Writer::Modest if was_above => ceiling - half,
-                Writer::HeavyElsewhere if was_above => ceiling - half - half / 2,
-                _ => 0,
-            },
-        }
-    }
+/// Up to how many bytes a writer may take the state although a part is full, with urgent commands or
+/// with new nodes, services, sessions and ACL objects. A state that was above its quota from the start
+/// may have no other room for them, so there all writers share the reserve.
+const fn reserve_end(ceiling: usize, quota: usize, writer: Writer) -> usize {
+    let reserve = quota / RESERVE_DIVISOR;
+    let eighths = match writer {
+        Writer::ModestUrgent => return ceiling,
+        Writer::Heavy => return 0,
+        _ if ceiling <= quota + reserve => return 0,
+        Writer::HeavyUrgent => 1,
+        Writer::HeavyElsewhere => 2,
+        Writer::HeavyElsewhereUrgent => 3,
+        Writer::Modest => 4,
+    };
+    ceiling - reserve + reserve / 8 * eighths
 }
 
 fn exceeded(full: Share, added: usize, quota: usize, state: &State) -> NodeError {
@@ -278,27 +271,36 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn loop_of_urgent_writes_leaves_room_for_the_others() {
-        let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
+    async fn loop_of_urgent_writes_leaves_room_for_lighter_writers() {
         let health = |n: usize, length| {
             let mut check: Check = check(&n.to_string(), "", Health::Warning);
             check.output = "x".repeat(length);
             on_node("a", None, vec![check])
         };
-        let admits = async |state: &State, command: &Command, writer| {
-            let writer = |_| Standing::new(writer);
-            let admitted = quota.admit(state.clone().into(), command, writer).await;
-            admitted.is_ok()
-        };
-        let mut state = after(&(0..400).map(|n| health(n, 0)).collect::<Vec<_>>());
-        for command in (0..400).map(|n| health(n, 4_000)) {
-            if admits(&state, &command, Writer::Heavy).await {
-                state = state.after(&command);
+        // With the larger key, the state begins above its quota.
+        for key_bytes in [0, 500_000, 2 << 20] {
+            let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
+            let admits = async |state: &State, command: &Command, writer| {
+                let writer = |_| Standing::new(writer);
+                let admitted = quota.admit(state.clone().into(), command, writer).await;
+                admitted.is_ok()
+            };
+            let key = set("large", &"x".repeat(key_bytes), None);
+            let commands = (0..400).map(|n| health(n, 0)).chain([key]);
+            let mut state = after(&commands.collect::<Vec<_>>());
+            let writers = [Writer::Heavy, Writer::HeavyElsewhere, Writer::Modest];
+            for (heavier, lighter) in writers.into_iter().zip(&writers[1..]) {
+                for command in (0..400).map(|n| health(n, 4_000)) {
+                    if admits(&state, &command, heavier).await {
+                        state = state.after(&command);
+                    }
+                }
+                assert!(!admits(&state, &health(399, 4_000), heavier).await);
+                assert!(admits(&state, &health(400, 0), *lighter).await);
+                let has_room = admits(&state, &set("a", "b", None), *lighter).await;
+                assert_eq!(has_room, key_bytes < 1 << 20);
             }
         }
-        assert!(state.bytes() > Writer::Modest.limit(Part::Catalog, 1 << 20, 0));
-        assert!(admits(&state, &set("a", "b", None), Writer::Heavy).await);
-        assert!(admits(&state, &health(399, 4_000), Writer::Modest).await);
     }
 
     #[tokio::test]
