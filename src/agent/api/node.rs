@@ -144,6 +144,7 @@ impl Source for AgentNode {
             if matches!(&outcome, Err(error) if error.kind() == ErrorKind::UnknownToken) {
                 self.parts.access.tokens.note_unknown(caller);
             }
+            self.parts.denied_lookup.note_rate(caller, &outcome);
             match outcome {
                 Ok(reading) if self.has_missed_token(caller, &reading) => {
                     Err(ErrorKind::Denied.error(": the agent got its token during the lookup"))

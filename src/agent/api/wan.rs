@@ -89,8 +89,10 @@ impl Wan for Parts {
         failover: Failover,
     ) -> BoxFuture<'_, Result<FailedOver, NodeError>> {
         async move {
-            let asking = self.router.ask_for(caller, call::fail_over(failover));
-            let mut found = asking.await?;
+            let call = call::fail_over(failover);
+            let outcome = self.router.ask_for(caller.clone(), call).await;
+            self.denied_lookup.note_rate(&caller, &outcome);
+            let mut found = outcome?;
             if self.translates() && found.datacenter.as_ref() != Some(&self.config.datacenter) {
                 found.instances.iter_mut().for_each(translate_instance);
             }

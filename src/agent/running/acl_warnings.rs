@@ -11,7 +11,7 @@ use super::Parts;
 use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
 use crate::agent::common::{AgentError, End, every};
 use crate::agent::route::handlers::acl::agreement;
-use crate::api::{AccessControl as _, ErrorKind, Outcome, Resolution, Selection};
+use crate::api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, Selection};
 use crate::host::lock;
 use crate::raft::Status;
 use crate::why::{Warning, WarningCode};
@@ -38,7 +38,17 @@ impl DeniedLookup {
             .is_some_and(|(at, _)| *at > then)
     }
 
-    /// Remembers a read, if it was such a lookup.
+    /// Remembers a request, if it was a lookup that exceeded a rate in any datacenter.
+    pub(crate) fn note_rate<T>(&self, caller: &ApiCaller, outcome: &Result<T, NodeError>) {
+        if let Err(error) = outcome
+            && caller.setting == TokenSetting::Dns
+            && error.kind() == ErrorKind::RateLimited
+        {
+            *lock(&self.by_rate) = Some((Instant::now(), error.to_string()));
+        }
+    }
+
+    /// Remembers a read, if it was a lookup that ACLs have emptied.
     pub(crate) fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
         if caller.setting != TokenSetting::Dns {
             return;
@@ -48,10 +58,6 @@ impl DeniedLookup {
                 .data
                 .as_ref()
                 .is_some_and(|it| it.is_filtered() && it.is_empty()),
-            Err(error) if error.kind() == ErrorKind::RateLimited => {
-                *lock(&self.by_rate) = Some((Instant::now(), error.to_string()));
-                false
-            }
             Err(error) => error.is_refusal(),
         };
         if is_denied {

@@ -4,6 +4,7 @@ use hickory_proto::op::ResponseCode;
 use serde_json::{Value, json};
 
 use super::commands::{output, run};
+use super::limits::warning;
 use super::{ROOT, Token, acl, get, put, send};
 use crate::formation::dns;
 use crate::support::{Agent, SOON, World, eventually, quorate, ready};
@@ -532,6 +533,7 @@ async fn rate_of_another_datacenter_limits_each_enrolled_node_and_denies_no_name
         ResponseCode::ServFail
     );
     assert_eq!(code(&modest).await, Some(ResponseCode::NoError));
+    eventually("a warning", || warning(&greedy, root, "dns-rate-limited")).await;
     let report = get(&far, root, "operator/limits").await.text;
     assert!(
         report.contains(r#""AccessorID":"enrolled","Node":"n3.dc1""#),

@@ -41,7 +41,7 @@ async fn flood(at: &Agent, token: &Token) -> Reply {
     panic!("64 MiB were accepted");
 }
 
-async fn warning(at: &Agent, token: &str, code: &str) -> Option<String> {
+pub(super) async fn warning(at: &Agent, token: &str, code: &str) -> Option<String> {
     let why = get(at, token, "agent/why").await.json();
     let mut all = why["Warnings"].as_array()?.iter();
     Some(
@@ -463,7 +463,9 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
     for part in [
         format!(r#""acl.token.create","objects":["{id}"]"#),
         format!(r#""acl.token.delete","objects":["{start}"],"result":"not-found""#),
-        format!(r#""operator.rates","objects":["{start}","read-rate=0 write-rate=1"]"#),
+        format!(
+            r#""operator.rates","objects":["accessor-id={start}","read-rate=none write-rate=1"]"#
+        ),
         r#""operator.quota","objects":["9000000"]"#.to_owned(),
     ] {
         assert!(text.contains(&part), "no {part} in {text}");

@@ -3,6 +3,8 @@
 //! An entry names keys and other objects, but never holds a value, a secret or an error's text, which
 //! could quote one.
 
+use std::num::NonZeroU32;
+
 use serde::Serialize;
 
 use crate::acl::Object;
@@ -257,10 +259,13 @@ fn describe_limits(change: &limits::Change) -> Description {
         limits::Change::Rates(subject, name, rates) => {
             let name = match subject {
                 // A secret may have been given in place of the accessor.
-                limits::Subject::Token => short(name),
-                limits::Subject::Node => name.clone(),
+                limits::Subject::Token => format!("accessor-id={}", short(name)),
+                limits::Subject::Node => format!("node={name}"),
             };
-            let [reads, writes] = [rates.reads, rates.writes].map(|it| it.map_or(0, u32::from));
+            let show = |rate: Option<NonZeroU32>| {
+                rate.map_or_else(|| "none".to_owned(), |it| it.to_string())
+            };
+            let [reads, writes] = [rates.reads, rates.writes].map(show);
             let rates = format!("read-rate={reads} write-rate={writes}");
             ("operator.rates", vec![name, rates])
         }
