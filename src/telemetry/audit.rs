@@ -97,7 +97,8 @@ impl AuditLog {
             *taken = (Instant::now(), 0);
         }
         if self.refusals_max.is_some_and(|most| taken.1 >= most) {
-            let why = "refused requests have used up their room for a day";
+            let why =
+                "requests that were refused, or need no right, have used up their room for a day";
             return self.backlog.drop_lines(1, why.to_owned());
         }
         taken.1 = taken.1.saturating_add(line.len());
@@ -216,7 +217,7 @@ mod tests {
         let log = AuditLog::start(sink.clone());
         (0..1_000).for_each(|_| log.write_refusal(&"refused"));
         log.write(&"written");
-        assert!(log.trouble().unwrap().contains("refused requests"));
+        assert!(log.trouble().unwrap().contains("room for a day"));
         drop(log);
         let text = std::fs::read_to_string(sink.path).unwrap();
         assert_eq!(text.matches("refused").count(), 10, "{text}");

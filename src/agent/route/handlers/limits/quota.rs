@@ -229,6 +229,26 @@ mod tests {
     use crate::state::tests::{after, check, on_node, set};
     use crate::types::{Check, Health};
 
+    async fn admits(quota: &Quota, state: &State, command: &Command, writer: Writer) -> bool {
+        let writer = |_| Standing::new(writer);
+        let admitted = quota.admit(state.clone().into(), command, writer).await;
+        admitted.is_ok()
+    }
+
+    /// Applies those of the commands that the quota admits.
+    async fn fill(
+        quota: &Quota,
+        state: &mut State,
+        writer: Writer,
+        commands: impl Iterator<Item = Command>,
+    ) {
+        for command in commands {
+            if admits(quota, state, &command, writer).await {
+                *state = state.after(&command);
+            }
+        }
+    }
+
     #[tokio::test]
     async fn state_that_starts_above_its_quota_has_some_room_for_new_nodes() {
         let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
@@ -238,23 +258,15 @@ mod tests {
             on_node(&format!("n{n}"), None, vec![check])
         };
         let mut state = after(&[set("a", &"x".repeat(2 << 20), None), node(0, 200_000)]);
-        let admits = async |state: &State, command: &Command, writer| {
-            let writer = |_| Standing::new(writer);
-            let admitted = quota.admit(state.clone().into(), command, writer).await;
-            admitted.is_ok()
-        };
-        assert!(!admits(&state, &node(1, 0), Writer::Heavy).await);
-        assert!(!admits(&state, &set("b", "", None), Writer::Modest).await);
+        assert!(!admits(&quota, &state, &node(1, 0), Writer::Heavy).await);
+        assert!(!admits(&quota, &state, &set("b", "", None), Writer::Modest).await);
         let (new, heavy) = (node(1, 0), Standing::new(Writer::Heavy));
         let refused = quota.admit(state.clone().into(), &new, |_| heavy).await;
         let text = refused.err().unwrap().to_string();
         assert!(text.contains("beside 2.0 MiB of keys"), "{text}");
         let before = state.bytes();
-        for command in (1..100).map(|n| node(n, 1_000)) {
-            if admits(&state, &command, Writer::Modest).await {
-                state = state.after(&command);
-            }
-        }
+        let commands = (1..100).map(|n| node(n, 1_000));
+        fill(&quota, &mut state, Writer::Modest, commands).await;
         assert!((28 << 10..=32 << 10).contains(&(state.bytes() - before)));
     }
 
@@ -280,24 +292,16 @@ mod tests {
         // With the larger key, the state begins above its quota.
         for key_bytes in [0, 500_000, 2 << 20] {
             let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
-            let admits = async |state: &State, command: &Command, writer| {
-                let writer = |_| Standing::new(writer);
-                let admitted = quota.admit(state.clone().into(), command, writer).await;
-                admitted.is_ok()
-            };
             let key = set("large", &"x".repeat(key_bytes), None);
             let commands = (0..400).map(|n| health(n, 0)).chain([key]);
             let mut state = after(&commands.collect::<Vec<_>>());
             let writers = [Writer::Heavy, Writer::HeavyElsewhere, Writer::Modest];
             for (heavier, lighter) in writers.into_iter().zip(&writers[1..]) {
-                for command in (0..400).map(|n| health(n, 4_000)) {
-                    if admits(&state, &command, heavier).await {
-                        state = state.after(&command);
-                    }
-                }
-                assert!(!admits(&state, &health(399, 4_000), heavier).await);
-                assert!(admits(&state, &health(400, 0), *lighter).await);
-                let has_room = admits(&state, &set("a", "b", None), *lighter).await;
+                let commands = (0..400).map(|n| health(n, 4_000));
+                fill(&quota, &mut state, heavier, commands).await;
+                assert!(!admits(&quota, &state, &health(399, 4_000), heavier).await);
+                assert!(admits(&quota, &state, &health(400, 0), *lighter).await);
+                let has_room = admits(&quota, &state, &set("a", "b", None), *lighter).await;
                 assert_eq!(has_room, key_bytes < 1 << 20);
             }
         }

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 
 use super::callers::heaviest;
 use super::growth::largest;
+use super::is_shared;
 use crate::acl::{Authorizer, Kind};
 use crate::agent::common::members::other_servers;
 use crate::agent::protocol::{Response, call, upgrade};
@@ -123,7 +124,8 @@ impl Local {
             Change::Rates(subject, name, _) if self.is_leader() && !self.knows(*subject, name) => {
                 Err(NodeError::Invalid(
                     "this datacenter knows no such token or node; give an AccessorID or a Node as \
-                     `quorate operator limits show` lists them"
+                     `quorate operator limits show` lists them. A node of another datacenter is known \
+                     once it has sent a request"
                         .to_owned(),
                 ))
             }
@@ -135,7 +137,10 @@ impl Local {
     fn knows(&self, subject: Subject, name: &str) -> bool {
         let (state, callers) = (self.state(), self.writes.callers.all());
         let is_stored = match subject {
-            Subject::Token => state.acls().get(Kind::Token, name).is_some(),
+            Subject::Token => {
+                let is_built_in = is_shared(name) && !name.is_empty();
+                is_built_in || state.acls().get(Kind::Token, name).is_some()
+            }
             Subject::Node => state.has_node(name),
         };
         let has_called = |it: &Caller| match subject {

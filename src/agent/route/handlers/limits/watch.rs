@@ -146,8 +146,9 @@ fn audit_trouble(local: &Local, others: &Reports) -> Option<Warning> {
 fn lines_lost(why: &str) -> Warning {
     Warning::new(
         format!("the audit log loses lines: {why}"),
-        "Repair the disk or the path of `audit.sink` on this server. If refused requests are the \
-         cause, stop their sender, which `quorate operator limits show` names.",
+        "Repair the disk or the path of `audit.sink` on this server. If requests are the cause, \
+         stop their sender, which `quorate operator limits show` lists among the callers, and \
+         restart this server to begin a new day.",
     )
 }
 
