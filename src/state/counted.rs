@@ -107,6 +107,9 @@ where
 
 /// Estimates the bytes that a value takes in memory. Its encoded length would not do, because a tag
 /// of one letter takes 2 bytes there, and 56 in memory.
+///
+/// The estimate also decides which older events a log entry removes. Servers with different estimates
+/// would keep different events, so a change of it needs a new command.
 pub(crate) fn memory_of(value: &impl Serialize) -> usize {
     memory_up_to(value, usize::MAX).unwrap_or_default()
 }
