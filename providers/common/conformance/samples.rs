@@ -83,7 +83,6 @@ fn upcloud() -> Sample {
         .page("/server", &data("upcloud/testdata/servers.json"))
 }
 
-#[expect(clippy::too_many_lines, reason = "a table")]
 fn sample(name: &str) -> Sample {
     match name {
         "aliyun" => Sample::of(

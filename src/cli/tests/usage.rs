@@ -17,7 +17,6 @@ use crate::cli::{Out, run_to_code};
 use crate::http::fake::serve_fake;
 
 #[tokio::test]
-#[expect(clippy::too_many_lines, reason = "a table")]
 async fn help_succeeds_and_unknown_command_fails() {
     for (args, code, on_stdout, text) in [
         (&["-h"][..], 0, true, "Joins machines into one cluster"),

@@ -264,7 +264,6 @@ fn node_meta_limits_match_consul() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "a table of expected values")]
 fn boundary_values_are_validated() {
     let rows = [
         ("retry_interval = \"0s\"", false),
