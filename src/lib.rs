@@ -41,4 +41,5 @@ pub mod state;
 pub mod telemetry;
 pub mod tls;
 pub mod types;
+mod warnings;
 pub mod why;

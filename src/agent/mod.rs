@@ -22,7 +22,6 @@ mod running;
 mod server;
 mod why;
 
-pub(crate) use common::chain;
 pub use common::error::{AgentError, End};
 pub(crate) use common::runtime::as_client;
 pub use lifecycle::Agent;

@@ -5,11 +5,12 @@ use quorate_providers::Query;
 use tracing::warn;
 
 use super::{Failure, World};
-use crate::agent::{Reloader, as_client, chain};
+use crate::agent::{Reloader, as_client};
 use crate::config::{self, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode};
 use crate::datadir::DataDir;
 use crate::host::{is_disk_full, raise_descriptor_limit};
 use crate::telemetry::{self, Format, Level, Outputs};
+use crate::types::chain;
 
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.

@@ -34,6 +34,7 @@ mod key;
 mod keyring;
 mod keys;
 mod machine;
+pub(crate) mod members;
 mod table;
 mod wire;
 

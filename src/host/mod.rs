@@ -25,6 +25,7 @@ mod regular;
 mod store;
 mod stream;
 mod sync_times;
+mod timer;
 
 use std::fmt;
 use std::io;
@@ -55,6 +56,7 @@ pub(crate) use store::Volume;
 pub use store::{Storage, Store};
 pub(crate) use stream::{Counter, Hashed, chunked};
 pub(crate) use sync_times::SyncTimes;
+pub(crate) use timer::every;
 
 /// The computer that an agent runs on.
 pub trait Host: fmt::Debug + Send + Sync + 'static {

@@ -7,6 +7,11 @@ use std::time::Duration;
 
 pub use quorate_providers::parse_duration as parse_unsigned;
 
+/// A duration in whole milliseconds, capped at `u64::MAX`.
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Parses a duration from an API request. A negative duration counts as zero. Returns `None` if the
 /// text is invalid.
 pub(crate) fn parse(text: &str) -> Option<Duration> {

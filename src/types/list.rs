@@ -13,3 +13,9 @@ pub(crate) fn short_list(items: impl IntoIterator<Item = impl ToString>) -> Stri
     }
     shown.join(", ")
 }
+
+/// Formats the items and puts `separator` between them.
+pub(crate) fn join_with(items: impl Iterator<Item = impl ToString>, separator: &str) -> String {
+    let texts: Vec<String> = items.map(|item| item.to_string()).collect();
+    texts.join(separator)
+}

@@ -43,6 +43,7 @@ const MODULES: &[(&str, u8)] = &[
     ("raft", 3),
     ("rpc", 3),
     ("services", 3),
+    ("warnings", 3),
     ("api", 4),
     ("login", 5),
     ("dns", 6),

@@ -20,13 +20,13 @@ use super::{statsd, watches};
 use crate::agent::common::AgentError;
 use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
-use crate::agent::common::warnings::Warnings;
 use crate::agent::running::Parts;
 use crate::api::Reader;
 use crate::config::{AgentConfig, ApiPlace, UnixSockets};
 use crate::host::{ipv6_loopback_for, why_not_bound};
 use crate::http::{Api, Listener};
 use crate::tls::Tls;
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 /// A bound listener of the HTTP API.

@@ -10,8 +10,7 @@ use futures_util::future::ready;
 use tracing::info;
 
 use crate::acl::Pass;
-use crate::agent::common::members::alive_servers;
-use crate::agent::common::{chain, runtime};
+use crate::agent::common::runtime;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::gossip_keys;
 use crate::agent::peers::Peers;
@@ -24,6 +23,7 @@ use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::{Offer, Speech};
 use crate::gossip::Gossip;
+use crate::gossip::members::alive_servers;
 use crate::host::Clock;
 use crate::http::{Consistency, NodeError};
 use crate::peers::Table;
@@ -31,7 +31,7 @@ use crate::raft::Raft;
 use crate::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
-use crate::types::{Datacenter, Member, MemberStatus};
+use crate::types::{Datacenter, Member, MemberStatus, chain};
 use crate::why::Said;
 
 /// The server port of one server.

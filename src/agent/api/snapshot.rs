@@ -8,12 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 
-use crate::agent::common::chain;
 use crate::agent::protocol::wan::Part;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::api::ApiCaller;
 use crate::http::{Consistency, NodeError, SnapshotDownload};
+use crate::types::chain;
 
 /// Timeout for fetching one chunk. The timeout is long because a state that compresses well yields
 /// few chunks, and the server measures the whole state before the first.

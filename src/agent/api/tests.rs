@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::poll;
 
 use crate::agent::Agent;
-use crate::agent::common::{chain, dev_config};
+use crate::agent::common::dev_config;
 use crate::agent::protocol::{RaftMessage, call};
 use crate::api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
 use crate::state::tests::{check, key_op, lock, on_node, service, session, set};
 use crate::state::{Answer, Applied, ChecksOf, Command, KvVerb, Query, SessionsOf};
 use crate::tls::make::{Ca, Wish};
-use crate::types::{ClusterId, Health, Service, SessionId};
+use crate::types::{ClusterId, Health, Service, SessionId, chain};
 
 async fn server() -> Agent {
     let config = dev_config(&["--dns-port=-1", "--http-port=-1"]);

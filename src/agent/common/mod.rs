@@ -2,52 +2,12 @@
 
 pub(crate) mod backups;
 pub(crate) mod error;
-pub(crate) mod members;
 pub(crate) mod runtime;
 pub(crate) mod tasks;
-pub(crate) mod warnings;
-
-use std::error::Error;
-use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Interval, MissedTickBehavior, interval};
 
 pub(crate) use error::{AgentError, End};
-
-/// A timer that neither drifts nor catches up after a pause. So the tasks that start with the agent
-/// keep waking together, which costs an idle agent less than a `sleep` in each.
-pub(crate) fn every(period: Duration) -> Interval {
-    let mut tick = interval(period);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    tick
-}
-
-/// An error and its causes on one line.
-pub(crate) fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        // Some errors include their cause in their own message.
-        let suffix = format!(": {error}");
-        if !text.ends_with(&suffix) {
-            text.push_str(&suffix);
-        }
-        cause = error.source();
-    }
-    text
-}
-
-/// Formats the items and puts `separator` between them.
-pub(crate) fn join_with(items: impl Iterator<Item = impl ToString>, separator: &str) -> String {
-    let texts: Vec<String> = items.map(|item| item.to_string()).collect();
-    texts.join(separator)
-}
-
-/// A duration in whole milliseconds, capped at `u64::MAX`.
-pub(crate) fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
 
 /// Stores a value, and wakes the receivers only if it differs from the last one.
 pub(crate) fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
@@ -75,6 +35,7 @@ pub(crate) fn dev_config(flags: &[&str]) -> crate::config::Config {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::chain;
 
     #[test]
     fn cause_is_printed_once() {

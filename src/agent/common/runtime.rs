@@ -39,7 +39,7 @@ pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
 /// would halve the rate of large reads.
 #[expect(clippy::infinite_loop, reason = "it ends with the process")]
 async fn return_free_pages() {
-    let mut tick = super::every(std::time::Duration::from_secs(10));
+    let mut tick = crate::host::every(std::time::Duration::from_secs(10));
     tick.reset();
     loop {
         tick.tick().await;

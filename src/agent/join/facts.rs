@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Entry, JoinDriver};
-use crate::agent::common::members::{alive, other_servers};
 use crate::agent::membership::conflicts::ambiguity;
 use crate::gossip::Roster;
+use crate::gossip::members::{alive, other_servers};
 use crate::join::Event;
 use crate::types::MemberStatus;
 use crate::why::Told;

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use tracing::{debug, error, info, warn};
 
 use super::{Sources, StatusTracker};
-use crate::agent::common::chain;
 use crate::gossip::JoinReport;
 use crate::join::{Ended, Notice, Waker};
+use crate::types::chain;
 
 /// Logged once at the start.
 pub(super) fn start(sources: &Sources) {

@@ -14,9 +14,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::remember::addresses_to_store;
-use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
 use crate::gossip::Roster;
+use crate::gossip::members::other_servers;
 use crate::types::{Member, NodeId};
 
 /// Minimum interval between disk writes of the member addresses. The delay batches the changes when

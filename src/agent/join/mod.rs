@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 use tracing::{error, warn};
 
-use crate::agent::common::{End, chain, publish};
+use crate::agent::common::{End, publish};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::ServerReason;
@@ -41,7 +41,7 @@ use crate::host::Host;
 use crate::join::{Action, Actions, Engine, Event, Notice, Outcome, Policy, SourceId, Token};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
-use crate::types::Address;
+use crate::types::{Address, chain};
 use crate::why::{Listing, Refused};
 use lookup::{HostList, Lookup};
 

@@ -15,11 +15,10 @@ use super::failures;
 use super::lookup::{Listed, Lookup, Unresolved};
 use super::sources::socket_addr;
 use super::{Detail, Done, Entry};
-use crate::agent::common::chain;
 use crate::enrol::{JoinFailure, Joiner};
 use crate::gossip::{Gossip, GossipError, JoinReport};
 use crate::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
-use crate::types::Address;
+use crate::types::{Address, chain};
 use crate::why::{Listing, Refused};
 
 /// Timeout for one lookup, including all pages of a paginated API.

@@ -11,12 +11,12 @@ use tracing::info;
 
 use super::start::Base;
 use crate::agent::common::AgentError;
-use crate::agent::common::members::other_servers;
 use crate::agent::membership::gossip_keys;
 use crate::agent::protocol::{KeyOffer, call, upgrade};
 use crate::agent::running::Parts;
 use crate::config::AgentConfig;
 use crate::enrol::StoredCredentials;
+use crate::gossip::members::other_servers;
 use crate::gossip::{Gossip, GossipConfig, Keys, Options, Spread, Tuning};
 use crate::host::leaving_from;
 use crate::types::{Announcement, FleetInterval, Role, ServerRole};

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::start::Base;
+use crate::acl::DefaultPolicy;
 use crate::agent::common::AgentError;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::datacenters::{self, Datacenters};
@@ -14,7 +15,7 @@ use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectatio
 use crate::agent::server::identity::Starting;
 use crate::agent::server::{recover, rejoin_age, removed};
 use crate::bootstrap::Safety;
-use crate::config::{AgentConfig, BootstrapSafety, Config};
+use crate::config::{AclConfig, AgentConfig, BootstrapSafety, Config};
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
 use crate::host::Volume;
@@ -73,7 +74,7 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
     let (acl, starting) = (config.acl.clone(), Starting::new(config, base.node_id));
     let prepared = base.dir.work(move |dir| {
-        agreement::check_at_start(dir, &acl)?;
+        check_default_policy(dir, &acl)?;
         prepare(dir, starting)
     });
     let raft_id = prepared.await?;
@@ -214,6 +215,18 @@ fn bootstrap_settings(config: &Config, base: &Base, role: &ServerRole) -> Bootst
             BootstrapSafety::Majority => Safety::Majority,
             BootstrapSafety::Open => Safety::Open,
         },
+    }
+}
+
+/// Refuses a configuration that drops default deny without saying so. Does blocking I/O.
+fn check_default_policy(dir: &DataDir, config: &AclConfig) -> Result<(), AgentError> {
+    let has_denied = dir.load::<()>(agreement::RECORD)?.is_some();
+    let denies = config.default_policy() == Some(DefaultPolicy::Deny);
+    match (has_denied, denies) {
+        (false, true) => Ok(agreement::remember_deny(dir)?),
+        (true, false) if config.is_stated => Ok(dir.remove(agreement::RECORD)?),
+        (true, false) => Err(AgentError::AclPolicyMissing),
+        (true, true) | (false, false) => Ok(()),
     }
 }
 

@@ -13,9 +13,9 @@ use super::enrolled::{Keeper, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
 use crate::agent::api::node::AgentNode;
 use crate::agent::api::{dns, http};
+use crate::agent::common::AgentError;
 use crate::agent::common::backups::BackupStatus;
 use crate::agent::common::tasks::Tasks;
-use crate::agent::common::{AgentError, chain};
 use crate::agent::join::Sources;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
@@ -46,7 +46,7 @@ use crate::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_
 use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;
-use crate::types::{ClusterId, NodeId};
+use crate::types::{ClusterId, NodeId, chain};
 use crate::why::WarningCode;
 
 /// The components that both servers and clients set up first.

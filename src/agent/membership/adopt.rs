@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use super::cluster_id::{Membership, candidate};
 use super::conflicts;
 use super::evidence::Evidence;
-use crate::agent::common::chain;
 use crate::gossip::Gossip;
+use crate::types::chain;
 
 /// Interval at which a client retries adopting the servers' cluster id. It retries if writing the
 /// id to disk failed, or if the servers announce different ids.

@@ -5,12 +5,11 @@ use std::sync::atomic::AtomicBool;
 use tokio::sync::{Mutex, watch};
 use tracing::{error, info};
 
-use crate::agent::common::chain;
-use crate::agent::common::members::alive_servers;
 use crate::bootstrap::Predecessors;
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;
-use crate::types::{ClusterId, Member};
+use crate::gossip::members::alive_servers;
+use crate::types::{ClusterId, Member, chain};
 
 /// Name of the record that stores the cluster id in the data directory.
 pub(crate) const RECORD: &str = "cluster";

@@ -10,7 +10,7 @@ use tracing::warn;
 
 use super::cluster_id::Membership;
 use super::conflicts::FRESH;
-use crate::agent::common::members::alive_servers;
+use crate::gossip::members::alive_servers;
 use crate::gossip::{Conflict, ConflictKind, Gossip};
 use crate::types::{ClusterId, Member};
 

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use super::{BATCHES_MAX, Batch, Peers};
 use crate::acl::ApiCaller;
-use crate::agent::common::{chain, publish};
+use crate::agent::common::publish;
 use crate::agent::protocol::call::{self, CallError};
 use crate::agent::protocol::{Envelope, Request, encode};
 use crate::bootstrap::Message;
@@ -22,7 +22,7 @@ use crate::http::{NodeError, RaftPeer};
 use crate::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS};
 use crate::raft::{Raft, Status};
 use crate::rpc::{HelloError, Pool, RpcError};
-use crate::types::{ClusterId, FleetInterval, RaftId};
+use crate::types::{ClusterId, FleetInterval, RaftId, chain};
 use crate::why::Said;
 
 /// Timeout for one probe. This is enough for a hundred round trips within a datacenter, and for a

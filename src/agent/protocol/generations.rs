@@ -10,8 +10,8 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 
-use crate::agent::common::members::{has_raft_id, holder};
 use crate::gossip::Gossip;
+use crate::gossip::members::{has_raft_id, holder};
 use crate::types::{Member, MemberStatus, NodeId, RaftId};
 
 /// The current generation of each node, according to gossip. A generation is a number that grows

@@ -12,9 +12,9 @@
 use std::net::SocketAddr;
 
 use super::Request;
-use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::api::Replication;
 use crate::api::enrolment::Operation;
+use crate::gossip::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
 use crate::state::acl::Change;

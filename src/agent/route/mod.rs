@@ -21,19 +21,18 @@ use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::acl::DefaultPolicy;
-use crate::agent::common::chain;
-use crate::agent::common::members::alive_servers;
 use crate::agent::peers::Peers;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::call::Call;
 use crate::agent::protocol::{self, Request, Response, upgrade};
 use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Reservation, Workers, overloaded};
 use crate::gossip::Gossip;
+use crate::gossip::members::alive_servers;
 use crate::http::NodeError;
 use crate::peers::Probe;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
-use crate::types::{Datacenter, FleetInterval, MemberStatus};
+use crate::types::{Datacenter, FleetInterval, MemberStatus, chain};
 use handlers::limits::Limiter;
 use handlers::local::Local;
 

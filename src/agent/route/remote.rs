@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::handlers::local::Local;
 use super::{Attempt, PAUSE_MAX, Router, after_failure, classify};
-use crate::agent::common::chain;
 use crate::agent::peers::datacenters::{Datacenters, kind_of};
 use crate::agent::protocol::wan::{Part, Target, WanRequest};
 use crate::agent::protocol::{self, Request, Response, upgrade};
@@ -21,7 +20,7 @@ use crate::peers::datacenters::{Trouble, TroubleKind};
 use crate::rpc::RpcError;
 use crate::state::{Answer, PreparedQuery, Query};
 use crate::telemetry::series;
-use crate::types::{ClusterId, Datacenter, Member};
+use crate::types::{ClusterId, Datacenter, Member, chain};
 
 /// How long a failover waits for one datacenter. One without a leader would hold it for
 /// `rpc_hold_timeout`, and a resolver gives up after five seconds.

@@ -11,11 +11,11 @@ use tokio::time::Instant;
 
 use super::Router;
 use super::handlers::local::Local;
-use crate::agent::common::every;
-use crate::agent::common::warnings::Warnings;
 use crate::agent::protocol::call;
 use crate::api::{ApiCaller, Replication, ReplicationStatus};
+use crate::host::every;
 use crate::types::{Datacenter, short_list};
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

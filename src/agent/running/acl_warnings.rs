@@ -9,10 +9,10 @@ use tracing::warn;
 
 use super::Parts;
 use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
-use crate::agent::common::{AgentError, End, every};
+use crate::agent::common::{AgentError, End};
 use crate::agent::route::handlers::acl::agreement;
 use crate::api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, Selection};
-use crate::host::lock;
+use crate::host::{every, lock};
 use crate::raft::Status;
 use crate::why::{Warning, WarningCode};
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::{Parts, handed_over};
-use crate::agent::common::{End, chain};
+use crate::agent::common::End;
 use crate::agent::protocol::call;
 use crate::agent::server::leader::{peers, servers};
 use crate::api::ApiCaller;
@@ -23,7 +23,7 @@ use crate::host::lock;
 use crate::http::NodeError;
 use crate::peers::{Probe, Question};
 use crate::raft::{Raft, Status};
-use crate::types::{MemberStatus, RaftId, Reason, short_list};
+use crate::types::{MemberStatus, RaftId, Reason, chain, short_list};
 
 /// How often a leaving server asks whether it has been removed from raft.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

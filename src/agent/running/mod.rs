@@ -18,9 +18,8 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
+use crate::agent::common::End;
 use crate::agent::common::backups::BackupStatus;
-use crate::agent::common::members::alive_servers;
-use crate::agent::common::{End, join_with};
 use crate::agent::join::lookup::Lookup;
 use crate::agent::join::{enrol_and_join, failures};
 use crate::agent::membership::cluster_id::Membership;
@@ -34,12 +33,13 @@ use crate::api::{ErrorKind, NodeError};
 use crate::config::{AgentConfig, JoinSource};
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
+use crate::gossip::members::alive_servers;
 use crate::host::{Clock, Host};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::services::Services;
 use crate::tls::Tls;
-use crate::types::{Address, Reason};
+use crate::types::{Address, Reason, join_with};
 use reload::Settings;
 
 /// The components of a running agent, shared by its tasks.

@@ -10,13 +10,13 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{error, info, warn};
 
-use crate::agent::common::warnings::Warnings;
 use crate::agent::membership::gossip_keys;
 use crate::config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use crate::enrol::{Issuer, Rules};
 use crate::gossip::{Gossip, Keys};
 use crate::host::open_regular;
 use crate::tls::{ClusterSecret, Tls};
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 /// The callbacks that a running agent uses to reload its configuration and change the log level.

@@ -11,8 +11,9 @@ use tokio::time::sleep;
 use tracing::{error, info};
 
 use super::Parts;
-use crate::agent::common::{End, chain};
+use crate::agent::common::End;
 use crate::agent::server::removed::{RECORD, Verdict, as_said};
+use crate::types::chain;
 
 /// How long a removed server keeps handling requests, so that health probes see why it is stopping.
 /// Probes usually arrive every second.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
-use crate::agent::common::chain;
 use crate::config::{Config, ScriptChecks};
 use crate::datadir::{DataDir, DataDirError};
 use crate::host::Host;
 use crate::services::{FileChange, Keeper, Rules};
+use crate::types::chain;
 
 /// Persists the services and checks that were registered through the API.
 #[derive(Debug)]

@@ -10,12 +10,11 @@ use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use crate::acl::{AgentTokens, ApiCaller, DefaultPolicy, Secret, TokenSetting};
-use crate::agent::common::chain;
 use crate::config::AclConfig;
 use crate::datadir::{DataDir, DataDirError};
 use crate::host::lock;
 use crate::services::Services;
-use crate::types::NodeId;
+use crate::types::{NodeId, chain};
 
 /// Holds the tokens that were set through the API. Consul uses the same name and format.
 const PERSISTED_FILE: &str = "acl-tokens.json";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::agent::common::members::{alive_servers, holder};
+use crate::gossip::members::{alive_servers, holder};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::types::Member;

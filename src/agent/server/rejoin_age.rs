@@ -13,11 +13,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::agent::common::{AgentError, chain};
+use crate::agent::common::AgentError;
 use crate::datadir::DataDir;
 use crate::host::{CLOCK_TOLERANCE_MS, Clock};
 use crate::raft::offline;
-use crate::types::RaftId;
+use crate::types::{RaftId, chain};
 
 /// Name of a file in the data directory. The file records when this server was last running, in
 /// milliseconds since the Unix epoch.

@@ -8,7 +8,6 @@ use tokio::time::Instant;
 
 use super::Why;
 use super::peers::{leader_unreached, port_unreached};
-use crate::agent::common::members::{alive_servers, other_servers};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
@@ -16,6 +15,7 @@ use crate::agent::peers::Peers;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::enrol::{Issuer, Joiner};
 use crate::gossip::Gossip;
+use crate::gossip::members::{alive_servers, other_servers};
 use crate::host::Host;
 use crate::raft::view::RaftView;
 use crate::raft::{Raft, Status};

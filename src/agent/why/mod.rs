@@ -21,18 +21,18 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::agent::common::warnings::Warnings;
-use crate::agent::common::{every, publish};
+use crate::agent::common::publish;
 use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
 use crate::types::{Reason, Stage};
+use crate::warnings::Warnings;
 use crate::why::{
     Cause, Listing, Report, Said, Source, WarningCode, decide, explain, with_auto_query,
 };
 use facts::Gatherer;
 
-use crate::host::lock;
+use crate::host::{every, lock};
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
 

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::Inputs;
-use crate::agent::common::members::{alive, alive_servers, holder, other_servers};
 use crate::api::backups::Finding;
+use crate::gossip::members::{alive, alive_servers, holder, other_servers};
 use crate::host::lock;
 use crate::raft::Status;
 use crate::types::{ClusterId, Member, Reason};

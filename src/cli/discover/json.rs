@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::lookups::{Finished, Lookups, Outcome};
 use super::{Count, World, explain};
-use crate::agent::chain;
+use crate::types::chain;
 
 /// Waits for all lookups, then prints their results as one JSON object. Errors appear both in the
 /// JSON and on standard error.

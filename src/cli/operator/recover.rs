@@ -6,11 +6,11 @@
 
 use std::path::PathBuf;
 
-use crate::agent::chain;
 use crate::agent::recover::{self, Plan};
 use crate::cli::{Failure, World};
 use crate::datadir::DataDir;
 use crate::raft::offline::{StoredPeer, missing_log};
+use crate::types::chain;
 
 /// Recover from quorum loss by creating a new cluster from a stopped server's data
 ///

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::recover::RecoverError;
-use crate::agent::common::{chain, join_with};
+use crate::types::{chain, join_with};
 
 /// A recovery that failed before it completed.
 #[derive(Debug)]

@@ -19,9 +19,8 @@ use quorate_providers::{
 };
 use tokio::time::timeout;
 
-use crate::agent::common::chain;
 use crate::join::Cost;
-use crate::types::Address;
+use crate::types::{Address, chain};
 use crate::why::Gap;
 use rate_limit::RateLimiter;
 

@@ -15,7 +15,6 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::Lookup;
-use crate::agent::common::warnings::Warnings;
 use crate::agent::join::files::Files;
 use crate::agent::join::sources::socket_addr;
 use crate::agent::join::{Done, Sources, work};
@@ -23,6 +22,7 @@ use crate::agent::peers::datacenters::Datacenters;
 use crate::config::AgentConfig;
 use crate::join::{Action, Engine, Event, Policy, SourceId, Token};
 use crate::types::{Address, short_list};
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 /// How long the table gets to try new addresses: until its next round, and a second more.

@@ -5,11 +5,10 @@
 use tracing::warn;
 
 use crate::acl::{Authorizer, DefaultPolicy, Grant, Level, Resource};
-use crate::agent::common::chain;
 use crate::agent::running::tokens::{Inherited, RECOVERY_FILE};
 use crate::config::{AgentConfig, ProofKind};
 use crate::datadir::{DataDir, DataDirError};
-use crate::types::NodeName;
+use crate::types::{NodeName, chain};
 
 /// The name of the record in the data directory.
 const RECORD: &str = "inherited";

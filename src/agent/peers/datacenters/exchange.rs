@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Datacenters, Neighbour};
-use crate::agent::common::chain;
 use crate::agent::protocol::call::{self, CallError};
 use crate::agent::protocol::wan::{Greeting, Hello, Welcome};
 use crate::agent::protocol::{self, Response};
@@ -20,7 +19,7 @@ use crate::host::lock;
 use crate::peers::datacenters::{Claim, Contact, Listed, Met, Rejection, Trouble, TroubleKind};
 use crate::rpc::{HelloError, Pool, RpcError};
 use crate::tls::Fault;
-use crate::types::{ClusterId, Datacenter, Member, NodeId};
+use crate::types::{ClusterId, Datacenter, Member, NodeId, chain};
 
 /// The timeout of an exchange. It allows TCP, TLS, the handshake and the request half a second each,
 /// and one lost packet. It leaves a read time for another server within `rpc_hold_timeout`.

@@ -16,20 +16,20 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tracing::{info, warn};
 
-use crate::agent::common::members::{alive_servers, other_servers};
-use crate::agent::common::warnings::Warnings;
-use crate::agent::common::{chain, publish};
+use crate::agent::common::publish;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::protocol::upgrade;
 use crate::api::NodeError;
 use crate::config::AgentConfig;
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;
+use crate::gossip::members::{alive_servers, other_servers};
 use crate::host::{Host, lock};
 use crate::peers::datacenters::{Contact, Listed, Stored, Table, Trouble, TroubleKind};
 use crate::rpc::Pool;
 use crate::tls::Tls;
-use crate::types::{ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, short_list};
+use crate::types::{ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, chain, short_list};
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 pub(crate) use exchange::kind_of;
 

@@ -13,16 +13,15 @@ use super::audit::Outcome;
 use super::local::Local;
 use super::majority;
 use crate::acl::{ApiCaller, Authorizer, Secret};
-use crate::agent::common::chain;
-use crate::agent::common::members::other_servers;
 use crate::agent::protocol::{Request, Response, call, upgrade};
 use crate::api::enrolment::Operation;
 use crate::api::{ErrorKind, NodeError};
 use crate::enrol::{Digests, Issuer, Server, Status};
+use crate::gossip::members::other_servers;
 use crate::rpc::Enrolments;
 use crate::state::{Applied, Command};
 use crate::tls::Channel;
-use crate::types::RaftId;
+use crate::types::{RaftId, chain};
 
 /// How long the leader waits for a server's stage. It allows one lost packet.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(2);

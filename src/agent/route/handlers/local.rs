@@ -17,7 +17,6 @@ use super::voters;
 use super::writes::Writes;
 use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::common::backups::BackupStatus;
-use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Request, Response, call};
 use crate::agent::route::transfers::Transfers;
 use crate::api::{Workers, overloaded, rehearse};
@@ -34,6 +33,7 @@ use crate::rpc::Pool;
 use crate::state::acl::{Pull, Question, View};
 use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
 use crate::telemetry::AuditLog;
+use crate::types::duration::millis;
 use crate::types::{NodeName, RaftId, SessionId};
 
 /// The request handler for this server's own raft node.

@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::Guard;
 use crate::acl::{ApiCaller, Authorizer, Kind, Level, Resource, Rule};
-use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Response};
 use crate::api::{
     INLINE_BYTES_MAX, ROW_BYTES, Reading, Select, Selected, Selection, Slot, Slots, Versioned,
@@ -25,6 +24,7 @@ use crate::http::{Consistency, Found, NodeError, Read};
 use crate::raft::{Freshness, Raft, ReadError, ServerState};
 use crate::state::acl::{ListFilter, Lookup};
 use crate::state::{Query, State};
+use crate::types::duration::millis;
 
 /// A read of up to this many rows runs on the caller's task.
 const INLINE_ROWS_MAX: usize = INLINE_BYTES_MAX / ROW_BYTES;

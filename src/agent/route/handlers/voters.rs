@@ -11,13 +11,12 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::info;
 
-use crate::agent::common::join_with;
 use crate::agent::protocol::Response;
 use crate::autopilot::may_go;
 use crate::http::{NodeError, PeerName};
 use crate::raft::{PeerStatus, Raft, Status, TransferError, WriteError};
 use crate::state::{Command, Removal};
-use crate::types::RaftId;
+use crate::types::{RaftId, join_with};
 
 /// Before removing a server, the leader checks that enough other voters respond. This is the
 /// timeout for that check. It covers a few heartbeats even with the slowest raft timing.

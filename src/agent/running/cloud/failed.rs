@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Parts, asked_pause, trouble};
-use crate::agent::common::every;
 use crate::cloud::{Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report};
 use crate::gossip::Roster;
+use crate::host::every;
 use crate::raft::{Freshness, Raft};
 use crate::state::{Command, SERF_HEALTH, State};
 use crate::types::{Health, MemberStatus, NodeId, duration};

@@ -19,12 +19,11 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::Parts;
-use crate::agent::common::chain;
 use crate::backup::Machine;
 use crate::cloud::{META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE};
 use crate::config::CloudConfig;
 use crate::host::lock;
-use crate::types::{FleetInterval, Locality};
+use crate::types::{FleetInterval, Locality, chain};
 use crate::why::{Warning, WarningCode};
 
 /// The pause before the place is read again after a failure. In Kubernetes the whole fleet asks one API.

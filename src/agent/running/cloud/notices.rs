@@ -10,14 +10,14 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::{Parts, trouble};
-use crate::agent::common::{chain, millis};
 use crate::agent::running::handed_over;
 use crate::agent::server::leader::peers;
 use crate::cloud::{Announced, Ending, Stage};
 use crate::host::lock;
 use crate::raft::Raft;
 use crate::telemetry::rfc3339;
-use crate::types::{CLOUD_NOTICE, FleetInterval, Health, MemberStatus, RaftId};
+use crate::types::duration::millis;
+use crate::types::{CLOUD_NOTICE, FleetInterval, Health, MemberStatus, RaftId, chain};
 use crate::why::{Warning, WarningCode};
 
 /// How often the time of a notice is compared with the clock.

@@ -10,8 +10,6 @@ use tokio::time::{Instant, timeout};
 
 use super::lost::Witness;
 use super::partners::{left_out, missed_backup, partners, stand_aside};
-use crate::agent::common::chain;
-use crate::agent::common::members::alive_servers;
 use crate::agent::running::Parts;
 use crate::agent::server::backups::Stores;
 use crate::agent::server::bootstrap::{Gate, Plan};
@@ -19,8 +17,9 @@ use crate::api::backups::Finding;
 use crate::backup::{History, Name, Server, unaccounted};
 use crate::bootstrap::Predecessors;
 use crate::bucket::{Bucket, BucketError};
+use crate::gossip::members::alive_servers;
 use crate::host::lock;
-use crate::types::{ClusterId, RaftId, short_list};
+use crate::types::{ClusterId, RaftId, chain, short_list};
 use crate::why::{Warning, WarningCode};
 
 /// The pause between two rounds. Each reads the store.

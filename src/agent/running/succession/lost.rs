@@ -10,14 +10,13 @@ use quorate_providers::{Fate, Host, Instance, MachineId, OwnCloud, Query};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::agent::common::chain;
-use crate::agent::common::members::alive;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
 use crate::backup::Server;
 use crate::cloud::{CONFIRMATION, ROUND_PAUSE, Report};
-use crate::types::{ClusterId, MemberStatus, short_list};
+use crate::gossip::members::alive;
+use crate::types::{ClusterId, MemberStatus, chain, short_list};
 
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {

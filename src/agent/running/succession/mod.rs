@@ -21,16 +21,16 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Parts;
-use crate::agent::common::members::{alive_servers, other_servers};
-use crate::agent::common::{End, chain};
+use crate::agent::common::End;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{cluster_id, conflicts};
 use crate::agent::protocol::call;
 use crate::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
 use crate::datadir::{DataDirError, Home};
 use crate::gossip::ConflictKind;
+use crate::gossip::members::{alive_servers, other_servers};
 use crate::http::NodeError;
-use crate::types::{ClusterId, FleetInterval, Reason, short_list};
+use crate::types::{ClusterId, FleetInterval, Reason, chain, short_list};
 
 /// How often an agent that does not serve looks for a successor.
 const POLL_INTERVAL: FleetInterval = FleetInterval {

@@ -16,7 +16,6 @@ use tracing::{info, warn};
 use super::blank::{Blank, check_unreleased, unusable};
 use super::lost::Witness;
 use super::partners::{found_by_others, missed_backup};
-use crate::agent::common::chain;
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::protocol::upgrade;
@@ -31,7 +30,7 @@ use crate::host::{chunked, propagate_panic};
 use crate::http::{Archive, NodeError};
 use crate::raft::{Raft, Status};
 use crate::state::{Applied, Command, RestoreStep, State};
-use crate::types::{ClusterId, short_list};
+use crate::types::{ClusterId, chain, short_list};
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

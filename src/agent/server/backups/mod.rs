@@ -13,7 +13,6 @@ use quorate_providers::Io;
 use tokio::sync::watch;
 
 use crate::agent::common::backups::BackupStatus;
-use crate::agent::common::warnings::Warnings;
 use crate::agent::membership::cluster_id::Membership;
 use crate::backup::Location;
 use crate::bucket::{Bucket, BucketError, Keys};
@@ -24,6 +23,7 @@ use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::rpc::Pool;
 use crate::types::ClusterId;
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 /// A server's places for backups, and their keys.

@@ -4,10 +4,9 @@
 use tracing::warn;
 
 use super::BootstrapDriver;
-use crate::agent::common::chain;
 use crate::bootstrap::{self, Decision, Ledger, Raft, Seat, Waiting};
 use crate::http::{Abandoned, NodeError};
-use crate::types::Reason;
+use crate::types::{Reason, chain};
 
 impl BootstrapDriver {
     /// Aborts a stuck attempt to create a cluster, on an operator's request. This server must have

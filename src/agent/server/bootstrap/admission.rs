@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::BootstrapDriver;
-use crate::agent::common::chain;
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{self, Admission, Seat, Speech};
+use crate::types::chain;
 
 impl BootstrapDriver {
     /// Checks whether to accept a raft message. The error explains a rejection.

@@ -5,10 +5,10 @@ use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::agent::common::chain;
 use crate::bootstrap::{Ledger, Seat, Speech};
 use crate::datadir::{DataDir, DataDirError};
 use crate::host::SyncTimes;
+use crate::types::chain;
 
 /// Name under which this server's bootstrap state is stored in the data directory.
 pub(crate) const RECORD: &str = "founding";

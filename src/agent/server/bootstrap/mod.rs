@@ -24,14 +24,14 @@ use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::timeout_at;
 use tracing::{debug, info, warn};
 
-use crate::agent::common::{End, chain, publish};
+use crate::agent::common::{End, publish};
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{
     self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Says, Seat, Speech,
 };
 use crate::host::{SyncTimes, propagate_panic};
 use crate::peers::{self, Probe};
-use crate::types::{ClusterId, NodeId, Reason};
+use crate::types::{ClusterId, NodeId, Reason, chain};
 use crate::why::{self, Said};
 
 use events::Events;

@@ -10,12 +10,11 @@ use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
 use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError, Gate, Plan, messages};
-use crate::agent::common::join_with;
 use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
 use crate::rpc::Pool;
-use crate::types::{ClusterId, RaftId, Reason};
+use crate::types::{ClusterId, RaftId, Reason, join_with};
 use crate::why::Said;
 
 /// Timeout for one attempt to bootstrap a cluster on fast disks. It allows for a hundred round trips.

@@ -7,12 +7,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::agent::common::members::has_raft_id;
-use crate::agent::common::millis;
 use crate::autopilot::{ServerHealth, Stability, View, failure_tolerance};
+use crate::gossip::members::has_raft_id;
 use crate::host::Host;
 use crate::http::{AutopilotReport, AutopilotServer};
 use crate::raft::{PeerStatus, Status};
+use crate::types::duration::millis;
 use crate::types::{Member, RaftId};
 
 /// Tracks how long each server has been healthy or unhealthy, and publishes the health report.

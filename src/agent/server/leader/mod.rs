@@ -18,12 +18,12 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use crate::agent::common::backups::BackupStatus;
-use crate::agent::common::members::{alive_servers, holder};
 use crate::agent::peers::Peers;
 use crate::agent::route::handlers::acl::AclAdmin;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View, Zones};
 use crate::cloud::META_ZONE;
 use crate::gossip::Gossip;
+use crate::gossip::members::{alive_servers, holder};
 use crate::peers::{Probe, Question};
 use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::agent::common::members::alive;
+use crate::gossip::members::alive;
 use crate::raft::Raft;
 use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State};
 use crate::types::{Member, MemberStatus, NodeId};

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::{Inputs, every};
-use crate::agent::common::warnings::Warnings;
 use crate::datadir::DataDir;
 use crate::raft::Raft;
 use crate::telemetry::series;
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

@@ -6,11 +6,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use super::{Inputs, every};
-use crate::agent::common::members::other_servers;
-use crate::agent::common::warnings::Warnings;
 use crate::agent::protocol::upgrade;
+use crate::gossip::members::other_servers;
 use crate::gossip::{Counters, Gossip};
 use crate::types::Announcement;
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 /// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every

@@ -8,8 +8,8 @@ mod servers;
 mod voters;
 
 use super::Inputs;
-use crate::agent::common::every;
 use crate::datadir::DataDir;
+use crate::host::every;
 
 /// Runs until the agent stops.
 pub(crate) async fn run(inputs: Inputs, dir: DataDir) {

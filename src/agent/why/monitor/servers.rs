@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::Inputs;
-use crate::agent::common::members::other_servers;
 use crate::agent::peers::loses_large;
+use crate::gossip::members::other_servers;
 use crate::peers::{Probe, Question};
 use crate::types::{FleetInterval, short_list};
 use crate::why::{Warning, WarningCode};

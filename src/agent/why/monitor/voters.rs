@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Inputs, every};
-use crate::agent::common::members::{alive_servers, holder};
 use crate::agent::server::leader::zones;
 use crate::autopilot::Zones;
+use crate::gossip::members::{alive_servers, holder};
 use crate::raft::{PeerStatus, Status};
 use crate::types::{Member, MemberStatus, RaftId, short_list};
 use crate::why::{Warning, WarningCode};

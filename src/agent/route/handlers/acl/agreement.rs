@@ -13,20 +13,19 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::acl::{ApiCaller, DefaultPolicy};
-use crate::agent::common::AgentError;
-use crate::agent::common::members::other_servers;
 use crate::agent::protocol::call::{self, CallError};
 use crate::agent::protocol::upgrade;
 use crate::api::NodeError;
 use crate::config::AclConfig;
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;
+use crate::gossip::members::other_servers;
 use crate::host::lock;
 use crate::rpc::Pool;
 use crate::types::{Announcement, NodeId};
 
 /// The record that exists while this server must not start without a stated policy.
-const RECORD: &str = "default-deny";
+pub(crate) const RECORD: &str = "default-deny";
 
 /// How long to wait for another server. Chosen: far above a round trip on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,18 +35,6 @@ type Policy = Option<DefaultPolicy>;
 
 /// The live servers that have answered, with their generations.
 type Answers = HashMap<NodeId, (u64, Policy)>;
-
-/// Refuses a configuration that drops default deny without saying so. Does blocking I/O.
-pub(crate) fn check_at_start(dir: &DataDir, config: &AclConfig) -> Result<(), AgentError> {
-    let has_denied = dir.load::<()>(RECORD)?.is_some();
-    let denies = config.default_policy() == Some(DefaultPolicy::Deny);
-    match (has_denied, denies) {
-        (false, true) => Ok(remember_deny(dir)?),
-        (true, false) if config.is_stated => Ok(dir.remove(RECORD)?),
-        (true, false) => Err(AgentError::AclPolicyMissing),
-        (true, true) | (false, false) => Ok(()),
-    }
-}
 
 /// Records that the cluster denies by default. Does blocking I/O.
 pub(crate) fn remember_deny(dir: &DataDir) -> Result<(), DataDirError> {

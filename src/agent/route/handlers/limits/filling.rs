@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 
 use super::growth::{heavy_bytes, largest};
 use super::is_shared;
-use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
 use crate::api::limits::{Addition, Prefix, Scope};
 use crate::state::quota::{ByPart, Part, Share, Writer};
 use crate::types::bytes;
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 /// How much of a prefix a warning shows.

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use super::filling::Filling;
 use super::memory;
-use crate::agent::common::every;
-use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
 use crate::api::limits::Report;
-use crate::host::lock;
+use crate::host::{every, lock};
 use crate::state::limits::{Change, SmallServer};
 use crate::state::{Command, LimitsCommand};
 use crate::types::{NodeId, bytes};
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

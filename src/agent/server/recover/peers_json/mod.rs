@@ -20,13 +20,12 @@ use tracing::{info, warn};
 
 use super::steps::{Intent, Recovery};
 use super::{RecoverError, backup, survey};
-use crate::agent::common::join_with;
 use crate::autopilot::majorities_meet;
 use crate::bootstrap::MEMBERS_MAX;
 use crate::datadir::DataDir;
 use crate::raft::Peer;
 use crate::raft::offline::{Stored, StoredPeer, Upto};
-use crate::types::{ClusterId, RaftId};
+use crate::types::{ClusterId, RaftId, join_with};
 
 /// Maximum size of `peers.json` in bytes, far more than any cluster needs.
 const BYTES_MAX: u64 = 64 * 1024;
