@@ -32,6 +32,7 @@ pub mod join;
 mod login;
 #[doc(hidden)]
 pub mod peers;
+mod protocol;
 #[doc(hidden)]
 pub mod raft;
 #[doc(hidden)]

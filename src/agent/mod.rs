@@ -16,7 +16,6 @@ mod join;
 mod lifecycle;
 mod membership;
 mod peers;
-mod protocol;
 mod route;
 mod running;
 mod server;

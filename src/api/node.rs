@@ -1,6 +1,6 @@
 //! What the HTTP API needs from the agent, as the released trait [`Node`].
 //!
-//! Agents also send many of these types to each other (see `agent/protocol`). The `postcard`
+//! Agents also send many of these types to each other (see `protocol`). The `postcard`
 //! encoding identifies fields and variants by position. Never add, remove or reorder fields. Add
 //! new enum variants only at the end.
 

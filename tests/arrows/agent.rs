@@ -6,9 +6,8 @@ use super::scan::heads;
 use super::{names, sources};
 
 /// The folders from the lowest to the highest.
-const FOLDERS: [&str; 11] = [
+const FOLDERS: [&str; 10] = [
     "common",
-    "protocol",
     "membership",
     "peers",
     "route",

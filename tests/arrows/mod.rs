@@ -49,9 +49,10 @@ const MODULES: &[(&str, u8)] = &[
     ("dns", 6),
     ("enrol", 6),
     ("http", 6),
-    ("agent", 7),
-    ("cli", 8),
-    ("main", 9),
+    ("protocol", 7),
+    ("agent", 9),
+    ("cli", 10),
+    ("main", 11),
 ];
 
 /// Modules of the providers crate with their levels; any other is a provider.

@@ -12,9 +12,9 @@ use tracing::debug;
 
 use super::node::AgentNode;
 use crate::acl::{ApiCaller, TokenSetting};
-use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::http::{Consistency, Node, NodeError, Read};
+use crate::protocol::upgrade;
 use crate::state::{Answer, Command, Query};
 use crate::types::Coordinate;
 

@@ -11,8 +11,6 @@ use futures_util::future::{BoxFuture, join_all};
 use super::stats;
 use crate::acl::TokenSetting;
 use crate::agent::peers::Prober;
-use crate::agent::protocol::call::{self, Call};
-use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
@@ -29,6 +27,8 @@ use crate::http::{
     Abandoned, AutopilotReport, Consistency, Found, Node, NodeError, Own, PeerName,
     RaftConfiguration, Read, SnapshotDownload,
 };
+use crate::protocol::call::{self, Call};
+use crate::protocol::upgrade;
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
 use crate::types::{Announcement, Coordinate, Member, SessionId, short_list};

@@ -8,11 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 
-use crate::agent::protocol::wan::Part;
-use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::api::ApiCaller;
 use crate::http::{Consistency, NodeError, SnapshotDownload};
+use crate::protocol::wan::Part;
+use crate::protocol::{call, upgrade};
 use crate::types::chain;
 
 /// Timeout for fetching one chunk. The timeout is long because a state that compresses well yields

@@ -7,8 +7,8 @@ use futures_util::poll;
 
 use crate::agent::Agent;
 use crate::agent::common::dev_config;
-use crate::agent::protocol::{RaftMessage, call};
 use crate::api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
+use crate::protocol::{RaftMessage, call};
 use crate::state::tests::{check, key_op, lock, on_node, service, session, set};
 use crate::state::{Answer, Applied, ChecksOf, Command, KvVerb, Query, SessionsOf};
 use crate::tls::make::{Ca, Wish};
@@ -54,8 +54,8 @@ fn web(port: u16, tag: &str, status: Health) -> Command {
 
 #[tokio::test]
 async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_that_it_names() {
-    use crate::agent::protocol::wan::Target;
-    use crate::agent::protocol::{Request, Response, decode, encode_request_to};
+    use crate::protocol::wan::Target;
+    use crate::protocol::{Request, Response, decode, encode_request_to};
     use crate::rpc::{Identity, Pool};
 
     let agent = server().await;
@@ -104,7 +104,7 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
 
 #[tokio::test]
 async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
-    use crate::agent::protocol::{Request, encode_request};
+    use crate::protocol::{Request, encode_request};
     use crate::rpc::{Identity, Pool};
 
     let agent = server().await;

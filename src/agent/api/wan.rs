@@ -7,12 +7,12 @@ use futures_util::future::BoxFuture;
 
 use crate::agent::join::lookup::wan::server_port;
 use crate::agent::peers::datacenters::Datacenters;
-use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::{Parts, join_address};
 use crate::api::wan::{FailedOver, Failover, Wan, translate_instance};
 use crate::api::{ApiCaller, NodeError};
 use crate::gossip::members::alive_servers;
 use crate::peers::datacenters::Listed;
+use crate::protocol::{call, upgrade};
 use crate::types::Member;
 
 impl Parts {

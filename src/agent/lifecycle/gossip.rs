@@ -12,13 +12,13 @@ use tracing::info;
 use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::membership::gossip_keys;
-use crate::agent::protocol::{KeyOffer, call, upgrade};
 use crate::agent::running::Parts;
 use crate::config::AgentConfig;
 use crate::enrol::StoredCredentials;
 use crate::gossip::members::other_servers;
 use crate::gossip::{Gossip, GossipConfig, Keys, Options, Spread, Tuning};
 use crate::host::leaving_from;
+use crate::protocol::{KeyOffer, call, upgrade};
 use crate::types::{Announcement, FleetInterval, Role, ServerRole};
 
 /// The pause after a client has asked for the gossip keys. Chosen: half the time that a probe waits

@@ -21,12 +21,12 @@ use super::gossip::KEYS_TIMEOUT;
 use crate::agent::common::AgentError;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::gossip_keys;
-use crate::agent::protocol::call;
 use crate::agent::running::Parts;
 use crate::config::AgentConfig;
 use crate::gossip::Keys;
 use crate::gossip::members::alive;
 use crate::host::open_regular;
+use crate::protocol::call;
 use crate::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
 use crate::types::Reason;
 

@@ -20,7 +20,6 @@ use crate::agent::join::Sources;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
-use crate::agent::protocol::generations::Generations;
 use crate::agent::route::Router;
 use crate::agent::route::handlers::local::Local;
 use crate::agent::running::Parts;
@@ -43,6 +42,7 @@ use crate::enrol::{
 };
 use crate::gossip::Gossip;
 use crate::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
+use crate::protocol::generations::Generations;
 use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;

@@ -5,12 +5,12 @@ use data_encoding::BASE64;
 use tracing::{info, warn};
 
 use crate::agent::common::AgentError;
-use crate::agent::protocol::KeyOffer;
 use crate::config::{AgentConfig, Config, GossipKey, Mode};
 use crate::datadir::DataDir;
 use crate::gossip::{
     Fingerprint, Gossip, Key, KeyChange, KeyError, Keyring, KeyringFile, Keys, StoredKeyring,
 };
+use crate::protocol::KeyOffer;
 use crate::types::{ClusterId, chain};
 
 /// The name of the keyring in the data directory.

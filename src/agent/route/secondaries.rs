@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use super::Router;
 use super::handlers::local::Local;
-use crate::agent::protocol::call;
 use crate::api::{ApiCaller, Replication, ReplicationStatus};
 use crate::host::every;
+use crate::protocol::call;
 use crate::types::{Datacenter, short_list};
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};

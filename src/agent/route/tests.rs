@@ -9,10 +9,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::agent::protocol::{Envelope, Payload};
 use crate::api::{Consistency, Reading, Select, Selection};
 use crate::gossip::{GossipConfig, Tuning};
 use crate::host::Real;
+use crate::protocol::{Envelope, Payload};
 use crate::rpc::{Caller, Identity, Listener, Refusal, Service};
 use crate::state::{Applied, Command, Query};
 use crate::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};

@@ -12,11 +12,11 @@ use bytes::Bytes;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Router;
-use crate::agent::protocol::Payload;
-use crate::agent::protocol::call::{self, CallError};
-use crate::agent::protocol::wan::Part;
 use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected, allocate};
 use crate::host::lock;
+use crate::protocol::Payload;
+use crate::protocol::call::{self, CallError};
+use crate::protocol::wan::Part;
 use crate::types::bytes::format;
 
 /// The size of a chunk. At 3 Mbit/s it still arrives within `rpc_hold_timeout`.

@@ -17,8 +17,6 @@ use crate::acl::{
     ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, Object, Resource, Rule, Secret,
     Source, TokenSetting,
 };
-use crate::agent::protocol::upgrade::Version;
-use crate::agent::protocol::{Request, Response, call};
 use crate::agent::route::Router;
 use crate::agent::route::handlers::acl::Link;
 use crate::agent::route::handlers::local::Local;
@@ -27,6 +25,8 @@ use crate::api::{
 };
 use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::host::{Host, lock};
+use crate::protocol::upgrade::Version;
+use crate::protocol::{Request, Response, call};
 
 /// Maximum number of cached tokens. A new one evicts the oldest.
 const CACHED_MAX: usize = 4_096;

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Parts;
-use crate::agent::protocol::{Time, call};
 use crate::host::CLOCK_TOLERANCE_MS;
+use crate::protocol::{Time, call};
 use crate::raft::Status;
 use crate::types::short_list;
 use crate::why::{Warning, WarningCode};

@@ -14,7 +14,6 @@ use tracing::{info, warn};
 
 use super::{Parts, handed_over};
 use crate::agent::common::End;
-use crate::agent::protocol::call;
 use crate::agent::server::leader::{peers, servers};
 use crate::api::ApiCaller;
 use crate::autopilot::{Peer, Server, breaks_quorum};
@@ -22,6 +21,7 @@ use crate::datadir::DataDir;
 use crate::host::lock;
 use crate::http::NodeError;
 use crate::peers::{Probe, Question};
+use crate::protocol::call;
 use crate::raft::{Raft, Status};
 use crate::types::{MemberStatus, RaftId, Reason, chain, short_list};
 

@@ -17,12 +17,12 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Parts;
 use super::cloud::OwnMachine;
-use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
 use crate::api::{ApiCaller, ErrorKind};
 use crate::config::{AgentConfig, Config};
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
+use crate::protocol::{call, upgrade};
 use crate::raft::view::RaftView;
 use crate::services::Catalogue;
 use crate::state::{

@@ -12,11 +12,11 @@ use tracing::{info, warn};
 
 use crate::acl::{ApiCaller, DefaultPolicy, Grant, Secret};
 use crate::agent::common::End;
-use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::agent::running::tokens::Inherited;
 use crate::enrol::{Backoff, JoinFailure, Joiner};
 use crate::gossip::members::alive_servers;
+use crate::protocol::{call, upgrade};
 use crate::tls::Fault;
 use crate::types::{ErrorKind, NodeId, NodeName, chain};
 use crate::why::{Warning, WarningCode};

@@ -11,12 +11,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Datacenters, Neighbour};
-use crate::agent::protocol::call::{self, CallError};
-use crate::agent::protocol::wan::{Greeting, Hello, Welcome};
-use crate::agent::protocol::{self, Response};
 use crate::api::{ErrorKind, NodeError};
 use crate::host::lock;
 use crate::peers::datacenters::{Claim, Contact, Listed, Met, Rejection, Trouble, TroubleKind};
+use crate::protocol::call::{self, CallError};
+use crate::protocol::wan::{Greeting, Hello, Welcome};
+use crate::protocol::{self, Response};
 use crate::rpc::{HelloError, Pool, RpcError};
 use crate::tls::Fault;
 use crate::types::{ClusterId, Datacenter, Member, NodeId, chain};

@@ -18,7 +18,6 @@ use tracing::{info, warn};
 
 use crate::agent::common::publish;
 use crate::agent::membership::cluster_id::Membership;
-use crate::agent::protocol::upgrade;
 use crate::api::NodeError;
 use crate::config::AgentConfig;
 use crate::datadir::{DataDir, DataDirError};
@@ -26,6 +25,7 @@ use crate::gossip::Gossip;
 use crate::gossip::members::{alive_servers, other_servers};
 use crate::host::{Host, lock};
 use crate::peers::datacenters::{Contact, Listed, Stored, Table, Trouble, TroubleKind};
+use crate::protocol::upgrade;
 use crate::rpc::Pool;
 use crate::tls::Tls;
 use crate::types::{ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, chain, short_list};

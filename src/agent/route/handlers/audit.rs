@@ -8,9 +8,9 @@ use std::num::NonZeroU32;
 use serde::Serialize;
 
 use crate::acl::Object;
-use crate::agent::protocol::{Request, Response};
 use crate::api::enrolment::Operation;
 use crate::api::{Edit, ErrorKind};
+use crate::protocol::{Request, Response};
 use crate::state::{
     Applied, ChecksOf, Command, PreparedWrite, Query, Registration, RestoreStep, State, TxnOp,
     limits,

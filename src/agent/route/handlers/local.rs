@@ -17,7 +17,6 @@ use super::voters;
 use super::writes::Writes;
 use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::common::backups::BackupStatus;
-use crate::agent::protocol::{Payload, Request, Response, call};
 use crate::agent::route::transfers::Transfers;
 use crate::api::{Workers, overloaded, rehearse};
 use crate::config::AgentConfig;
@@ -28,6 +27,7 @@ use crate::http::{
     Archive, AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer,
     SavedSnapshot,
 };
+use crate::protocol::{Payload, Request, Response, call};
 use crate::raft::{Freshness, Raft, ServerState, Status};
 use crate::rpc::Pool;
 use crate::state::acl::{Pull, Question, View};

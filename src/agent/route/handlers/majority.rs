@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 
 use crate::acl::ApiCaller;
-use crate::agent::protocol::call::Call;
+use crate::protocol::call::Call;
 use crate::raft::{PeerStatus, Status};
 use crate::rpc::Pool;
 use crate::types::RaftId;

@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::info;
 
-use crate::agent::protocol::Response;
 use crate::autopilot::may_go;
 use crate::http::{NodeError, PeerName};
+use crate::protocol::Response;
 use crate::raft::{PeerStatus, Raft, Status, TransferError, WriteError};
 use crate::state::{Command, Removal};
 use crate::types::{RaftId, join_with};

@@ -9,9 +9,9 @@ use tokio::time::timeout;
 
 use super::limits::{Additions, Callers, Quota, Sender, Standing};
 use super::reads::{Rejection, barrier, failed};
-use crate::agent::protocol::{Response, upgrade};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
 use crate::gossip::Gossip;
+use crate::protocol::{Response, upgrade};
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
 use crate::state::acl::Change;
 use crate::state::quota::{Part, Writer};

@@ -24,12 +24,12 @@ use super::Parts;
 use crate::agent::common::End;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{cluster_id, conflicts};
-use crate::agent::protocol::call;
 use crate::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
 use crate::datadir::{DataDirError, Home};
 use crate::gossip::ConflictKind;
 use crate::gossip::members::{alive_servers, other_servers};
 use crate::http::NodeError;
+use crate::protocol::call;
 use crate::types::{ClusterId, FleetInterval, Reason, chain, short_list};
 
 /// How often an agent that does not serve looks for a successor.

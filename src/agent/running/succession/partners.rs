@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::{Gate, Partners};
 use crate::api::backups::{BackupView, Finding};
 use crate::gossip::members::{alive_servers, other_servers};
 use crate::host::lock;
+use crate::protocol::{call, upgrade};
 use crate::types::{NodeName, short_list};
 use crate::why::Warning;
 

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use super::Backups;
-use crate::agent::protocol::{call, upgrade};
 use crate::backup::Name;
 use crate::bucket::BucketError;
+use crate::protocol::{call, upgrade};
 use crate::why::{Warning, WarningCode};
 
 const ASK_INTERVAL: Duration = Duration::from_secs(10);

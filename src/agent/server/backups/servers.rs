@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::Backups;
-use crate::agent::protocol::{call, upgrade};
 use crate::backup::{Machine, Server};
 use crate::bucket::BucketError;
 use crate::gossip::Gossip;
 use crate::host::lock;
+use crate::protocol::{call, upgrade};
 use crate::rpc::Pool;
 use crate::types::{ClusterId, RaftId};
 

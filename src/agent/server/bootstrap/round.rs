@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
 use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError, Gate, Plan, messages};
-use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
+use crate::protocol::call;
 use crate::raft::Peer;
 use crate::rpc::Pool;
 use crate::types::{ClusterId, RaftId, Reason, join_with};

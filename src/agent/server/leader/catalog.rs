@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::member_nodes::MemberNodes;
 use super::stale_nodes::StaleNodes;
-use crate::agent::protocol::upgrade;
 use crate::gossip::{Gossip, Roster};
+use crate::protocol::upgrade;
 use crate::raft::Raft;
 use crate::state::State;
 use crate::types::{Member, NodeId};

@@ -33,7 +33,7 @@ use crate::types::{
     AutopilotConfig, CLOUD_NOTICE, ClusterId, Member, MemberStatus, NodeId, RaftId,
 };
 
-use crate::agent::protocol::upgrade;
+use crate::protocol::upgrade;
 use catalog::Catalog;
 use checks::Checks;
 use health::Health;

@@ -6,9 +6,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use super::{Inputs, every};
-use crate::agent::protocol::upgrade;
 use crate::gossip::members::other_servers;
 use crate::gossip::{Counters, Gossip};
+use crate::protocol::upgrade;
 use crate::types::Announcement;
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::{Inputs, every};
 use crate::agent::membership::conflicts::FRESH;
-use crate::agent::protocol::upgrade;
 use crate::gossip::members::alive_servers;
 use crate::gossip::{ConflictKind, Roster, SeenConflict};
+use crate::protocol::upgrade;
 use crate::tls::Tls;
 use crate::types::{Announcement, Member, MemberStatus, Reason, short_list};
 use crate::why::{Warning, WarningCode};

@@ -13,14 +13,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::acl::{ApiCaller, DefaultPolicy};
-use crate::agent::protocol::call::{self, CallError};
-use crate::agent::protocol::upgrade;
 use crate::api::NodeError;
 use crate::config::AclConfig;
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;
 use crate::gossip::members::other_servers;
 use crate::host::lock;
+use crate::protocol::call::{self, CallError};
+use crate::protocol::upgrade;
 use crate::rpc::Pool;
 use crate::types::{Announcement, NodeId};
 

@@ -18,7 +18,6 @@ use crate::acl::{
     ANONYMOUS_ID, ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant,
     Holder, Kind, Link, MANAGEMENT_ID, Object, Pass, Realm, Secret, Source, Token, template,
 };
-use crate::agent::protocol::{Request, Response};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::enrolment::Operation;
 use crate::api::{
@@ -27,6 +26,7 @@ use crate::api::{
 use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::gossip::Gossip;
 use crate::host::{Clock, lock};
+use crate::protocol::{Request, Response};
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::rpc::Pool;
 use crate::state::acl::Primary;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use super::replica::Replica;
 use crate::acl::ApiCaller;
-use crate::agent::protocol::call;
 use crate::api::NodeError;
 use crate::host::lock;
+use crate::protocol::call;
 use crate::state::acl::{Dispute, Key, Plan};
 use crate::types::{ClusterId, short_list};
 use crate::why::Warning;

@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::replica::Replica;
 use crate::acl::{ApiCaller, Kind, Level, Resource, Secret};
-use crate::agent::protocol::Response;
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::{NodeError, ROW_BYTES};
+use crate::protocol::Response;
 use crate::raft::Freshness;
 use crate::state::State;
 use crate::state::acl::{ListFilter, Lookup, Offer, Pull, Question, Scope};

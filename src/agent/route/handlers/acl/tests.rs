@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 
 use crate::acl::{ANONYMOUS_ID, ApiCaller, DENIED, Kind, Level, Resource, Rule};
 use crate::agent::Agent;
-use crate::agent::protocol::Request;
-use crate::agent::protocol::call::Call;
 use crate::api::enrolment::Operation;
 use crate::api::{Consistency, Edit, Replication, Select, query};
 use crate::http::{PeerName, Read, plain_http, route_of, routes};
+use crate::protocol::Request;
+use crate::protocol::call::Call;
 use crate::state::acl::{Change, Lookup, Pull, Question, Scope};
 use crate::state::{Command, KvVerb, NodeRecord, Query, Removal, RestoreStep, SessionsOf};
 use crate::types::{NodeId, RaftId};

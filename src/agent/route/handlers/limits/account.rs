@@ -5,11 +5,11 @@ use super::fairness::Turn;
 use super::rates::{Class, Work};
 use super::{ENROLLED_ELSEWHERE, Sender};
 use crate::acl::{ApiCaller, Authorizer, Pass};
-use crate::agent::protocol::{Payload, Request, Response};
 use crate::agent::route::handlers::audit::{Entry, Outcome};
 use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::reads::{Rejection, failed};
 use crate::api::limits::Caller;
+use crate::protocol::{Payload, Request, Response};
 use crate::state::Command;
 use crate::types::encoded_len;
 

@@ -10,10 +10,10 @@ use arc_swap::ArcSwap;
 use tokio::time::Instant;
 
 use super::{Sender, is_shared};
-use crate::agent::protocol::Request;
 use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::{RateConfig, RateMode};
 use crate::host::lock;
+use crate::protocol::Request;
 use crate::state::acl::Lookup;
 use crate::state::limits::{Limits, Subject};
 use crate::state::{Command, Query, State};

@@ -10,9 +10,9 @@ use tokio::time::timeout;
 
 use super::queues::{QUEUES, WAIT_MAX, queue_of};
 use crate::acl::Secret;
-use crate::agent::protocol::Request;
-use crate::agent::protocol::wan::{Part, WanRequest};
 use crate::api::{ApiCaller, NodeError, overloaded};
+use crate::protocol::Request;
+use crate::protocol::wan::{Part, WanRequest};
 use crate::state::Command;
 
 /// A link of 4 Mbit/s carries this many bytes in half a second.
