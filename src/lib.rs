@@ -37,6 +37,7 @@ mod protocol;
 pub mod raft;
 #[doc(hidden)]
 pub mod rpc;
+mod serve;
 pub mod services;
 pub mod state;
 pub mod telemetry;

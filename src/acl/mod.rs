@@ -7,7 +7,7 @@
 //! ```
 //!
 //! This module is pure. The objects are stored in `state::acl`, and servers enforce them in
-//! `agent::route::handlers::acl`. Types with `Serialize` are stored or sent between agents: never change a
+//! `serve::acl`. Types with `Serialize` are stored or sent between agents: never change a
 //! field, and add variants only at the end.
 
 mod authorizer;

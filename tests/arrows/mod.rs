@@ -50,6 +50,7 @@ const MODULES: &[(&str, u8)] = &[
     ("enrol", 6),
     ("http", 6),
     ("protocol", 7),
+    ("serve", 8),
     ("agent", 9),
     ("cli", 10),
     ("main", 11),
@@ -220,8 +221,7 @@ fn judge(sources: &[Source], level: impl Fn(&str) -> Option<u8>) -> Vec<String> 
         for other in scan::imports(&source.code, |word| is_submodule(sources, source, word)) {
             let is_lower = level(&other).is_some_and(|level| level < own);
             // The tests of an interface run it on a whole agent.
-            let starts_agent =
-                other == "agent" && source.parts.first().is_some_and(|it| it == "tests");
+            let starts_agent = other == "agent" && source.parts.iter().any(|part| part == "tests");
             let is_allowed = is_lower || starts_agent;
             if modules.contains(other.as_str()) && other != source.module && !is_allowed {
                 wrong.push(format!(

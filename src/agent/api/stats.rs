@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::agent::peers::datacenters::Datacenters;
-use crate::agent::route::handlers::local::Local;
 use crate::agent::running::Parts;
 use crate::api::AccessControl as _;
 use crate::gossip::{Counters, KeyUse, ShownKeys};
 use crate::http::{AutopilotReport, Stats};
 use crate::raft::Status;
+use crate::serve::local::Local;
 use crate::services::Counts;
 
 /// The keys and values of one section of `quorate info`, such as `raft`.

@@ -1,6 +1,5 @@
 //! Errors and helpers shared by all modules of the agent.
 
-pub(crate) mod backups;
 pub(crate) mod error;
 pub(crate) mod runtime;
 pub(crate) mod tasks;

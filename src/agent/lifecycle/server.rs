@@ -9,7 +9,6 @@ use crate::acl::DefaultPolicy;
 use crate::agent::common::AgentError;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::datacenters::{self, Datacenters};
-use crate::agent::route::handlers::acl::agreement;
 use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
 use crate::agent::server::identity::Starting;
 use crate::agent::server::{recover, rejoin_age, removed};
@@ -21,6 +20,7 @@ use crate::host::Volume;
 use crate::protocol::transport::RpcTransport;
 use crate::raft::{Raft, RaftConfig};
 use crate::rpc::{Limits, Listener};
+use crate::serve::acl::agreement;
 use crate::tls::Tls;
 use crate::types::{RaftId, ServerRole};
 

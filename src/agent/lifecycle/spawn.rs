@@ -16,7 +16,6 @@ use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
 use crate::agent::peers::Prober;
 use crate::agent::peers::datacenters::Datacenters;
-use crate::agent::route::handlers::{limits, session_timers};
 use crate::agent::route::secondaries;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
@@ -30,6 +29,7 @@ use crate::protocol::generations::Generations;
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::rpc::Listener;
+use crate::serve::{limits, session_timers};
 
 /// Starts the tasks that run on both servers and clients.
 pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {

@@ -5,12 +5,11 @@
 //! write with an unknown outcome is never retried: if the first attempt succeeded, the retry could
 //! overwrite another client's later write.
 
-pub(crate) mod handlers;
 mod remote;
+mod results;
 pub(crate) mod secondaries;
 #[cfg(test)]
 pub(crate) mod tests;
-mod transfers;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -31,10 +30,10 @@ use crate::peers::Probe;
 use crate::protocol::call::Call;
 use crate::protocol::{self, Request, Response, upgrade};
 use crate::rpc::{Outcome, Pool, RpcError};
+use crate::serve::limits::Limiter;
+use crate::serve::local::Local;
 use crate::telemetry::series;
 use crate::types::{Datacenter, FleetInterval, MemberStatus, chain};
-use handlers::limits::Limiter;
-use handlers::local::Local;
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
 const PAUSE_MIN: Duration = Duration::from_millis(5);

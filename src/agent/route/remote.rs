@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::handlers::local::Local;
 use super::{Attempt, PAUSE_MAX, Router, after_failure, classify};
 use crate::agent::peers::datacenters::{Datacenters, kind_of};
 use crate::api::wan::{FailedOver, Failover, no_path};
@@ -18,6 +17,7 @@ use crate::peers::datacenters::{Trouble, TroubleKind};
 use crate::protocol::wan::{Part, Target, WanRequest};
 use crate::protocol::{self, Request, Response, upgrade};
 use crate::rpc::RpcError;
+use crate::serve::local::Local;
 use crate::state::{Answer, PreparedQuery, Query};
 use crate::telemetry::series;
 use crate::types::{ClusterId, Datacenter, Member, chain};

@@ -10,10 +10,10 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::Router;
-use super::handlers::local::Local;
 use crate::api::{ApiCaller, Replication, ReplicationStatus};
 use crate::host::every;
 use crate::protocol::call;
+use crate::serve::local::Local;
 use crate::types::{Datacenter, short_list};
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};

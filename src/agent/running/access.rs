@@ -18,8 +18,6 @@ use crate::acl::{
     Source, TokenSetting,
 };
 use crate::agent::route::Router;
-use crate::agent::route::handlers::acl::Link;
-use crate::agent::route::handlers::local::Local;
 use crate::api::{
     AccessControl, Edit, ErrorKind, NodeError, Replication, ReplicationStatus, Resolution,
 };
@@ -27,6 +25,8 @@ use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::host::{Host, lock};
 use crate::protocol::upgrade::Version;
 use crate::protocol::{Request, Response, call};
+use crate::serve::acl::Link;
+use crate::serve::local::Local;
 
 /// Maximum number of cached tokens. A new one evicts the oldest.
 const CACHED_MAX: usize = 4_096;

@@ -10,10 +10,10 @@ use tracing::warn;
 use super::Parts;
 use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
 use crate::agent::common::{AgentError, End};
-use crate::agent::route::handlers::acl::agreement;
 use crate::api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, Selection};
 use crate::host::{every, lock};
 use crate::raft::Status;
+use crate::serve::acl::agreement;
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

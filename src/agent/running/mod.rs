@@ -19,7 +19,6 @@ use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
 use crate::agent::common::End;
-use crate::agent::common::backups::BackupStatus;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::join::{enrol_and_join, failures};
 use crate::agent::membership::cluster_id::Membership;
@@ -37,6 +36,7 @@ use crate::gossip::members::alive_servers;
 use crate::host::{Clock, Host};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
+use crate::serve::backups::BackupStatus;
 use crate::services::Services;
 use crate::tls::Tls;
 use crate::types::{Address, Reason, join_with};

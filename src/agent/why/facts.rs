@@ -47,7 +47,7 @@ pub(crate) struct Inputs {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) joiner: Option<Arc<Joiner>>,
     pub(crate) issuer: Option<Arc<Issuer>>,
-    pub(crate) backups: Arc<crate::agent::common::backups::BackupStatus>,
+    pub(crate) backups: Arc<crate::serve::backups::BackupStatus>,
 }
 
 /// Collects the facts that determine whether the agent is ready. It remembers some earlier values,

@@ -12,7 +12,6 @@ use futures_util::future::join_all;
 use quorate_providers::Io;
 use tokio::sync::watch;
 
-use crate::agent::common::backups::BackupStatus;
 use crate::agent::membership::cluster_id::Membership;
 use crate::backup::Location;
 use crate::bucket::{Bucket, BucketError, Keys};
@@ -22,6 +21,7 @@ use crate::host::{Clock, lock};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::rpc::Pool;
+use crate::serve::backups::BackupStatus;
 use crate::types::ClusterId;
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};

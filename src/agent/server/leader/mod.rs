@@ -17,9 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use crate::agent::common::backups::BackupStatus;
 use crate::agent::peers::Peers;
-use crate::agent::route::handlers::acl::AclAdmin;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View, Zones};
 use crate::cloud::META_ZONE;
 use crate::gossip::Gossip;
@@ -27,6 +25,8 @@ use crate::gossip::members::{alive_servers, holder};
 use crate::peers::{Probe, Question};
 use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
+use crate::serve::acl::AclAdmin;
+use crate::serve::backups::BackupStatus;
 use crate::state::Command;
 use crate::tls::Tls;
 use crate::types::{

@@ -30,7 +30,7 @@ const MODEST_DIVISOR: u32 = 4;
 
 /// What a request counts as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(in crate::agent::route) enum Class {
+pub(crate) enum Class {
     Read,
     Write,
 }
@@ -38,7 +38,7 @@ pub(in crate::agent::route) enum Class {
 impl Class {
     /// `None` for what is never limited: the renewal and the end of a session, the release of a lock,
     /// revocations, the operator's commands, and the agents' own work.
-    pub(in crate::agent::route) fn of(request: &Request) -> Option<Self> {
+    pub(crate) fn of(request: &Request) -> Option<Self> {
         match request {
             Request::Select(it) if it.selection.plain_query().is_some_and(is_for_repair) => None,
             Request::Read(it) if is_for_repair(&it.query) => None,
@@ -79,14 +79,14 @@ fn is_for_repair(query: &Query) -> bool {
 
 /// What a request is for. This tells programs apart that share a token, and an agent's own work
 /// from theirs.
-pub(in crate::agent::route) struct Work {
+pub(crate) struct Work {
     purpose: Purpose,
     /// The registered service that a read looks up. Nothing else tells the clients of DNS apart.
     service: Option<String>,
 }
 
 impl Work {
-    pub(in crate::agent::route) fn of(request: &Request, state: &State) -> Self {
+    pub(crate) fn of(request: &Request, state: &State) -> Self {
         let purpose = match request {
             Request::Select(it) => return Self::of_read(&it.selection.query(), state),
             Request::Read(it) => return Self::of_read(&it.query, state),
@@ -162,7 +162,7 @@ impl Limiter {
     }
 
     /// Applies `limits.rpc_rate` to a request that a client is about to send.
-    pub(in crate::agent::route) fn admit_own(&self, request: &Request) -> Result<(), NodeError> {
+    pub(crate) fn admit_own(&self, request: &Request) -> Result<(), NodeError> {
         let config = self.config.load();
         let Some(rate) = config.rpc_rate.filter(|_| Class::of(request).is_some()) else {
             return Ok(());
@@ -178,13 +178,13 @@ impl Limiter {
     }
 
     /// Whether [`Self::admit`] could limit any request.
-    pub(in crate::agent::route) fn has_rates(&self, limits: &Limits) -> bool {
+    pub(crate) fn has_rates(&self, limits: &Limits) -> bool {
         !limits.rates.is_empty() || self.config.load().mode != RateMode::Disabled
     }
 
     /// Applies the rates of a caller's token and node, and then those of this server. So the requests
     /// that a caller's own limit refuses cost other callers nothing.
-    pub(in crate::agent::route) fn admit(
+    pub(crate) fn admit(
         &self,
         (class, work): (Class, &Work),
         limits: &Limits,

@@ -5,11 +5,11 @@ use super::fairness::Turn;
 use super::rates::{Class, Work};
 use super::{ENROLLED_ELSEWHERE, Sender};
 use crate::acl::{ApiCaller, Authorizer, Pass};
-use crate::agent::route::handlers::audit::{Entry, Outcome};
-use crate::agent::route::handlers::local::Local;
-use crate::agent::route::handlers::reads::{Rejection, failed};
 use crate::api::limits::Caller;
 use crate::protocol::{Payload, Request, Response};
+use crate::serve::audit::{Entry, Outcome};
+use crate::serve::local::Local;
+use crate::serve::reads::{Rejection, failed};
 use crate::state::Command;
 use crate::types::encoded_len;
 
@@ -19,7 +19,7 @@ const BYTES_PER_WORK: usize = 4 << 10;
 const VERY_LARGE_ROWS: usize = 4 << 10;
 
 impl Local {
-    pub(in crate::agent::route) fn sender<'a>(
+    pub(crate) fn sender<'a>(
         &'a self,
         caller: &'a ApiCaller,
         rights: Option<&'a Authorizer>,
@@ -39,7 +39,7 @@ impl Local {
         request.is_stale() || self.is_leader()
     }
 
-    pub(in crate::agent::route) fn check_rates(
+    pub(crate) fn check_rates(
         &self,
         sender: Sender<'_>,
         request: &Request,
@@ -58,11 +58,7 @@ impl Local {
 
     /// Lets other callers go first while this one reads very often, or has many writes in progress.
     /// Hold the result until the request is answered.
-    pub(in crate::agent::route) async fn turn(
-        &self,
-        sender: Sender<'_>,
-        request: &Request,
-    ) -> Turn<'_> {
+    pub(crate) async fn turn(&self, sender: Sender<'_>, request: &Request) -> Turn<'_> {
         let command = match (request, Class::of(request)) {
             (Request::Write(command), Some(Class::Write)) => command,
             // One write can wake thousands of a caller's blocking queries, which all return at once.
@@ -84,11 +80,7 @@ impl Local {
     }
 
     /// Begins the audit log's line for a request, if there is such a log.
-    pub(in crate::agent::route) fn audit(
-        &self,
-        sender: Sender<'_>,
-        request: &Request,
-    ) -> Option<Box<Entry<'_>>> {
+    pub(crate) fn audit(&self, sender: Sender<'_>, request: &Request) -> Option<Box<Entry<'_>>> {
         let log = self.audit_log.as_deref()?;
         Some(Box::new(Entry::new(
             log,
@@ -100,12 +92,7 @@ impl Local {
     }
 
     /// Counts and audits a request that was not run.
-    pub(in crate::agent::route) fn note_refusal(
-        &self,
-        caller: &ApiCaller,
-        request: &Request,
-        response: &Response,
-    ) {
+    pub(crate) fn note_refusal(&self, caller: &ApiCaller, request: &Request, response: &Response) {
         let outcome = match (response, Outcome::of(response)) {
             // A transaction reports its denials as a result.
             (Response::Written(_), _) => Outcome::Denied,
@@ -120,7 +107,7 @@ impl Local {
         }
     }
 
-    pub(in crate::agent::route) fn count(
+    pub(crate) fn count(
         &self,
         [token, node]: Sender<'_>,
         request: &Request,

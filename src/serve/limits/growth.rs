@@ -28,14 +28,14 @@ pub(super) fn heavy_bytes(quota: usize) -> usize {
 
 /// What the quota needs to know about a token at a node, in each part.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::agent::route) struct Standing {
+pub(crate) struct Standing {
     pub(super) writer: ByPart<Writer>,
     /// What it has lately added through that node.
     pub(super) recent: ByPart<usize>,
 }
 
 impl Standing {
-    pub(in crate::agent::route) fn new(writer: Writer) -> Self {
+    pub(crate) fn new(writer: Writer) -> Self {
         Self {
             writer: ByPart::new(|_| writer),
             recent: ByPart::default(),
@@ -46,7 +46,7 @@ impl Standing {
 /// What the tokens have added while this server has led. A token has one row for all its nodes, and
 /// one for each node.
 #[derive(Debug, Default)]
-pub(in crate::agent::route) struct Additions {
+pub(crate) struct Additions {
     hasher: RandomState,
     rows: Mutex<BTreeMap<u64, Row>>,
 }
@@ -114,7 +114,7 @@ impl Additions {
     }
 
     /// Counts a write that has been applied.
-    pub(in crate::agent::route) fn count(&self, sender: Sender<'_>, growth: &Growth) {
+    pub(crate) fn count(&self, sender: Sender<'_>, growth: &Growth) {
         if growth.bytes == ByPart::default() {
             return;
         }
@@ -148,7 +148,7 @@ impl Additions {
     }
 
     /// Keeps a loop heavy while the quota refuses it, although it adds nothing then.
-    pub(in crate::agent::route) fn note_refusal(&self, sender: Sender<'_>) {
+    pub(crate) fn note_refusal(&self, sender: Sender<'_>) {
         let mut rows = lock(&self.rows);
         for key in self.keys(sender) {
             if let Some(row) = rows.get_mut(&key) {
@@ -158,7 +158,7 @@ impl Additions {
     }
 
     /// Judges a token at a node in each part.
-    pub(in crate::agent::route) fn standing(&self, sender: Sender<'_>, quota: usize) -> Standing {
+    pub(crate) fn standing(&self, sender: Sender<'_>, quota: usize) -> Standing {
         let mut rows = lock(&self.rows);
         let [(anywhere, _), (here, recent)] = self.keys(sender).map(|key| {
             let row = rows.get_mut(&key);

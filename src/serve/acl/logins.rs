@@ -27,7 +27,7 @@ type Verifiers = HashMap<String, (u64, Arc<Verifier>)>;
 
 /// The logins at the leader.
 #[derive(Debug)]
-pub(in crate::agent::route) struct Logins {
+pub(crate) struct Logins {
     verifiers: Mutex<Verifiers>,
     pending: Semaphore,
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::filling::Filling;
 use super::memory;
-use crate::agent::route::handlers::local::Local;
 use crate::api::limits::Report;
 use crate::host::{every, lock};
+use crate::serve::local::Local;
 use crate::state::limits::{Change, SmallServer};
 use crate::state::{Command, LimitsCommand};
 use crate::types::{NodeId, bytes};

@@ -3,10 +3,10 @@
 
 use super::replica::{Need, Replica};
 use crate::acl::{ApiCaller, Object};
-use crate::agent::route::handlers::reads::{Rejection, failed};
 use crate::api::{Edit, NodeError};
 use crate::host::lock;
 use crate::protocol::call;
+use crate::serve::reads::{Rejection, failed};
 use crate::state::State;
 use crate::state::acl::{Change, Key};
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
-use crate::agent::route::handlers::limits::Sender;
 use crate::api::{NodeError, overloaded};
 use crate::host::lock;
+use crate::serve::limits::Sender;
 
 /// The time between a caller's reads on a server with one core. A small read takes a tenth of it.
 const INTERVAL: Duration = Duration::from_micros(250);
@@ -22,7 +22,7 @@ const ALONE_AFTER: Duration = Duration::from_millis(30);
 
 /// The pace of each caller's reads at one server.
 #[derive(Debug)]
-pub(in crate::agent::route) struct Pace {
+pub(crate) struct Pace {
     interval: Duration,
     readers: Arrivals,
     /// For each queue, when its reads so far would have been done at the allowed rate.
@@ -47,10 +47,7 @@ impl Pace {
     }
 
     /// When a read of this sender may begin; `None` if at once.
-    pub(in crate::agent::route) fn begin_at(
-        &self,
-        sender: Sender<'_>,
-    ) -> Result<Option<Instant>, NodeError> {
+    pub(crate) fn begin_at(&self, sender: Sender<'_>) -> Result<Option<Instant>, NodeError> {
         let (own, now) = (queue_of(sender), Instant::now());
         let is_alone = self.readers.note(own, now) >= ALONE_AFTER;
         let Some(mut done_at) = self.done_at.get(own).filter(|_| !is_alone).map(lock) else {

@@ -8,10 +8,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::replica::Replica;
 use crate::acl::{ApiCaller, Kind, Level, Resource, Secret};
-use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::{NodeError, ROW_BYTES};
 use crate::protocol::Response;
 use crate::raft::Freshness;
+use crate::serve::reads::{Rejection, barrier, failed};
 use crate::state::State;
 use crate::state::acl::{ListFilter, Lookup, Offer, Pull, Question, Scope};
 use crate::types::ClusterId;
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 impl Replica {
     /// Answers a secondary at once.
-    pub(in crate::agent::route) async fn answer(
+    pub(crate) async fn answer(
         &self,
         cluster: Option<ClusterId>,
         question: &Question,
@@ -51,7 +51,7 @@ impl Replica {
     }
 
     /// Waits until the objects differ from those that the secondary knows.
-    pub(in crate::agent::route) async fn offer(
+    pub(crate) async fn offer(
         &self,
         cluster: Option<ClusterId>,
         pull: &Pull,

@@ -14,9 +14,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
-use crate::agent::route::handlers::limits::Sender;
 use crate::api::{NodeError, overloaded};
 use crate::host::lock;
+use crate::serve::limits::Sender;
 
 /// How much work a caller may have in progress, in units of one small write.
 const WORK_MAX: usize = 32;
@@ -28,7 +28,7 @@ const ROUND: Duration = Duration::from_millis(4);
 const ALONE_AFTER: Duration = Duration::from_secs(1);
 
 /// Counts a write as in progress until it is dropped.
-pub(in crate::agent::route) type Turn<'a> = Result<Option<SemaphorePermit<'a>>, NodeError>;
+pub(crate) type Turn<'a> = Result<Option<SemaphorePermit<'a>>, NodeError>;
 
 fn permits(work: usize) -> u32 {
     u32::try_from(work.clamp(1, WORK_MAX)).unwrap_or(1)
@@ -36,7 +36,7 @@ fn permits(work: usize) -> u32 {
 
 /// The queues of one server.
 #[derive(Debug)]
-pub(in crate::agent::route) struct Turns {
+pub(crate) struct Turns {
     queues: Vec<Semaphore>,
     writers: Arrivals,
     /// When the latest round began, or the next one will.
@@ -56,11 +56,7 @@ impl Default for Turns {
 impl Turns {
     /// Waits until the sender may begin a write, whose work counts until the result is dropped.
     /// `work` is called only if another caller has written lately.
-    pub(in crate::agent::route) async fn turn(
-        &self,
-        sender: Sender<'_>,
-        work: impl FnOnce() -> usize,
-    ) -> Turn<'_> {
+    pub(crate) async fn turn(&self, sender: Sender<'_>, work: impl FnOnce() -> usize) -> Turn<'_> {
         let own = queue_of(sender);
         let alone_for = self.writers.note(own, Instant::now());
         if alone_for >= ALONE_AFTER {
@@ -74,7 +70,7 @@ impl Turns {
     }
 
     /// Waits until the sender has no other counted write in progress, even if it is alone.
-    pub(in crate::agent::route) async fn whole_turn(&self, sender: Sender<'_>) -> Turn<'_> {
+    pub(crate) async fn whole_turn(&self, sender: Sender<'_>) -> Turn<'_> {
         let own = queue_of(sender);
         self.writers.note(own, Instant::now());
         self.wait(own, WORK_MAX).await

@@ -21,7 +21,7 @@ const BUSY_REFUSALS: usize = 100;
 
 /// The callers of one server.
 #[derive(Debug)]
-pub(in crate::agent::route) struct Callers {
+pub(crate) struct Callers {
     hasher: RandomState,
     periods: Mutex<Periods>,
 }
@@ -63,7 +63,7 @@ impl Default for Callers {
 
 impl Callers {
     /// Adds the numbers of `counts` to those of a token at a node.
-    pub(in crate::agent::route) fn count(&self, accessor: &str, node: &str, counts: &Caller) {
+    pub(crate) fn count(&self, accessor: &str, node: &str, counts: &Caller) {
         self.add(accessor, node, counts);
         if !is_shared(accessor) && counts.bytes_written + counts.refused > 0 {
             self.add(accessor, "", counts);
@@ -91,11 +91,7 @@ impl Callers {
 
     /// Whether a token has written or been refused a lot in both periods: through the sender's node, and
     /// through all nodes. A token that unrelated programs share counts only with the node.
-    pub(in crate::agent::route) fn is_busy(
-        &self,
-        [accessor, node]: Sender<'_>,
-        quota: usize,
-    ) -> [bool; 2] {
+    pub(crate) fn is_busy(&self, [accessor, node]: Sender<'_>, quota: usize) -> [bool; 2] {
         let (all, periods) = (
             if is_shared(accessor) { node } else { "" },
             lock(&self.periods),

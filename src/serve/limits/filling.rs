@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use super::growth::{heavy_bytes, largest};
 use super::is_shared;
-use crate::agent::route::handlers::local::Local;
 use crate::api::limits::{Addition, Prefix, Scope};
+use crate::serve::local::Local;
 use crate::state::quota::{ByPart, Part, Share, Writer};
 use crate::types::bytes;
 use crate::warnings::Warnings;

@@ -27,7 +27,7 @@ const ID_CHARS: usize = 8;
 /// A line of the audit log. It is written when it is dropped, because a caller that hangs up does
 /// not stop its write.
 #[derive(Serialize)]
-pub(in crate::agent::route) struct Entry<'a> {
+pub(crate) struct Entry<'a> {
     #[serde(skip)]
     log: Option<&'a AuditLog>,
     /// Whether anybody could have caused this line, also if the request is not refused.
@@ -102,7 +102,7 @@ impl Drop for Entry<'_> {
 /// What came of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(in crate::agent::route) enum Outcome {
+pub(crate) enum Outcome {
     Ok,
     /// The condition of `cas` did not hold, or the lock was not free.
     Mismatch,

@@ -12,14 +12,14 @@ use super::guard::{Guard, management_token};
 use super::logins::{Logins, check_binding, uuid, verifier_of};
 use super::replica::Replica;
 use crate::acl::{ApiCaller, Body, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
-use crate::agent::route::handlers::limits::Sender;
-use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
-use crate::agent::route::handlers::writes::Writes;
 use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::AclRules;
 use crate::protocol::{Response, upgrade};
 use crate::raft::{Freshness, Raft};
 use crate::rpc::Pool;
+use crate::serve::limits::Sender;
+use crate::serve::reads::{Rejection, barrier, failed};
+use crate::serve::writes::Writes;
 use crate::state::Applied;
 use crate::state::acl::{Acls, Change};
 
@@ -32,13 +32,13 @@ const EXPIRED_MAX: usize = 4_096;
 /// Writes ACL objects.
 #[derive(Debug)]
 pub(crate) struct AclAdmin {
-    pub(in crate::agent::route) guard: Arc<Guard>,
-    pub(in crate::agent::route) writes: Arc<Writes>,
-    pub(in crate::agent::route) raft: Raft,
-    pub(in crate::agent::route) pool: Pool,
-    pub(in crate::agent::route) data_dir: Option<PathBuf>,
-    pub(in crate::agent::route) logins: Logins,
-    pub(in crate::agent::route) replica: Arc<Replica>,
+    pub(crate) guard: Arc<Guard>,
+    pub(crate) writes: Arc<Writes>,
+    pub(crate) raft: Raft,
+    pub(crate) pool: Pool,
+    pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) logins: Logins,
+    pub(crate) replica: Arc<Replica>,
 }
 
 fn invalid(text: impl Into<String>) -> Rejection {
@@ -53,7 +53,7 @@ impl AclAdmin {
 
     /// Performs an edit that the guard has admitted. One that may take rights away succeeds only
     /// when every live server has it, because each serves stale reads from its own state.
-    pub(in crate::agent::route) async fn edit(
+    pub(crate) async fn edit(
         &self,
         caller: &ApiCaller,
         sender: Sender<'_>,

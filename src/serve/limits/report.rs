@@ -9,13 +9,13 @@ use super::callers::heaviest;
 use super::growth::largest;
 use super::is_shared;
 use crate::acl::{Authorizer, Kind};
-use crate::agent::route::handlers::local::Local;
-use crate::agent::route::handlers::majority;
 use crate::api::limits::{Caller, Prefix, Rate, Report, Scope};
 use crate::api::{NodeError, ROW_BYTES};
 use crate::gossip::members::other_servers;
 use crate::host::lock;
 use crate::protocol::{Response, call, upgrade};
+use crate::serve::local::Local;
+use crate::serve::majority;
 use crate::state::limits::{Change, EACH, Subject};
 use crate::state::quota::Writer;
 use crate::types::{Announcement, bytes};
@@ -29,11 +29,7 @@ const QUOTA_MIN: usize = 1 << 20;
 
 impl Local {
     /// The report, with the names that `reader` may see.
-    pub(in crate::agent::route) async fn limits_for(
-        &self,
-        scope: Scope,
-        reader: &Authorizer,
-    ) -> Response {
+    pub(crate) async fn limits_for(&self, scope: Scope, reader: &Authorizer) -> Response {
         self.limits(scope)
             .await
             .map_or_else(Response::Failed, |mut report| {
@@ -111,7 +107,7 @@ impl Local {
     }
 
     /// Refuses a change that is certainly a mistake.
-    pub(in crate::agent::route) fn check_limits(&self, change: &Change) -> Result<(), NodeError> {
+    pub(crate) fn check_limits(&self, change: &Change) -> Result<(), NodeError> {
         let memory = self.writes.quota.memory.load(Ordering::Relaxed);
         match change {
             Change::Quota(Some(quota)) if !(QUOTA_MIN..=memory).contains(quota) => {

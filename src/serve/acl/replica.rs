@@ -16,13 +16,13 @@ use tracing::info;
 use super::guard::{Guard, is_open};
 use super::primary::bytes_of;
 use crate::acl::{ApiCaller, Pass, Secret};
-use crate::agent::route::handlers::reads::{barrier, failed};
-use crate::agent::route::handlers::writes::Writes;
 use crate::api::{NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
 use crate::host::lock;
 use crate::protocol::call::{self, Call};
 use crate::protocol::{Request, Response, upgrade};
 use crate::raft::{Freshness, Raft, ServerState};
+use crate::serve::reads::{barrier, failed};
+use crate::serve::writes::Writes;
 use crate::state::acl::{Change, Dispute, Offer, Plan, Pull, Scope};
 use crate::state::{Applied, Command, RestoreStep, State};
 use crate::telemetry::series;
@@ -101,7 +101,7 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    pub(in crate::agent::route) fn new(
+    pub(crate) fn new(
         guard: Arc<Guard>,
         writes: Arc<Writes>,
         raft: Raft,
@@ -169,11 +169,7 @@ impl Replica {
 
     /// If a request has unknown tokens, or one whose copy is too old, the future that ends when the
     /// copy is up to date for them, or the primary has not answered.
-    pub(in crate::agent::route) fn fetch(
-        &self,
-        caller: &ApiCaller,
-        request: &Request,
-    ) -> Option<BoxFuture<'_, ()>> {
+    pub(crate) fn fetch(&self, caller: &ApiCaller, request: &Request) -> Option<BoxFuture<'_, ()>> {
         if self.guard.is_too_old(caller)
             && !is_open(caller, request)
             && self.leads()
@@ -193,7 +189,7 @@ impl Replica {
     }
 
     /// Like [`Self::fetch`], for a caller that cannot wait and will come again.
-    pub(in crate::agent::route) fn fetch_soon(&self, caller: &ApiCaller) {
+    pub(crate) fn fetch_soon(&self, caller: &ApiCaller) {
         for secret in self.unknown(caller, None) {
             drop(
                 self.jobs
@@ -220,7 +216,7 @@ impl Replica {
     }
 
     /// Writes the last step of a restore.
-    pub(in crate::agent::route) async fn restore(&self, id: u64, takes_acls: bool) -> Response {
+    pub(crate) async fn restore(&self, id: u64, takes_acls: bool) -> Response {
         let _turn = self.turn.lock().await;
         let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
         let is_upgraded = self.writes.all_run(upgrade::V0_5);
@@ -264,7 +260,7 @@ impl Replica {
     }
 
     /// The names of the other datacenters.
-    pub(in crate::agent::route) fn linked(&self) -> Vec<String> {
+    pub(crate) fn linked(&self) -> Vec<String> {
         self.link.get().map(|it| it.linked()).unwrap_or_default()
     }
 
@@ -301,7 +297,7 @@ impl Replica {
     }
 
     /// Answers an operator, or a leader that compares the settings.
-    pub(in crate::agent::route) async fn operate(&self, operation: Replication) -> Response {
+    pub(crate) async fn operate(&self, operation: Replication) -> Response {
         if operation == Replication::Setting {
             return Response::AclPrimary(Box::new(self.guard.primary_setting()));
         }

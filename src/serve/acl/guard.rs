@@ -18,7 +18,6 @@ use crate::acl::{
     ANONYMOUS_ID, ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant,
     Holder, Kind, Link, MANAGEMENT_ID, Object, Pass, Realm, Secret, Source, Token, template,
 };
-use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::enrolment::Operation;
 use crate::api::{
     Consistency, Edit, ErrorKind, NodeError, Replication, Selection, enforce, rehearse,
@@ -29,6 +28,7 @@ use crate::host::{Clock, lock};
 use crate::protocol::{Request, Response};
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::rpc::Pool;
+use crate::serve::reads::{Rejection, barrier, failed};
 use crate::state::acl::Primary;
 use crate::state::{Command, State};
 use crate::types::NodeId;
@@ -100,9 +100,9 @@ impl Cache {
 /// Enforces ACLs at one server.
 #[derive(Debug)]
 pub(crate) struct Guard {
-    pub(in crate::agent::route) config: AclConfig,
-    pub(in crate::agent::route) datacenter: String,
-    pub(in crate::agent::route) node: String,
+    pub(crate) config: AclConfig,
+    pub(crate) datacenter: String,
+    pub(crate) node: String,
     raft: Raft,
     pub(super) clock: Arc<Clock>,
     cache: Mutex<Cache>,
@@ -112,11 +112,7 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    pub(in crate::agent::route) fn new(
-        config: &AgentConfig,
-        raft: Raft,
-        clock: Arc<Clock>,
-    ) -> Self {
+    pub(crate) fn new(config: &AgentConfig, raft: Raft, clock: Arc<Clock>) -> Self {
         Self {
             config: config.acl.clone(),
             datacenter: config.datacenter.to_string(),
@@ -129,7 +125,7 @@ impl Guard {
         }
     }
 
-    pub(in crate::agent::route) fn now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         self.clock.now_ms()
     }
 
@@ -138,7 +134,7 @@ impl Guard {
     /// Earlier versions accepted `allow` and ignored all tokens, so their applications may send
     /// tokens that do not exist. Such a cluster enforces nothing until ACLs are bootstrapped. It is
     /// recognized by having autopilot's settings but no default policy: a new one records that first.
-    pub(in crate::agent::route) fn enforced(&self, state: &State) -> Option<DefaultPolicy> {
+    pub(crate) fn enforced(&self, state: &State) -> Option<DefaultPolicy> {
         let is_new = state.autopilot().entry().is_none();
         let is_active = is_new || state.acls().default_policy().is_some();
         let policy = self.config.default_policy();
@@ -173,7 +169,7 @@ impl Guard {
             && recorded().is_some_and(|it| it == DefaultPolicy::Deny || !self.config.enabled)
     }
 
-    pub(in crate::agent::route) fn is_initial_management(&self, caller: &ApiCaller) -> bool {
+    pub(crate) fn is_initial_management(&self, caller: &ApiCaller) -> bool {
         let initial = self.config.initial_management.as_ref();
         initial.is_some_and(|secret| *secret == *caller.secret())
     }
@@ -238,7 +234,7 @@ impl Guard {
     }
 
     /// The response to `Request::Resolve`.
-    pub(in crate::agent::route) fn resolve(
+    pub(crate) fn resolve(
         &self,
         caller: &ApiCaller,
         accessor: Option<&str>,
@@ -318,10 +314,7 @@ impl Guard {
     }
 
     /// Like [`Self::authorizer`], however old a copy of the token is.
-    pub(in crate::agent::route) fn stored_rights(
-        &self,
-        caller: &ApiCaller,
-    ) -> Result<Arc<Authorizer>, NodeError> {
+    pub(crate) fn stored_rights(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
         if self.is_in_doubt() {
             return Err(NodeError::NoLeader);
         }
@@ -374,7 +367,7 @@ impl Guard {
     }
 
     /// Checks a request, and returns the rights by which its result is filtered.
-    pub(in crate::agent::route) async fn admit(
+    pub(crate) async fn admit(
         &self,
         caller: &ApiCaller,
         request: &Request,
@@ -562,7 +555,7 @@ impl Guard {
         }
     }
 
-    pub(in crate::agent::route) fn permit_read(
+    pub(crate) fn permit_read(
         &self,
         selection: &Selection,
         authorizer: &Authorizer,
@@ -577,7 +570,7 @@ impl Guard {
     }
 
     /// The error for an ACL request while ACLs are not enforced.
-    pub(in crate::agent::route) fn disabled(&self) -> NodeError {
+    pub(crate) fn disabled(&self) -> NodeError {
         NodeError::Failed(if self.config.enabled {
             format!(
                 "{DISABLED} until `quorate acl bootstrap`: this cluster has ignored tokens so far"
@@ -589,7 +582,7 @@ impl Guard {
 }
 
 /// Whether a request needs no token.
-pub(in crate::agent::route) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
+pub(crate) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
     match request {
         Request::Leader
         | Request::Peers

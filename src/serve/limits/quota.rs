@@ -23,7 +23,7 @@ const SHARE_DIVISOR: usize = 8;
 
 /// The quota at one server.
 #[derive(Debug)]
-pub(in crate::agent::route) struct Quota {
+pub(crate) struct Quota {
     /// The bytes that this server may use.
     pub(super) own_memory: usize,
     /// The same for most servers.
@@ -61,7 +61,7 @@ impl InFlight {
 }
 
 /// Counts a command as in flight until it is dropped.
-pub(in crate::agent::route) struct Pending(Arc<Mutex<InFlight>>, InFlight);
+pub(crate) struct Pending(Arc<Mutex<InFlight>>, InFlight);
 
 impl Drop for Pending {
     fn drop(&mut self) {
@@ -70,7 +70,7 @@ impl Drop for Pending {
 }
 
 impl Quota {
-    pub(in crate::agent::route) fn new(memory: usize, workers: Workers) -> Self {
+    pub(crate) fn new(memory: usize, workers: Workers) -> Self {
         Self {
             own_memory: memory,
             memory: memory.into(),
@@ -82,7 +82,7 @@ impl Quota {
     }
 
     /// The quota in bytes.
-    pub(in crate::agent::route) fn of(&self, state: &State) -> usize {
+    pub(crate) fn of(&self, state: &State) -> usize {
         let (limits, usual) = (state.limits(), self.memory.load(Ordering::Relaxed));
         let small = limits.small_server.as_ref().map_or(usual, |it| it.memory);
         let default = usual.min(small) / MEMORY_PER_QUOTA;
@@ -91,7 +91,7 @@ impl Quota {
 
     /// Checks that there is room for a command. Hold the result until the command is applied.
     /// `standing` judges the sender by the quota, and is called only near the limit.
-    pub(in crate::agent::route) async fn admit(
+    pub(crate) async fn admit(
         &self,
         state: Arc<State>,
         command: &Command,
@@ -176,7 +176,7 @@ impl Quota {
 
     /// Keeps the reserve on top of the primary's ACL objects, which a secondary copies whatever its
     /// quota. `state` has just grown by `bytes` of those.
-    pub(in crate::agent::route) fn note_copy(&self, state: &State, bytes: isize) {
+    pub(crate) fn note_copy(&self, state: &State, bytes: isize) {
         let (mut found, quota) = (lock(&self.ceiling), self.of(state));
         let [least, most] =
             [quota, state.bytes().max(quota)].map(|it| it + quota / RESERVE_DIVISOR);

@@ -1,29 +1,16 @@
-//! Brings the result of a read from a server to the agent that asked.
-//!
-//! A large result stays at the server, and the agent fetches it in chunks over a second connection.
-//! So it may be larger than a frame, and no small response waits behind it.
+//! Fetches the result of a read from the server that holds it: see `serve::transfers`.
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::Router;
-use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected, allocate};
-use crate::host::lock;
+use crate::api::{ApiCaller, NodeError, Outcome, Select, Selected, allocate};
 use crate::protocol::Payload;
 use crate::protocol::call::{self, CallError};
 use crate::protocol::wan::Part;
 use crate::types::bytes::format;
-
-/// The size of a chunk. At 3 Mbit/s it still arrives within `rpc_hold_timeout`.
-const CHUNK_BYTES: usize = 1 << 20;
-
-/// A result is dropped if no chunk of it is requested for this long.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Keys take up to three times their size on the wire while an agent decodes and serves them.
 const KEYS_GROWTH: usize = 3;
@@ -31,48 +18,6 @@ const KEYS_GROWTH: usize = 3;
 const OTHER_GROWTH: usize = 32;
 /// Every agent takes a result of this size.
 const ALWAYS_TAKEN: usize = 8 << 20;
-
-type Stored = HashMap<u64, (Bytes, AbortOnDropHandle<()>)>;
-
-/// The large results that agents are fetching from this server, each with the timer that drops it.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Transfers(Arc<Mutex<Stored>>);
-
-impl Transfers {
-    /// Wraps an encoded result. `own` is this server's address.
-    pub(super) fn offer(&self, bytes: Bytes, own: impl FnOnce() -> Option<SocketAddr>) -> Payload {
-        let Some(at) = (bytes.len() > INLINE_BYTES_MAX).then(own).flatten() else {
-            return Payload::Inline(bytes);
-        };
-        let (id, len) = (rand::random(), bytes.len());
-        self.store(id, bytes);
-        Payload::Stored { at, id, len }
-    }
-
-    /// The bytes from `offset` on; `None` if there is no such result. The last chunk drops it.
-    pub(super) fn chunk(&self, id: u64, offset: usize) -> Option<Bytes> {
-        let (bytes, _timer) = lock(&self.0).remove(&id)?;
-        let end = offset.saturating_add(CHUNK_BYTES).min(bytes.len());
-        let chunk = (offset < end).then(|| bytes.slice(offset..end));
-        if end < bytes.len() {
-            self.store(id, bytes);
-        }
-        chunk
-    }
-
-    fn store(&self, id: u64, bytes: Bytes) {
-        let stored = Arc::downgrade(&self.0);
-        let timer = tokio::spawn(async move {
-            tokio::time::sleep(IDLE_TIMEOUT).await;
-            drop(
-                stored
-                    .upgrade()
-                    .and_then(|stored| lock(&stored).remove(&id)),
-            );
-        });
-        lock(&self.0).insert(id, (bytes, AbortOnDropHandle::new(timer)));
-    }
-}
 
 /// Refuses a result that would use up this agent's memory, which may be far less than a server's.
 fn check_size(select: &Select, len: usize, memory: usize) -> Result<(), NodeError> {

@@ -13,11 +13,10 @@ use super::limits::{Limiter, LinkQueues, Pace, Sender, Turns};
 use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
+use super::transfers::Transfers;
 use super::voters;
 use super::writes::Writes;
 use crate::acl::{ApiCaller, Authorizer};
-use crate::agent::common::backups::BackupStatus;
-use crate::agent::route::transfers::Transfers;
 use crate::api::{Workers, overloaded, rehearse};
 use crate::config::AgentConfig;
 use crate::enrol::Issuer;
@@ -30,6 +29,7 @@ use crate::http::{
 use crate::protocol::{Payload, Request, Response, call};
 use crate::raft::{Freshness, Raft, ServerState, Status};
 use crate::rpc::Pool;
+use crate::serve::backups::BackupStatus;
 use crate::state::acl::{Pull, Question, View};
 use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
 use crate::telemetry::AuditLog;
@@ -57,10 +57,10 @@ pub(crate) struct Local {
     acls: Arc<AclAdmin>,
     transfers: Transfers,
     session_ttl_min: Duration,
-    pub(in crate::agent::route) limiter: Arc<Limiter>,
+    pub(crate) limiter: Arc<Limiter>,
     pub(super) turns: Arc<Turns>,
     pub(super) pace: Arc<Pace>,
-    pub(in crate::agent::route) links: Arc<LinkQueues>,
+    pub(crate) links: Arc<LinkQueues>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod acl;
 mod audit;
+pub(crate) mod backups;
 mod enrolment;
 pub(crate) mod limits;
 pub(crate) mod local;
@@ -9,5 +10,6 @@ mod majority;
 mod reads;
 pub(crate) mod session_timers;
 mod snapshots;
+mod transfers;
 pub(crate) mod voters;
 mod writes;

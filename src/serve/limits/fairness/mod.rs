@@ -5,7 +5,7 @@ mod pace;
 mod queues;
 mod turns;
 
-pub(in crate::agent::route) use link::LinkQueues;
-pub(in crate::agent::route) use pace::Pace;
+pub(crate) use link::LinkQueues;
+pub(crate) use pace::Pace;
 pub(super) use turns::Turn;
-pub(in crate::agent::route) use turns::Turns;
+pub(crate) use turns::Turns;

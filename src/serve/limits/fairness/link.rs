@@ -22,7 +22,7 @@ const FIRST_RESPONSE_BYTES: usize = 4 << 10;
 
 /// The queues of one server.
 #[derive(Debug)]
-pub(in crate::agent::route) struct LinkQueues(Vec<LinkQueue>);
+pub(crate) struct LinkQueues(Vec<LinkQueue>);
 
 #[derive(Debug)]
 struct LinkQueue {
@@ -34,13 +34,13 @@ struct LinkQueue {
 }
 
 /// Counts a request as being on the link until it is dropped.
-pub(in crate::agent::route) struct InFlight<'a> {
+pub(crate) struct InFlight<'a> {
     latest_bytes: &'a AtomicUsize,
     _room: SemaphorePermit<'a>,
 }
 
 impl InFlight<'_> {
-    pub(in crate::agent::route) fn answered(self, bytes: usize) {
+    pub(crate) fn answered(self, bytes: usize) {
         self.latest_bytes.store(bytes, Ordering::Relaxed);
     }
 }
@@ -59,7 +59,7 @@ impl Default for LinkQueues {
 impl LinkQueues {
     /// Waits until the caller has room for a request of this many bytes. Blocking queries, renewals,
     /// backups and restores do not count.
-    pub(in crate::agent::route) async fn enter(
+    pub(crate) async fn enter(
         &self,
         caller: &ApiCaller,
         request: &Request,

@@ -9,10 +9,10 @@ use std::net::SocketAddr;
 use tracing::info;
 
 use super::AclAdmin;
-use crate::agent::route::handlers::majority;
-use crate::agent::route::handlers::reads::Rejection;
 use crate::api::Replication;
 use crate::protocol::{call, upgrade};
+use crate::serve::majority;
+use crate::serve::reads::Rejection;
 use crate::state::acl::{Batch, Change, Primary};
 
 impl AclAdmin {
