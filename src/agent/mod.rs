@@ -10,12 +10,12 @@
 //! This module owns the clock, the randomness and the tasks, and contains no rules. To embed an
 //! agent, call [`Agent::start`].
 
-mod api;
 mod common;
 mod join;
 mod lifecycle;
 mod membership;
 mod peers;
+mod ports;
 mod route;
 mod running;
 mod server;

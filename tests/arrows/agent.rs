@@ -15,7 +15,7 @@ const FOLDERS: [&str; 10] = [
     "join",
     "why",
     "running",
-    "api",
+    "ports",
     "lifecycle",
 ];
 
@@ -59,7 +59,11 @@ fn folder_imports_from_lower_folders_only() {
 fn every_form_of_an_upward_import_is_found() {
     for (file, code, found) in [
         ("route/local", "use crate::agent::why::Why;", 1),
-        ("route/local", "use crate::agent::{peers, api::X, End};", 2),
+        (
+            "route/local",
+            "use crate::agent::{peers, ports::X, End};",
+            2,
+        ),
         ("route/local", "super::super::why::run()", 1),
         ("route/mod", "use super::why;", 1),
         ("route/local", "use super::why;", 0),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 
 use super::Agent;
-use crate::agent::api::dns;
+use crate::agent::ports::dns;
 use crate::agent::running::Parts;
 use crate::agent::running::reload::Reloader;
 use crate::api::Reader;

@@ -20,9 +20,9 @@ use quorate_providers::Io;
 use tokio::sync::mpsc;
 use tracing::info;
 
-use crate::agent::api::node::AgentNode;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::common::{AgentError, End};
+use crate::agent::ports::node::AgentNode;
 use crate::agent::running::{Parts, reload};
 use crate::agent::server::rejoin_age;
 use crate::api::{ApiCaller, Reader};

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 use super::auto_reload;
-use crate::agent::api::coordinate;
-use crate::agent::api::server_port::ServerPort;
 use crate::agent::common::End;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::join::lookup::wan::WanLookup;
@@ -16,6 +14,8 @@ use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
 use crate::agent::peers::Prober;
 use crate::agent::peers::datacenters::Datacenters;
+use crate::agent::ports::coordinate;
+use crate::agent::ports::server_port::ServerPort;
 use crate::agent::route::secondaries;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};

@@ -11,14 +11,14 @@ use tracing::warn;
 
 use super::enrolled::{Keeper, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
-use crate::agent::api::node::AgentNode;
-use crate::agent::api::{dns, http};
 use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::join::Sources;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
+use crate::agent::ports::node::AgentNode;
+use crate::agent::ports::{dns, http};
 use crate::agent::route::Router;
 use crate::agent::running::Parts;
 use crate::agent::running::access::Access;
