@@ -47,10 +47,10 @@ semver COMMIT="d6308a12":
 
 # Test network cuts, in separate network namespaces, and the owners of files; needs root and `ip`.
 netns:
-    cargo test {{small}} --test main -- --ignored formation::partition by_root --test-threads=1 --nocapture
+    cargo test {{small}} --test main -- --ignored agents::partition by_root --test-threads=1 --nocapture
 
-# Run the tests that wait for ten seconds to several minutes, side by side; `long::churn` needs root, and an hour or QUORATE_CHURN_MINUTES: just long [formation::long::moved]
-long FILTER="formation::":
+# Run the tests that wait for ten seconds to several minutes, side by side; `long::churn` needs root, and an hour or QUORATE_CHURN_MINUTES: just long [agents::long::moved]
+long FILTER="agents::":
     cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --skip stand_ins:: --skip by_root --test-threads=16
 
 # Test the providers against real programs (BIND, moto, Prometheus, a Kubernetes API server), which are first installed into a cache folder.

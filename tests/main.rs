@@ -10,9 +10,9 @@
     reason = "a test panics after an unexpected result, and prints numbers"
 )]
 
+mod agents;
 mod arrows;
 mod codes;
-mod formation;
 mod model;
 mod nasty;
 mod readme;

@@ -1,4 +1,4 @@
-//! Against a bucket in memory. `tests/formation/enrol/stand_ins` has real stores.
+//! Against a bucket in memory. `tests/agents/enrol/stand_ins` has real stores.
 
 #[path = "../../tests/support/store.rs"]
 mod store;

@@ -1,5 +1,5 @@
 //! What a node certificate and an enrolment connection cannot do. Whole enrolments are tested with
-//! real agents in `tests/formation/enrol`.
+//! real agents in `tests/agents/enrol`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Generates the page about reason codes from the list of reasons. `UPDATE=1 cargo test codes`
 //! writes it.
 //!
-//! The examples are lines from the tests in `tests/formation`. For codes that need a cloud or a
+//! The examples are lines from the tests in `tests/agents`. For codes that need a cloud or a
 //! damaged disk, they come from the module that chooses the reason.
 
 mod examples;

@@ -8,7 +8,7 @@ use crate::state::{Answer, Query, SessionsOf};
 use crate::types::Health;
 
 /// Saved by Consul itself; `make.sh` next to it shows what it holds.
-const SAVED: &[u8] = include_bytes!("../../../tests/formation/from_consul/consul.snap");
+const SAVED: &[u8] = include_bytes!("../../../tests/agents/from_consul/consul.snap");
 
 const SESSION: &str = "11111111-2222-3333-4444-555555555555";
 

@@ -1,0 +1,116 @@
+//! Agents on simulated EC2 instances.
+
+use std::time::Duration;
+
+use super::{WEB, warns, web_is};
+use crate::support::imds::Imds;
+use crate::support::{Agent, World, eventually, quorate};
+
+pub(in crate::agents) const IN_AWS: &str = r#"-hcl=cloud { enabled = true provider = "aws" }"#;
+
+pub(in crate::agents) fn env(imds: &Imds) -> Vec<(String, String)> {
+    let (name, value) = imds.variable();
+    vec![(name.to_owned(), value.to_owned())]
+}
+
+async fn checks(agent: &Agent) -> Vec<String> {
+    agent
+        .get_json("/v1/agent/checks")
+        .await
+        .as_object()
+        .unwrap()
+        .keys()
+        .cloned()
+        .collect()
+}
+
+#[tokio::test]
+async fn place_comes_from_the_machine_unless_it_is_set_and_a_silent_cloud_delays_nothing() {
+    let (world, imds) = (
+        World::new(),
+        Imds::start("i-2", "eu-west-1b").await.unwrap(),
+    );
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let nowhere = vec![(
+        imds.variable().0.to_owned(),
+        format!("http://{}", silent.local_addr().unwrap()),
+    )];
+    let server = world.agent_in(1, &["-server", "-bootstrap", IN_AWS], nowhere);
+    let join = format!("-retry-join={}", world.addr(1));
+    let _learns = world.agent_in(2, &[&join, IN_AWS], env(&imds));
+    let _is_told = world.agent_in(
+        3,
+        &[&join, IN_AWS, r#"-hcl=locality { zone = "rack" }"#],
+        env(&imds),
+    );
+    server.led().await;
+    for (name, zone) in [("n2", "eu-west-1b"), ("n3", "rack")] {
+        let node = eventually("the node has its instance", || async {
+            let node = server.get_json(&format!("/v1/catalog/node/{name}")).await["Node"].clone();
+            (node["Meta"]["quorate-instance"] == "i-2").then_some(node)
+        })
+        .await;
+        assert_eq!(
+            node["Locality"],
+            serde_json::json!({"Region": "eu-west-1", "Zone": zone})
+        );
+        assert_eq!(node["Meta"]["quorate-zone"], zone);
+    }
+    warns(&server, "cloud-place-unknown", true).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for three readings of the notices"]
+async fn notice_drains_and_is_undone_beside_maintenance_and_a_final_one_ends_in_a_leave() {
+    let (world, imds) = (
+        World::new(),
+        Imds::start("i-2", "eu-west-1b").await.unwrap(),
+    );
+    let (server, join) = (
+        &world.servers(1, &[WEB])[0],
+        format!("-retry-join={}", world.addr(1)),
+    );
+    let mut client = world.agent_in(2, &[&join, IN_AWS, WEB], env(&imds));
+    web_is(server, &[server, &client]).await;
+
+    let backup = world.path("backup.snap").display().to_string();
+    let snapshot = async |verb| {
+        let at = Some(format!("{}:8500", server.addr()));
+        assert_eq!(
+            quorate(&["snapshot", verb, &backup], at).await.code,
+            Some(0)
+        );
+    };
+    snapshot("save").await;
+    imds.set_spot_notice(Some(Duration::from_mins(2)));
+    web_is(server, &[server]).await;
+    // The backup has no drain, and the next usual sync is a minute away.
+    snapshot("restore").await;
+    web_is(server, &[server]).await;
+    let why = quorate(&["info", "-why"], Some(format!("{}:8500", client.addr()))).await;
+    assert!(
+        why.stdout.contains("spot interruption (terminate)"),
+        "{why:?}"
+    );
+    assert_eq!(
+        client.put("/v1/agent/maintenance?enable=true", "").await.0,
+        200
+    );
+    imds.set_spot_notice(None);
+    eventually("only the operator's check is left", || async {
+        (checks(&client).await == ["_node_maintenance"]).then_some(())
+    })
+    .await;
+    assert_eq!(
+        client.put("/v1/agent/maintenance?enable=false", "").await.0,
+        200
+    );
+    web_is(server, &[server, &client]).await;
+
+    imds.set_spot_notice(Some(Duration::from_secs(16)));
+    assert_eq!(client.ended().await, Some(0));
+    eventually("n2 has left", || async {
+        (server.members(3).await == ["n2"]).then_some(())
+    })
+    .await;
+}

@@ -1,0 +1,244 @@
+//! A secured cluster in AWS loses all its servers, and three blank ones start.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::*;
+use crate::agents::cloud::aws::{IN_AWS, env as on};
+use crate::agents::recovery::backups::verified;
+use crate::agents::serving::dns;
+use crate::support::ec2::{Instance, StandIn};
+use crate::support::imds::Imds;
+use crate::support::{quorate_with, throughout};
+
+const APPLICATION: &str = "0a0a0a0a-0b0a-4908-8706-050403020100";
+const CLIENTS: [u8; 2] = [7, 8];
+
+struct Region {
+    servers: Vec<Agent>,
+    clients: Vec<Agent>,
+    instances: Vec<Instance>,
+    ec2: StandIn,
+    token: String,
+    world: World,
+}
+
+impl Region {
+    /// Starts three servers and two enrolled clients, and waits for a backup of a key and a token.
+    async fn start() -> Self {
+        let mut it = Self {
+            servers: Vec::new(),
+            clients: Vec::new(),
+            instances: Vec::new(),
+            ec2: StandIn::start(Vec::new()).await.unwrap(),
+            token: String::new(),
+            world: World::new(),
+        };
+        std::fs::create_dir(it.world.path("store")).unwrap();
+        let secret = it.world.path("secret").display().to_string();
+        it.run(&format!("secure-join init {secret}")).await;
+        it.token = it
+            .run(&format!("secure-join show management-token {secret}"))
+            .await;
+        it.launch([1, 2, 3]).await;
+        for server in &it.servers {
+            says(server, "ready", "").await;
+        }
+        for n in CLIENTS {
+            let token = it.run("secure-join token create -service=web -dns").await;
+            let (token, web) = (
+                format!("-join-token={token}"),
+                r#"-hcl=service { name = "web" }"#,
+            );
+            let client = it.agent(n, &[&token, web]).await;
+            says(&client, "ready", "").await;
+            it.clients.push(client);
+        }
+        it.back_up_a_key_and_a_token().await;
+        it
+    }
+
+    async fn back_up_a_key_and_a_token(&self) {
+        let rules = self.world.write("rules", r#"key "k" { policy = "read" }"#);
+        self.run(&format!(
+            "acl policy create -name=k -rules=@{}",
+            rules.display()
+        ))
+        .await;
+        self.run(&format!(
+            "acl token create -policy-name=k -secret={APPLICATION}"
+        ))
+        .await;
+        self.run("kv put k kept").await;
+        let key = self.servers[0]
+            .get_json(&format!("/v1/kv/k?token={APPLICATION}"))
+            .await;
+        verified(
+            &self.servers[0],
+            &self.token,
+            key[0]["ModifyIndex"].as_u64().unwrap(),
+        )
+        .await;
+    }
+
+    async fn run(&self, line: &str) -> String {
+        let at = format!(
+            "{}:8500",
+            self.servers
+                .first()
+                .map_or_else(|| self.world.addr(1), Agent::addr)
+        );
+        let variables = [
+            env("CONSUL_HTTP_ADDR", &at),
+            env("CONSUL_HTTP_TOKEN", &self.token),
+        ];
+        let output = quorate_with(&line.split(' ').collect::<Vec<_>>(), variables.concat()).await;
+        assert_eq!(output.code, Some(0), "{line}: {output:?}");
+        output.stdout.trim().to_owned()
+    }
+
+    async fn agent(&self, n: u8, more: &[&str]) -> Agent {
+        let imds = Imds::start(&format!("i-{n}"), "eu-west-1a").await.unwrap();
+        let variables = [
+            env("AWS_ENDPOINT_URL", &self.ec2.url()),
+            env("AWS_ACCESS_KEY_ID", "a"),
+            env("AWS_SECRET_ACCESS_KEY", "b"),
+            on(&imds),
+        ];
+        let join = "-retry-join=provider=aws region=eu-west-1 tag_key=role tag_value=server";
+        self.world
+            .agent_in(n, &[&[join, IN_AWS], more].concat(), variables.concat())
+    }
+
+    async fn launch<const N: usize>(&mut self, numbers: [u8; N]) {
+        let running = |n| Instance::running(&format!("i-{n}"), self.world.addr(n));
+        self.instances
+            .extend(numbers.map(|n| running(n).tag("role", "server")));
+        self.ec2.set_instances(self.instances.clone());
+        let settings = format!(
+            r#"-hcl=secure_join {{ secret_file = "{0}secret" }}
+            backup {{ url = "file://{0}store" interval = "1s" restore_at_bootstrap = true }}"#,
+            self.world.path("").display()
+        );
+        for n in numbers {
+            let flags = ["-server", "-bootstrap-expect=3", &settings];
+            self.servers.push(self.agent(n, &flags).await);
+        }
+    }
+
+    /// Ends the servers, and lets the cloud report their machines in this state.
+    async fn lose_servers(&mut self, state: &str) {
+        for mut server in std::mem::take(&mut self.servers) {
+            server.kill().await;
+        }
+        for instance in &mut self.instances {
+            state.clone_into(&mut instance.state);
+        }
+    }
+
+    async fn is_back(&self) -> bool {
+        for client in &self.clients {
+            let read = client
+                .try_get(&format!("/v1/kv/k?raw&token={APPLICATION}"))
+                .await;
+            let (status, body) = read.unwrap_or_default();
+            assert!(![403, 404].contains(&status), "{status}: {body}");
+            let web = dns::ask(client.addr(), "web.service.consul").await;
+            if body != "kept" || web.is_none_or(|it| it.answers.len() < CLIENTS.len()) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Waits until a client has these members, alive (1) or failed (4).
+    async fn client_lists(&self, names: [&str; 3], status: u64) {
+        let path = format!("/v1/agent/members?token={}", self.token);
+        eventually(&format!("{names:?} have the status {status}"), || async {
+            let (_, known) = self.clients[0].try_get(&path).await?;
+            let known: Vec<Value> = serde_json::from_str(&known).ok()?;
+            let has = |name| (known.iter()).any(|it| it["Name"] == name && it["Status"] == status);
+            names.into_iter().all(has).then_some(())
+        })
+        .await;
+    }
+
+    /// Checks that keys, tokens and DNS are back within this time from now.
+    async fn returns_within(&self, limit: Duration) {
+        let (started, mut tick) = (
+            Instant::now(),
+            tokio::time::interval(Duration::from_millis(250)),
+        );
+        while !self.is_back().await {
+            let logs = || self.servers[0].log_text() + &self.clients[0].log_text();
+            assert!(tick.tick().await < started + limit, "{}", logs());
+        }
+        println!("back after {:?}", started.elapsed());
+    }
+
+    /// Checks that the new servers wait for this reason, for longer than the cloud's confirmation takes.
+    async fn waits(&self, words: &str) {
+        says(&self.servers[0], "founding-blocked", words).await;
+        throughout(Duration::from_secs(16), || async {
+            for server in &self.servers {
+                assert_eq!(server.get("/v1/status/formed").await.0, 503);
+            }
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "waits for the cloud's confirmation, and for the clients"]
+async fn cluster_returns_within_a_minute_after_all_servers_are_terminated() {
+    let mut region = Region::start().await;
+    region.lose_servers("terminated").await;
+    region.launch([4, 5, 6]).await;
+    region.returns_within(Duration::from_mins(1)).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for the cloud's confirmation, and for the clients"]
+async fn group_of_new_servers_that_is_lost_too_does_not_block_the_next() {
+    let mut region = Region::start().await;
+    region.lose_servers("terminated").await;
+    region.launch([4, 5, 6]).await;
+    region.client_lists(["n4", "n5", "n6"], 1).await;
+    region.lose_servers("terminated").await;
+    region.client_lists(["n4", "n5", "n6"], 4).await;
+    // A server forgets its members when it restarts as the successor, unless a later one still has them.
+    region.launch([9, 10]).await;
+    region.servers[0].logged("confirming that").await;
+    region.launch([11]).await;
+    let (last, token) = (&region.servers[2], &region.token);
+    last.logged("restore-waiting").await;
+    let join = format!("/v1/agent/join/{}?token={token}", last.addr());
+    assert_eq!(region.clients[0].put(&join, "").await.0, 200);
+    region.returns_within(Duration::from_mins(2)).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for longer than a restore would take"]
+async fn nothing_is_restored_while_the_old_machines_are_stopped_or_cut_off() {
+    let mut region = Region::start().await;
+    region.lose_servers("stopped").await;
+    // To the new servers, a machine that is cut off runs and does not answer.
+    "running".clone_into(&mut region.instances[0].state);
+    region.launch([4, 5, 6]).await;
+    region.waits("these machines still exist").await;
+    says(&region.clients[0], "no-leader", "are in no cluster yet").await;
+}
+
+#[tokio::test]
+#[ignore = "waits for longer than a restore would take"]
+async fn nothing_is_restored_while_a_stopped_server_is_missing_from_the_list() {
+    let mut region = Region::start().await;
+    region.lose_servers("terminated").await;
+    region.instances.push(Instance {
+        state: "stopped".to_owned(),
+        ..Instance::running("i-9", region.world.addr(9)).tag("role", "server")
+    });
+    region.launch([4, 5, 6]).await;
+    region.waits("do not answer, running or stopped: i-9").await;
+}

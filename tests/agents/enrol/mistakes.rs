@@ -1,0 +1,155 @@
+//! An operator's mistakes are named, give no access and reveal no secret.
+
+use super::secret::{Deployment, FILE, init};
+use super::*;
+
+#[tokio::test]
+async fn empty_value_or_file_keeps_a_server_from_starting() {
+    let world = World::new();
+    let (path, _) = init(&world, "cluster.secret").await;
+    let empty = world.write("empty", "").display().to_string();
+    let id = "6f1c2b3a-9d4e-4f50-8a61-7b2c3d4e5f60";
+    let azure = format!(
+        "secret_file = {path:?} rules {{ platform = \"azure\" tenant = \"{id}\" object_id = \"{id}\" \
+         subscription = \"{id}\" audience = \"api://{id}\" ca_file = {empty:?} }}"
+    );
+    for setting in [
+        &azure,
+        "secret_file = \"\"",
+        "secret = \"\"",
+        "secret_command = []",
+    ] {
+        let setting = format!("-hcl=secure_join {{ {setting} }}");
+        let mut server = world.agent(1, &["-server", "-bootstrap", &setting]);
+        assert_eq!(server.ended().await, Some(1));
+        assert!(server.log_text().contains("is empty"));
+    }
+}
+
+#[tokio::test]
+async fn empty_name_creates_no_join_token_for_all_names() {
+    let cluster = Secured::start(World::new(), 1, "secure_join { allow_tokens = true }").await;
+    for flag in ["-node=", "-node-prefix="] {
+        let output = cluster
+            .try_run(&["secure-join", "token", "create", flag])
+            .await;
+        assert_eq!(output.code, Some(1), "{flag}");
+    }
+}
+
+#[tokio::test]
+async fn no_command_quotes_a_secret_that_stands_for_a_path() {
+    let world = World::new();
+    let (path, _) = init(&world, "cluster.secret").await;
+    let file = std::fs::read_to_string(path).unwrap();
+    let parts: Value = serde_json::from_str(&file).unwrap();
+    let part = |name: &str| parts["active"][name].as_str().unwrap();
+    let ca_key = part("ca_key").lines().nth(2).unwrap();
+    let token = format!(
+        "quorate-join-1.{}.{}",
+        BASE64.encode([7; 32]),
+        BASE64.encode([8; 32])
+    );
+    let short_keys = [GOSSIP_KEY, "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"];
+    let long = [
+        ca_key,
+        part("gossip_key"),
+        part("management_token"),
+        part("server_token"),
+        &token[15..40],
+    ];
+    let hidden = [long.as_slice(), &short_keys].concat();
+    let addr = env(
+        "CONSUL_HTTP_ADDR",
+        &format!("https://{}:8501", world.addr(1)),
+    );
+    let agent = world.flags(1).join(" ");
+    let secrets = [&file, &token, part("gossip_key")];
+    let mut quoting = Vec::new();
+    for line in [
+        "%",
+        "secure-join show ca %",
+        "secure-join show % -",
+        "secure-join rotate add %",
+        "validate %",
+        "members -token-file=%",
+        "members -ca-file=%",
+        "members",
+        "snapshot inspect %",
+        "kv put a @%",
+        "agent %",
+        "agent -config-file=%",
+        &format!("{agent} -server -secret-file=%"),
+        "config explain -dev -join-token-file=%",
+    ] {
+        for secret in secrets.iter().chain(&short_keys) {
+            let words: Vec<_> = line
+                .split_whitespace()
+                .map(|it| it.replace('%', secret))
+                .collect();
+            let words: Vec<_> = words.iter().map(String::as_str).collect();
+            let variables = [addr.clone(), env("CONSUL_HTTP_TOKEN_FILE", secret)];
+            let variables = variables[..=usize::from(line == "members")].concat();
+            let output = crate::support::quorate_with(&words, variables).await;
+            let said = output.stdout + &output.stderr;
+            if hidden.iter().any(|it| said.contains(it)) {
+                quoting.push(line.to_owned());
+            }
+        }
+    }
+    assert_eq!(quoting, [""; 0]);
+}
+
+#[tokio::test]
+async fn commands_name_a_missing_policy_and_a_token_that_is_none() {
+    let mut it = Deployment::start().await;
+    it.run("quorate acl policy create -name=shop").await;
+    let create = "quorate secure-join token create -policy=shop -policy=shpo 2>&1 >/dev/null";
+    let warned = it.run(create).await;
+    assert!(
+        warned.contains("no policy shpo") && !warned.contains("shop"),
+        "{warned}"
+    );
+    let listed = it.run("quorate secure-join token list").await;
+    assert!(
+        listed.contains("policy:shop,policy:shpo(missing)"),
+        "{listed}"
+    );
+    for command in ["kv put a 1", "status"] {
+        let line = format!("QUORATE_HTTP_TOKEN={ROOT} quorate {command} 2>&1 || true");
+        let printed = it.run(&line).await;
+        assert!(printed.contains("no AccessorID"), "{printed}");
+    }
+}
+
+#[tokio::test]
+async fn client_names_the_rate_that_fails_its_dns() {
+    let mut it = Deployment::start().await;
+    it.run("quorate operator limits set -node=n4 -read-rate=1")
+        .await;
+    eventually("the client warns", || async {
+        let name = format!("s{}.service.consul", rand::random::<u32>());
+        crate::agents::serving::dns::ask(it.world.addr(4), &name).await;
+        let log = it.clients[0].log_text();
+        let mut warnings = log.lines().filter(|it| it.contains("dns-rate-limited"));
+        warnings
+            .any(|it| it.contains("n4 may send 1"))
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn servers_of_another_datacenter_in_retry_join_are_named() {
+    let it = Deployment::start().await;
+    let secret = it.shell.localise(&format!("-secret-file={FILE}"));
+    let join = it.world.list([1, 5, 6]);
+    let mut flags = vec!["-server", "-bootstrap-expect=2", "-datacenter=dc2", &secret];
+    flags.extend(join.iter().map(String::as_str));
+    let servers = [5, 6].map(|n| it.world.agent(n, &flags));
+    servers[0].logged("must be valid for server.dc2").await;
+    // The refusal of the join comes after that error, which goes on.
+    says(&servers[0], "wrong-datacenter", "").await;
+    let (_, why) = servers[0].get("/v1/agent/why").await;
+    assert!(why.contains("retry_join_wan"), "{why}");
+}

@@ -1,0 +1,18 @@
+//! Finding peers, joining them, and forming exactly one cluster.
+
+mod auto;
+mod chaos;
+mod clients;
+mod clusters;
+mod consul_failures;
+mod discover;
+mod growth;
+mod guide;
+mod half_set;
+mod herd;
+mod identity;
+mod images;
+pub(super) mod pair;
+mod plain_sources;
+pub(super) mod refresh;
+mod sources;

@@ -1,0 +1,221 @@
+//! Every procedure of the manual, on the secured cluster of its page on deployment. No step touches
+//! the client with a platform identity, and the one with a join token gets at most a new token.
+
+use serde_json::Value;
+
+use crate::agents::enrol::secret::{Deployment, FILE, page};
+use crate::support::manual::{Step, steps};
+use crate::support::{Agent, eventually};
+
+/// The page's cluster, with client 5 from a platform, and a key.
+async fn cluster() -> Deployment {
+    let mut it = Deployment::start().await;
+    it.add_platform_client(5).await;
+    it.run("quorate kv put kept 1").await;
+    it
+}
+
+/// The commands of a section of a page.
+fn commands(name: &str, heading: &str) -> Vec<String> {
+    let page = page(name);
+    let (_, rest) = page.split_once(&format!("\n## {heading}\n")).unwrap();
+    let steps = steps(rest.split("\n## ").next().unwrap());
+    let command = |step| match step {
+        Step::Command(line) => Some(line),
+        Step::File(_) => None,
+    };
+    steps.into_iter().filter_map(command).collect()
+}
+
+impl Deployment {
+    async fn ask(&self, agent: &Agent, path: &str) -> Option<Value> {
+        let path = format!("{path}?token={}", self.token());
+        serde_json::from_str(&agent.try_get(&path).await?.1).ok()
+    }
+
+    /// Waits until the running servers vote, and until each client has written through them.
+    async fn serves(&mut self) {
+        self.are_ready().await;
+        eventually("the servers vote", || async {
+            let peers = self.ask(&self.servers[0], "/v1/status/peers").await?;
+            let peers = peers.as_array()?;
+            let votes = |it: &Agent| peers.contains(&format!("{}:8300", it.addr()).into());
+            self.servers.iter().all(votes).then_some(())
+        })
+        .await;
+        let path = format!("/v1/kv/probe?token={}", self.token());
+        for client in &self.clients {
+            eventually(&format!("{} writes", client.addr()), || async {
+                (client.try_put(&path, "1").await? == 200).then_some(())
+            })
+            .await;
+        }
+        self.resolves(5, "web.service.consul", 4).await;
+        self.resolves(4, "api.service.consul", 5).await;
+    }
+
+    /// Restarts the servers, one at a time.
+    async fn restart_servers(&mut self) {
+        for at in 0..self.servers.len() {
+            self.servers[at].signal("TERM").await;
+            self.servers[at].ended().await;
+            self.servers[at].restart();
+            self.are_ready().await;
+        }
+        self.serves().await;
+    }
+
+    /// Kills these servers, and deletes their data.
+    async fn lose(&mut self, numbers: &[u8]) {
+        for n in numbers {
+            self.servers[usize::from(*n) - 1].kill().await;
+            self.world.wipe(*n);
+        }
+    }
+
+    async fn gossip_key(&mut self) -> String {
+        self.run(&format!("quorate secure-join show gossip-key {FILE}"))
+            .await
+    }
+
+    async fn rotate_gossip_key(&mut self) {
+        let (old, new) = (self.gossip_key().await, self.run("quorate keygen").await);
+        for (change, key) in [("install", &new), ("use", &new), ("remove", &old)] {
+            self.run(&format!("quorate keyring -{change} {key}")).await;
+        }
+    }
+
+    /// Loses all servers, starts new ones, and follows a section of the page on recovery.
+    async fn replace_cluster(&mut self, heading: &str) {
+        let own = self.ask(&self.servers[0], "/v1/agent/self").await.unwrap();
+        let old = own["Stats"]["quorate"]["cluster_id"].as_str().unwrap();
+        self.shell.replacements.push(("OLD_ID", old.to_owned()));
+        self.lose(&[1, 2, 3]).await;
+        for client in &self.clients {
+            eventually("the client misses its servers", || async {
+                let why = self.ask(client, "/v1/agent/why").await?;
+                (why["Code"] == "no-servers").then_some(())
+            })
+            .await;
+        }
+        self.servers.iter_mut().for_each(Agent::restart);
+        eventually("a new server shows the old id", || async {
+            let why = self.ask(&self.servers[0], "/v1/agent/why").await?;
+            why.to_string().contains(old).then_some(())
+        })
+        .await;
+        for line in commands("recovery.md", heading).iter().skip(1) {
+            if line.contains("info -why") {
+                self.are_ready().await;
+            }
+            self.run(line).await;
+        }
+        self.are_ready().await;
+        self.shell.replacements.pop();
+    }
+}
+
+#[tokio::test]
+#[ignore = "takes over 30 seconds: just long"]
+async fn secret_file_and_node_ca_are_rotated() {
+    let _turn = super::turn().await;
+    let mut it = cluster().await;
+    let (old_token, old_key) = (it.token().to_owned(), it.gossip_key().await);
+    it.shell.replacements.push(("OLD_KEY", old_key.clone()));
+    let old_file = std::fs::read_to_string(it.world.path("cluster.secret")).unwrap();
+    for line in commands("secure-join.md", "Rotating the secret file") {
+        if line.starts_with("sudo systemctl restart") {
+            it.restart_servers().await;
+        } else {
+            it.run(&line).await;
+        }
+    }
+    assert!(!it.run("quorate keyring -list").await.contains(&old_key));
+    let path = format!("/v1/acl/token/self?token={old_token}");
+    assert_eq!(it.servers[0].get(&path).await.0, 403);
+    it.add_platform_client(6).await;
+    it.restart_servers().await;
+
+    it.world.write("cluster.secret", &old_file);
+    let with_old_file = it.server(7);
+    with_old_file.logged("outgoing TLS failed").await;
+    assert!(!with_old_file.log_text().contains("took the gossip keys"));
+}
+
+#[tokio::test]
+#[ignore = "takes over 30 seconds: just long"]
+async fn servers_are_replaced_after_a_new_gossip_key_with_and_without_a_leader() {
+    let _turn = super::turn().await;
+    let mut it = cluster().await;
+    it.rotate_gossip_key().await;
+    it.servers[1].kill().await;
+    it.lose(&[3]).await;
+    it.servers[2].restart();
+    it.servers[2].logged("took the gossip keys").await;
+    it.servers[1].restart();
+    it.serves().await;
+
+    // The management token is lost, and even deleted.
+    let other = "quorate acl token create -policy-name=global-management -format=json";
+    let other: Value = serde_json::from_str(&it.run(other).await).unwrap();
+    let own = it.ask(&it.servers[0], "/v1/acl/token/self").await.unwrap();
+    let [id, other] = [&own["AccessorID"], &other["SecretID"]].map(Value::to_string);
+    it.run(&format!("quorate acl token delete -id={id} -token={other}"))
+        .await;
+    it.shell.env.truncate(1);
+    let lost = commands("recovery.md", "The management token is lost");
+    it.run(&lost[0]).await;
+    it.restart_servers().await;
+
+    for n in 6..=8 {
+        it.servers.push(it.server(n));
+    }
+    it.serves().await;
+    for n in 1..=3 {
+        let addr = format!("{}:8500", it.world.addr(n));
+        it.shell.env.push(("QUORATE_HTTP_ADDR".to_owned(), addr));
+        for line in commands("recovery.md", "Replacing all servers") {
+            it.run(&line).await;
+        }
+        it.servers.remove(0).ended().await;
+    }
+    it.serves().await;
+    let kept = it.ask(&it.servers[0], "/v1/kv/kept").await.unwrap();
+    assert_eq!(kept[0]["Key"], "kept");
+}
+
+#[tokio::test]
+#[ignore = "takes over 30 seconds: just long"]
+async fn secured_cluster_recovers_from_lost_quorum_and_from_a_backup() {
+    let _turn = super::turn().await;
+    let mut it = cluster().await;
+    it.lose(&[2, 3]).await;
+    it.servers[0].kill().await;
+    for line in commands("recovery.md", "Most servers are lost") {
+        it.run(&line).await;
+    }
+    it.servers.iter_mut().for_each(Agent::restart);
+    it.serves().await;
+
+    it.run("quorate snapshot save backup.snap").await;
+    it.add_platform_client(6).await;
+    it.replace_cluster("All servers are lost, and there is a backup")
+        .await;
+    it.serves().await;
+    it.resolves(6, "api.service.consul", 6).await;
+    assert_eq!(it.run("quorate kv get kept").await, "1");
+}
+
+#[tokio::test]
+#[ignore = "takes over 30 seconds: just long"]
+async fn secured_cluster_is_replaced_without_a_backup_or_its_gossip_key() {
+    let _turn = super::turn().await;
+    let mut it = cluster().await;
+    it.rotate_gossip_key().await;
+    it.replace_cluster("All servers are lost, and there is no backup")
+        .await;
+    it.resolves(5, "api.service.consul", 5).await;
+    it.run("quorate secure-join token create -service=web -dns > join.token")
+        .await;
+    it.serves().await;
+}

@@ -1,0 +1,15 @@
+//! Tests with real agents on loopback, from an operator's view.
+
+mod acl;
+mod cloud;
+mod enrol;
+mod fleet;
+mod forming;
+mod from_consul;
+mod long;
+mod operating;
+mod partition;
+mod recovery;
+mod serving;
+mod tls;
+mod why;

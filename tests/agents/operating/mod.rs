@@ -1,0 +1,17 @@
+//! What an operator does: settings, commands, monitoring and maintenance.
+
+mod autopilot;
+mod commands;
+mod config_files;
+mod consul_directory;
+mod gossip_keys;
+mod keyring;
+mod operator;
+mod refusals;
+mod removed;
+pub(super) mod rounds;
+mod service_manager;
+mod settings;
+mod stopping;
+mod telemetry;
+mod watching;
