@@ -65,7 +65,9 @@ impl Sampler<'_> {
     /// Returns a sample number that is hashed from the field's path. Fields thus get different
     /// values, so swapping two fields of the same type changes the encoded bytes.
     fn number(&self) -> u16 {
-        let bytes = self.path.bytes();
+        // openraft refuses a configuration whose voter is not among its nodes.
+        let path = self.path.replace(".configs", ".nodes.key");
+        let bytes = path.bytes();
         let hash = bytes.fold(0_u16, |hash, byte| {
             hash.wrapping_mul(31).wrapping_add(byte.into())
         });

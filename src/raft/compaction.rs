@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use openraft::error::Fatal;
+use openraft::errors::Fatal;
 
 use super::RaftConfig;
 use super::machine::{Machine, Published};

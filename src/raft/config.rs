@@ -176,6 +176,9 @@ impl Timers {
     ///
     /// The leader may still be serving reads under a lease, trusting this voter not to elect anyone
     /// else. The voter therefore waits for the duration of that lease, plus 20% for clock drift.
+    ///
+    /// openraft has such a wait too, but only after a stored vote that says who has won. Our log does
+    /// not sync that fact (`LogStore::save_vote`).
     pub(super) const fn restart(self) -> Duration {
         self.percent(60)
     }
@@ -237,22 +240,22 @@ impl RaftConfig {
         let config = Config {
             cluster_name: "quorate".to_owned(),
             // Turn off openraft's timers, because `pace.rs` schedules heartbeats and elections. The
-            // next three fields then mean something other than their names suggest. In order, they
+            // three times below then mean something other than their names suggest. In order, they
             // set the timeout of a heartbeat request, the timeout of a pre-vote, and the length
             // of the leader lease.
             enable_tick: false,
+            enable_elect: false,
             heartbeat_interval: millis(timers.heartbeat_timeout()),
             election_timeout_min: millis(timers.vote()),
             election_timeout_max: millis(timers.lease()),
-            // Do not let a restarted leader resume its old term; it must be elected again. The
-            // commit index is saved without an fsync, so a restart can move it backwards. A resumed
-            // leader could then serve older data than before.
+            // A restarted leader would otherwise start an election without a pre-vote, which can
+            // disturb the election of its successor.
             enable_leader_restore: Some(false),
             // The module `compaction` triggers snapshots and purges.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             max_payload_entries: ENTRIES_MAX,
-            backoff: BACKOFF.to_owned(),
+            backoff: Some(BACKOFF.to_owned()),
             ..Config::default()
         };
         config.validate().map_err(|error| ConfigError::Refused {

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-use openraft::error::{ChangeMembershipError, RaftError as OpenraftError};
-use openraft::error::{ClientWriteError, Fatal, LinearizableReadError};
+use openraft::errors::{ChangeMembershipError, RaftError as OpenraftError};
+use openraft::errors::{ClientWriteError, Fatal, LinearizableReadError};
 use serde::{Deserialize, Serialize};
 
 use super::config::ConfigError;

@@ -213,10 +213,10 @@ impl Raft {
     pub async fn initialize(&self, voters: BTreeMap<RaftId, Peer>) -> Result<(), RaftError> {
         let initialized = self.inner.raft.initialize(voters).await;
         initialized.map_err(|error| match error {
-            openraft::error::RaftError::APIError(refused) => RaftError::Initialize {
+            openraft::errors::RaftError::APIError(refused) => RaftError::Initialize {
                 reason: refused.to_string(),
             },
-            openraft::error::RaftError::Fatal(fatal) => RaftError::stopped(&fatal),
+            openraft::errors::RaftError::Fatal(fatal) => RaftError::stopped(&fatal),
         })
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::entry::RaftPayload;
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Membership, Precondition, ReadPolicy};
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;

@@ -10,7 +10,7 @@
 //! rejects it, so a wiped server cannot respond under its old id. The enclosing RPC frame carries
 //! the cluster id, so the logs of two clusters cannot mix.
 //!
-//! Comments about openraft's behaviour refer to version 0.10.0-alpha.37.
+//! Comments about openraft's behaviour refer to version 0.10.2.
 //!
 //! ```text
 //! Raft (handle) --> openraft core --> log      votes and entries, fsync before acknowledgement
@@ -38,7 +38,6 @@ mod network;
 pub mod offline;
 mod pace;
 mod read_batch;
-mod runtime;
 mod shutdown;
 mod snapshot;
 mod status;

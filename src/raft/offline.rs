@@ -162,6 +162,10 @@ pub fn write_snapshot(
                 replay.apply(entry);
             }
         })?;
+    if !peers.iter().any(|peer| peer.is_voter) {
+        let reason = "it has no voter".to_owned();
+        return Err(OfflineError::Refused { reason });
+    }
     let voters = peers.iter().filter(|peer| peer.is_voter);
     let nodes = peers.iter().map(|entry| (entry.id, entry.peer.clone()));
     let membership = Membership::new(

@@ -81,14 +81,8 @@ impl Raft {
     /// handle. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
         self.inner.stopping.store(true, Ordering::Release);
-        // Run openraft's `shutdown` in a separate task, because it can panic. That happens if raft
-        // has failed and an earlier call into openraft was cancelled while waiting for the error.
-        // The panic must not end the process before the real failure is reported.
-        let raft = self.inner.raft.clone();
-        let stopping = tokio::spawn(async move { raft.shutdown().await });
-        match tokio::time::timeout(CLOSE_DEADLINE, stopping).await {
-            Ok(Ok(Ok(()))) => {}
-            Ok(Ok(Err(error))) => tracing::error!(%error, "raft did not shut down cleanly"),
+        match tokio::time::timeout(CLOSE_DEADLINE, self.inner.raft.try_shutdown()).await {
+            Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::error!(%error, "raft did not shut down cleanly"),
             Err(_) => return tracing::warn!("raft is still waiting for the disk"),
         }

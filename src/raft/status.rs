@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use openraft::error::Fatal;
+use openraft::errors::Fatal;
 use openraft::{Instant, RaftMetrics};
 use tokio::sync::watch;
 

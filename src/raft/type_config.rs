@@ -61,7 +61,6 @@ openraft::declare_raft_types!(
         Node = Peer,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, RaftId>,
-        AsyncRuntime = super::runtime::Runtime,
         ErrorSource = ErrorMessage,
 );
 

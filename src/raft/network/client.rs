@@ -9,15 +9,15 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, Stream};
 use openraft::OptionalSend;
-use openraft::error::{
+use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
 use openraft::network::{
     RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::time::Instant;
 
@@ -27,7 +27,7 @@ use super::super::snapshot::SnapshotStore;
 use super::super::type_config::{Peer, Snapshot, SnapshotData, TypeConfig, Vote};
 use super::address_book::AddressBook;
 use super::link::Link;
-use super::message::{Envelope, Reply, Request, decode, encode};
+use super::message::{AppendReply, Envelope, Reply, Request, decode, encode};
 use super::quorum::Quorum;
 use super::{Transport, TransportError, commit_notice};
 use crate::types::RaftId;
@@ -118,7 +118,7 @@ impl Client {
         // Probe with a pre-vote request that claims an empty log. No node votes for such a
         // candidate, so the probe has no side effects.
         let probe = VoteRequest::new(Vote::new(0, self.shared.local_id), None);
-        let response = self.send(RPCTypes::Vote, Request::PreVote(probe), deadline);
+        let response = self.send(RPCTypes::Vote, Request::PreVote(probe.into()), deadline);
         match response.await {
             Ok(Reply::Vote(VoteResponse { vote, .. })) => {
                 !vote.committed || vote.leader_id.voted_for != self.target
@@ -191,7 +191,9 @@ impl Client {
         &self,
         rpc: AppendEntriesRequest<TypeConfig>,
         deadline: Duration,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+    ) -> Rpc<AppendResult<TypeConfig>> {
+        let previous = rpc.prev_log_id;
+        let last = rpc.last_log_id();
         let request = if self.shared.quorum.is_lost(self.began) {
             Request::Alone(rpc)
         } else {
@@ -201,7 +203,13 @@ impl Client {
             .send(RPCTypes::AppendEntries, request, deadline)
             .await?
         {
-            Reply::Append(response) => Ok(response),
+            Reply::Append(AppendReply::Success) => Ok(Ok(last)),
+            Reply::Append(AppendReply::PartialSuccess(accepted)) => Ok(Ok(accepted)),
+            Reply::Append(AppendReply::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote))),
+            Reply::Append(AppendReply::Conflict) => Ok(Err(AppendError::Conflict {
+                log_id: previous.ok_or_else(unexpected)?,
+                hint: None,
+            })),
             _ => Err(unexpected()),
         }
     }
@@ -210,7 +218,7 @@ impl Client {
     async fn send_entries(
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+    ) -> Rpc<AppendResult<TypeConfig>> {
         let kept_from = self.shared.kept_from.load(Ordering::Relaxed);
         if rpc
             .entries
@@ -220,10 +228,7 @@ impl Client {
             // After an error, openraft purges the entries and sends the snapshot instead.
             return Err(network_error("the peer is too far behind"));
         }
-        let offered = rpc.entries.len();
         let bytes = self.link.fit(&mut rpc.entries);
-        let cut_at = rpc.entries.last().filter(|_| rpc.entries.len() < offered);
-        let cut_at = cut_at.map(|entry| entry.log_id);
         let deadline = self.link.deadline(bytes, self.write_deadline());
         let began = Instant::now();
         let sent = self.send_append(rpc, deadline).await;
@@ -238,12 +243,7 @@ impl Client {
             self.report("failed to replicate log entries", error);
         })?;
         self.link.answered(bytes, began.elapsed(), deadline);
-        Ok(match response {
-            AppendEntriesResponse::Success if cut_at.is_some() => {
-                AppendEntriesResponse::PartialSuccess(cut_at)
-            }
-            other => other,
-        })
+        Ok(response)
     }
 
     /// Warns that the peer does not catch up, at most once a minute.
@@ -279,7 +279,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+    ) -> Rpc<AppendResult<TypeConfig>> {
         if self.is_for_heartbeats && !self.shared.quorum.may_send_heartbeat(self.began) {
             let reason = "heartbeats are paused because no quorum answers";
             return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
@@ -296,7 +296,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'_, Rpc<BoxStream<'_, Rpc<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'_, Rpc<BoxStream<'_, Rpc<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -308,7 +308,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.request_vote(Request::Vote(rpc), VOTE_DEADLINE).await
+        self.request_vote(Request::Vote(rpc.into()), VOTE_DEADLINE)
+            .await
     }
 
     async fn pre_vote(
@@ -316,7 +317,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.request_vote(Request::PreVote(rpc), option.hard_ttl())
+        self.request_vote(Request::PreVote(rpc.into()), option.hard_ttl())
             .await
     }
 

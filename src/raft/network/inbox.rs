@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use openraft::alias::InstantOf;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::type_config::TypeConfigExt as _;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -19,7 +19,7 @@ use super::super::snapshot::{self, SnapshotStore};
 use super::super::type_config::{LogId, Snapshot, SnapshotData, TypeConfig, Vote};
 use super::Connector;
 use super::assembly::{Assembly, Progress};
-use super::message::{Envelope, Piece, Reply, Request, decode, encode};
+use super::message::{AppendReply, Candidacy, Envelope, Piece, Reply, Request, decode, encode};
 use crate::host::lock;
 use crate::types::RaftId;
 
@@ -140,19 +140,8 @@ impl Inbox {
         let reply = match envelope.request {
             Request::Append(rpc) => self.handle_append(rpc, false).await?,
             Request::Alone(rpc) => self.handle_append(rpc, true).await?,
-            Request::Vote(rpc) => {
-                self.await_vote(&rpc).await;
-                let answer = self.raft.vote(rpc).await;
-                Reply::Vote(answer.map_err(|error| HandleError::stopped(&error))?)
-            }
-            Request::PreVote(_) if self.disks.delays_election() => {
-                Reply::Vote(VoteResponse::new(Vote::new(0, self.own), None, false))
-            }
-            Request::PreVote(rpc) => {
-                self.await_vote(&rpc).await;
-                let answer = self.raft.pre_vote(rpc).await;
-                Reply::Vote(answer.map_err(|error| HandleError::stopped(&error))?)
-            }
+            Request::Vote(candidacy) => self.handle_vote(candidacy).await?,
+            Request::PreVote(candidacy) => self.handle_pre_vote(candidacy).await?,
             Request::Transfer(rpc) => {
                 let answer = self.raft.handle_transfer_leader(rpc).await;
                 Reply::Transfer(answer.map_err(|error| HandleError::stopped(&error))?)
@@ -166,14 +155,42 @@ impl Inbox {
         encode(&reply).map_err(malformed)
     }
 
+    async fn handle_vote(&self, candidacy: Candidacy) -> Result<Reply, HandleError> {
+        self.await_vote(candidacy).await;
+        let own = if candidacy.leadership_transfer {
+            self.raft
+                .with_raft_state(|state| *state.vote_ref())
+                .await
+                .ok()
+        } else {
+            None
+        };
+        let answer = self.raft.vote(candidacy.into_request(own)).await;
+        answer
+            .map(Reply::Vote)
+            .map_err(|error| HandleError::stopped(&error))
+    }
+
+    async fn handle_pre_vote(&self, candidacy: Candidacy) -> Result<Reply, HandleError> {
+        if self.disks.delays_election() {
+            let refusal = VoteResponse::new(Vote::new(0, self.own), None, false);
+            return Ok(Reply::Vote(refusal));
+        }
+        self.await_vote(candidacy).await;
+        let answer = self.raft.pre_vote(candidacy.into_request(None)).await;
+        answer
+            .map(Reply::Vote)
+            .map_err(|error| HandleError::stopped(&error))
+    }
+
     /// Delays a vote request if this node has just restarted. The previous leader may still be
     /// serving reads under its lease, so no new leader may be elected yet.
     ///
     /// Two kinds of request are safe and skip the wait. The first comes from a candidate with an
     /// empty log; such a candidate gets no vote anyway. The second is part of a leadership
     /// transfer, in which the leader has already given up its lease.
-    async fn await_vote(&self, rpc: &VoteRequest<TypeConfig>) {
-        if rpc.last_log_id.is_some() && !rpc.leadership_transfer {
+    async fn await_vote(&self, candidacy: Candidacy) {
+        if candidacy.last_log_id.is_some() && !candidacy.leadership_transfer {
             sleep_until(self.votes_from).await;
         }
     }
@@ -192,16 +209,17 @@ impl Inbox {
             // The leader's attempts would pile up in memory.
             return Err(HandleError::DiskHung);
         }
+        let last = rpc.last_log_id();
         let heartbeat = rpc.entries.is_empty();
         let accepted = self.accepted(rpc.vote, rpc.prev_log_id, TypeConfig::now());
         let answer = tokio::select! {
             biased;
             answer = self.raft.append_entries(rpc) => {
-                answer.map_err(|error| HandleError::stopped(&error))?
+                AppendReply::new(&answer.map_err(|error| HandleError::stopped(&error))?, last)
             }
-            Some(()) = accepted, if heartbeat => AppendEntriesResponse::Success,
+            Some(()) = accepted, if heartbeat => AppendReply::Success,
         };
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(answer, AppendReply::HigherVote(_)) {
             self.heard_leader();
             self.leader_lacks_quorum
                 .store(lacks_quorum, Ordering::Relaxed);

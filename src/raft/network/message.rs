@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::de::DeserializeOwned;
@@ -26,9 +26,9 @@ pub(super) enum Request {
     /// Replicates entries. A request without entries is a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
     /// Requests a vote.
-    Vote(VoteRequest<TypeConfig>),
+    Vote(Candidacy),
     /// Checks whether the receiver would grant a vote. The receiver's state does not change.
-    PreVote(VoteRequest<TypeConfig>),
+    PreVote(Candidacy),
     /// Transfers leadership: the target starts an election at once.
     Transfer(TransferLeaderRequest<TypeConfig>),
     /// A piece of a snapshot.
@@ -38,6 +38,72 @@ pub(super) enum Request {
     Alone(AppendEntriesRequest<TypeConfig>),
     /// Asks for the times of the receiver's disk, and tells those that the sender knows.
     Disks(Vec<(RaftId, DiskTimes)>),
+}
+
+/// A vote request as it is sent. openraft's own type names the leader that is handing over, where
+/// the released format has only a flag.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Candidacy {
+    vote: Vote,
+    pub(super) last_log_id: Option<LogId>,
+    /// Whether the leader has asked for this election, so that voters need not wait out its lease.
+    pub(super) leadership_transfer: bool,
+}
+
+impl Candidacy {
+    /// Converts to openraft's request, at a voter whose current vote is `own`.
+    ///
+    /// The target of a transfer campaigns in the term after that of the leader who asked it, and a
+    /// term has one leader. So the flag counts only if the voter follows the leader of that term. A
+    /// delayed request cannot end the lease of another leader.
+    pub(super) fn into_request(self, own: Option<Vote>) -> VoteRequest<TypeConfig> {
+        let previous_term = self.vote.leader_id.term.checked_sub(1);
+        let is_handing_over = |leader: &Vote| {
+            self.leadership_transfer
+                && leader.committed
+                && Some(leader.leader_id.term) == previous_term
+        };
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last_log_id,
+            leadership_transfer_from: own.filter(is_handing_over),
+        }
+    }
+}
+
+impl From<VoteRequest<TypeConfig>> for Candidacy {
+    fn from(request: VoteRequest<TypeConfig>) -> Self {
+        Self {
+            vote: request.vote,
+            last_log_id: request.last_log_id,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+/// A follower's response to entries or to a heartbeat. openraft leaves its encoding to us.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) enum AppendReply {
+    /// The follower has all entries of the request.
+    Success,
+    /// The follower has the entries up to this one.
+    PartialSuccess(Option<LogId>),
+    /// The follower lacks the entry that precedes those of the request.
+    Conflict,
+    /// The follower has seen a later leader or candidate.
+    HigherVote(Vote),
+}
+
+impl AppendReply {
+    /// The reply to a request whose entries end at `last`.
+    pub(super) fn new(result: &AppendResult<TypeConfig>, last: Option<LogId>) -> Self {
+        match *result {
+            Ok(accepted) if accepted < last => Self::PartialSuccess(accepted),
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
 }
 
 /// A piece of a snapshot's bytes.
@@ -66,7 +132,7 @@ pub(super) struct Transfer {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Reply {
     /// The response to `Append` and `Alone`.
-    Append(AppendEntriesResponse<TypeConfig>),
+    Append(AppendReply),
     /// The response to `Vote` and `PreVote`.
     Vote(VoteResponse<TypeConfig>),
     /// The response to `Transfer`.
@@ -120,7 +186,7 @@ mod tests {
     fn message_round_trips_and_rejects_wrong_length() {
         let envelope = Envelope {
             target: RaftId::new(7),
-            request: Request::Vote(VoteRequest::new(Vote::new(3, RaftId::new(9)), None)),
+            request: Request::Vote(VoteRequest::new(Vote::new(3, RaftId::new(9)), None).into()),
         };
         let bytes = encode(&envelope).unwrap();
         let back: Envelope = decode(&bytes).unwrap();
@@ -131,6 +197,23 @@ mod tests {
         longer.push(0);
         assert!(decode::<Envelope>(&longer).is_err());
         assert!(decode::<Envelope>(&bytes[..bytes.len() - 1]).is_err());
+    }
+
+    #[test]
+    fn transfer_ends_only_the_lease_of_the_leader_who_asked_for_it() {
+        let leader_of = |term| Some(Vote::new_committed(term, RaftId::new(1)));
+        let ended_lease = |leadership_transfer, own| {
+            let candidacy = Candidacy {
+                vote: Vote::new(5, RaftId::new(2)),
+                last_log_id: None,
+                leadership_transfer,
+            };
+            candidacy.into_request(own).leadership_transfer_from
+        };
+        assert_eq!(ended_lease(true, leader_of(4)), leader_of(4));
+        assert_eq!(ended_lease(false, leader_of(4)), None);
+        assert_eq!(ended_lease(true, leader_of(3)), None);
+        assert_eq!(ended_lease(true, leader_of(5)), None);
     }
 
     #[test]

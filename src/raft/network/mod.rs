@@ -87,7 +87,7 @@ pub(super) fn vote_request(
     target: RaftId,
     rpc: openraft::raft::VoteRequest<super::type_config::TypeConfig>,
 ) -> Bytes {
-    let request = message::Request::Vote(rpc);
+    let request = message::Request::Vote(rpc.into());
     message::encode(&message::Envelope { target, request }).unwrap()
 }
 

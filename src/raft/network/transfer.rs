@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::error::RPCError;
+use openraft::errors::RPCError;
 use openraft::network::RPCTypes;
 use openraft::raft::SnapshotResponse;
 
