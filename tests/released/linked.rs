@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 use serde_json::Value;
 
 use super::{includes, restore_backup, unpacked};
-use crate::support::{Agent, Clock, World, eventually};
+use crate::support::{Agent, Clock, World, eventually, quorate};
 
 /// The unpacked data, and what the API returned before the agents were stopped.
 struct Stored {
@@ -23,9 +23,9 @@ struct Stored {
 }
 
 impl Stored {
-    async fn unpack() -> Self {
+    async fn unpack(commit: &str) -> Self {
         let world = World::new();
-        let listings = unpacked(&world, "d6308a12", "listings.json").await;
+        let listings = unpacked(&world, commit, "listings.json").await;
         let read = |name| std::fs::read_to_string(world.path(name)).unwrap();
         let last_written = world.path("s1/last-seen.record").metadata().unwrap();
         let [stopped, now] = [
@@ -61,6 +61,16 @@ impl Stored {
             .into_iter()
             .chain(more.iter().copied());
         self.agent(n, name, &flags.map(str::to_owned).collect::<Vec<_>>())
+    }
+
+    /// Starts a server to restore a backup into. The limits belong to a cluster and are in no backup.
+    fn empty_server(&mut self) -> Agent {
+        self.listings
+            .as_object_mut()
+            .unwrap()
+            .remove("operator/limits");
+        let default = format!("-hcl=acl {{ tokens {{ default = {:?} }} }}", self.root);
+        self.server(9, "new", &["-bootstrap", &default])
     }
 
     /// Starts the three servers and the client of the primary datacenter.
@@ -114,7 +124,17 @@ impl Stored {
 
 #[tokio::test]
 async fn data_directories_of_version_0_4_open_whole() {
-    let stored = Stored::unpack().await;
+    open_data_directories("d6308a12").await;
+}
+
+#[tokio::test]
+async fn data_directories_of_version_0_5_open_whole() {
+    open_data_directories("9c2223c1").await;
+}
+
+#[expect(clippy::cognitive_complexity, reason = "assertions count as branches")]
+async fn open_data_directories(commit: &str) {
+    let stored = Stored::unpack(commit).await;
     let mut second = stored.server(5, "w1", &["-bootstrap", "-datacenter=dc2"]);
     // The primary is down, so only the stored copy of the token can allow this.
     stored.reaches_dc2(&second).await;
@@ -154,9 +174,36 @@ async fn data_directories_of_version_0_4_open_whole() {
 
 #[tokio::test]
 async fn backup_of_version_0_4_restores_whole() {
-    let stored = Stored::unpack().await;
-    let default = format!("-hcl=acl {{ tokens {{ default = {:?} }} }}", stored.root);
-    let server = stored.server(9, "new", &["-bootstrap", &default]);
+    restore_saved_snapshot("d6308a12").await;
+}
+
+#[tokio::test]
+async fn backup_of_version_0_5_restores_whole() {
+    restore_saved_snapshot("9c2223c1").await;
+}
+
+async fn restore_saved_snapshot(commit: &str) {
+    let mut stored = Stored::unpack(commit).await;
+    let server = stored.empty_server();
     restore_backup(&stored.world, &server).await;
+    stored.assert_serves(&server, false).await;
+}
+
+#[tokio::test]
+async fn encrypted_backup_of_version_0_5_restores_whole() {
+    let mut stored = Stored::unpack("9c2223c1").await;
+    let server = stored.empty_server();
+    server.write("before", "x").await;
+    let secret = format!(
+        "-secret-file={}",
+        stored.world.path("cluster.secret").display()
+    );
+    let bucket = format!("file://{}", stored.world.path("bucket").display());
+    let output = quorate(
+        &["snapshot", "restore", &secret, &bucket],
+        Some(server.url("")),
+    )
+    .await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     stored.assert_serves(&server, false).await;
 }

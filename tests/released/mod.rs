@@ -4,8 +4,8 @@
 //! `COMMIT.tar.gz` has the data that the release at that commit stored: the data directories of
 //! three servers and a client that were stopped with TERM, with snapshots and later log entries,
 //! and what the API returned then. Since version 0.2 it also has a backup of the same state. That of
-//! version 0.3 is of a [`secured`] cluster, and has its certificates. That of version 0.4 is of two
-//! [`linked`] datacenters, and has their secret file.
+//! version 0.3 is of a [`secured`] cluster, and has its certificates. Since version 0.4 it is of two
+//! [`linked`] datacenters, and has their secret file. Version 0.5 adds an encrypted backup in `bucket`.
 
 mod acl;
 mod interface;
