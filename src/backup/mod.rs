@@ -6,5 +6,5 @@
 mod history;
 mod location;
 
-pub(crate) use history::{Choice, Claim, History, INDEX_GAP, Machine, Name, Server, unaccounted};
+pub(crate) use history::{Choice, Claim, History, Machine, Name, Server, unaccounted};
 pub(crate) use location::{Credentials, Location, Service};

@@ -63,7 +63,7 @@ impl Issuer {
             Operation::GettingKeys(names) => Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {
                 let is_outdated = self.has_other_cas(name, cas) || self.is_rule_uncertain(name);
-                Ok((server.is_upgraded() && is_outdated).into())
+                Ok((server.has_version_0_4() && is_outdated).into())
             }
             Operation::Tokens => {
                 let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));

@@ -108,9 +108,7 @@ impl Issuer {
         id: NodeId,
     ) -> Result<(), NodeError> {
         // During an upgrade the record stays until it expires.
-        if server.is_on_latest_version()
-            && self.raft.shared_state().enrolment().record(name).is_some()
-        {
+        if server.has_version_0_5() && self.raft.shared_state().enrolment().record(name).is_some() {
             self.change(server, Change::ForgetWithId(name.to_owned(), id))
                 .await?;
         }

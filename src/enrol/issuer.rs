@@ -63,7 +63,7 @@ pub(crate) trait Server: Sync {
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError>;
 
     /// Whether all servers run version 0.4 or later.
-    fn is_upgraded(&self) -> bool;
+    fn has_version_0_4(&self) -> bool;
 
     /// Writes a command if this server is the leader.
     fn commit(&self, command: Command) -> impl Future<Output = Result<Applied, NodeError>> + Send;
@@ -72,7 +72,7 @@ pub(crate) trait Server: Sync {
     fn reach_live_servers(&self) -> impl Future<Output = Result<(), NodeError>> + Send;
 
     /// Whether all servers run version 0.5 or later.
-    fn is_on_latest_version(&self) -> bool;
+    fn has_version_0_5(&self) -> bool;
 
     /// The settings that a majority of the voters has, and one of those voters.
     fn digests_of_majority(
@@ -342,7 +342,7 @@ impl Issuer {
         };
         let links = has_token.then(|| self.links_for(&admission.record, basis));
         admission.token = links.map(|links| node_token(request, links, now_ms));
-        let is_upgraded = server.is_upgraded();
+        let is_upgraded = server.has_version_0_4();
         if !is_upgraded {
             admission.record.method.drop_rule_id();
         }
@@ -386,7 +386,7 @@ impl Issuer {
             replaced,
             server_cas: self.server_cas(),
         });
-        if server.is_on_latest_version() {
+        if server.has_version_0_5() {
             return Change::ReplaceWithId(replacement, id);
         }
         Change::Replace(replacement)

@@ -76,7 +76,7 @@ impl Issuer {
     /// after a start, a change of the rules or a change of its role, until a majority has agreed.
     pub(super) async fn compare_settings(&self, server: &impl Server, is_leader: bool) -> bool {
         let own = (self.digests(), is_leader);
-        if lock(&self.comparison).shared.as_ref() == Some(&own) || !server.is_on_latest_version() {
+        if lock(&self.comparison).shared.as_ref() == Some(&own) || !server.has_version_0_5() {
             return true;
         } else if self.raft.contact().leader.is_none() {
             return false;

@@ -5,6 +5,7 @@
 //! in [`call`]. That row ties the request to its response.
 
 pub(crate) mod call;
+pub(crate) mod cluster_version;
 pub(crate) mod generations;
 pub(crate) mod transport;
 pub(crate) mod upgrade;

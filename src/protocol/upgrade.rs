@@ -1,43 +1,33 @@
-//! Version checks for rolling upgrades, when some servers may not understand new commands yet.
+//! Which release added each request, command and query, and what to send to an older server.
 //!
-//! Each command and each query has a minimum version. Every server in the raft configuration
-//! applies every log entry, and cannot continue past a command that it does not know. So the leader
-//! writes a command only if all servers are new enough for it.
-//!
-//! Servers announce their version by gossip. A failed server is judged by the version that it last
-//! announced, because it will come back and read the log. Gossip may not know a server at all, for
-//! example if it was down while the others restarted. Such a server is judged by the state: if the
-//! state holds a session, then every server must be able to read sessions already.
+//! Whether a command may enter the log depends on the [cluster version](super::cluster_version). The
+//! functions here serve agents that send requests. A client has no log, so they go by the versions
+//! that servers announce in gossip.
 
 use std::net::SocketAddr;
 
 use super::Request;
 use crate::api::Replication;
 use crate::api::enrolment::Operation;
-use crate::gossip::members::{alive_servers, has_raft_id};
-use crate::http::NodeError;
-use crate::raft::PeerStatus;
-use crate::state::acl::Change;
-use crate::state::codec::Section;
-use crate::state::enrolment;
+use crate::gossip::members::alive_servers;
 use crate::state::{
-    Answer, CatalogNode, Command, LockedEntry, NodeInfo, Query, RestoreStep, State, TxnOp,
+    Answer, CatalogNode, Command, LockedEntry, PreparedWrite, Query, RestoreStep, TxnOp, Version,
+    acl, enrolment, limits,
 };
-use crate::types::{Announcement, ErrorKind, Member, MemberStatus, NodeName, RaftId};
-
-/// A major and a minor version.
-pub(crate) type Version = (u64, u64);
+use crate::types::{Announcement, Member};
 
 /// Keys, nodes and autopilot.
-const V0_1: Version = (0, 1);
+pub(super) const V0_1: Version = Version::new(0, 1);
 /// Adds services, checks, sessions, transactions, coordinates, events and backups.
-pub(crate) const V0_2: Version = (0, 2);
+pub(crate) const V0_2: Version = Version::new(0, 2);
 /// Adds reads that the server filters, and ACLs.
-pub(crate) const V0_3: Version = (0, 3);
+pub(crate) const V0_3: Version = Version::new(0, 3);
 /// Adds requests between datacenters, and what enrolment grants.
-pub(crate) const V0_4: Version = (0, 4);
+pub(crate) const V0_4: Version = Version::new(0, 4);
 /// Adds passes for enrolled nodes, gossip keys for clients, and replication of differences.
-pub(crate) const V0_5: Version = (0, 5);
+pub(crate) const V0_5: Version = Version::new(0, 5);
+/// Adds the cluster version.
+pub(super) const V0_6: Version = Version::new(0, 6);
 
 /// The first version that understands a request. What it carries may need a later one.
 pub(crate) fn request_since(request: &Request) -> Version {
@@ -45,10 +35,9 @@ pub(crate) fn request_since(request: &Request) -> Version {
         return V0_4;
     }
     match request {
-        Request::Select(it)
-            if matches!(it.selection.plain_query(), Some(Query::EventsNamed(_))) =>
-        {
-            V0_5
+        Request::Select(select) => {
+            let query = select.selection.plain_query();
+            query.map_or(V0_3, query_since).max(V0_3)
         }
         Request::AskPrimary(_)
         | Request::Limits(_)
@@ -81,7 +70,6 @@ pub(crate) fn request_since(request: &Request) -> Version {
         | Request::Autopilot => V0_1,
         Request::RenewSession(_) | Request::SaveSnapshot(_) | Request::SnapshotChunk(_) => V0_2,
         Request::From(_)
-        | Request::Select(_)
         | Request::Chunk { .. }
         | Request::Resolve(_)
         | Request::Acl(_)
@@ -96,36 +84,10 @@ pub(crate) fn request_since(request: &Request) -> Version {
     }
 }
 
-/// The first version that can apply a command.
-const fn command_since(command: &Command) -> Version {
+/// The first version that can apply a command. No match here has a wildcard, so that a new command
+/// does not compile without its version.
+pub(super) fn command_since(command: &Command) -> Version {
     match command {
-        Command::Acl(change) if matches!(*change.0, Change::DeleteLocalMethod(_)) => V0_5,
-        Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
-        Command::Acl(change) if matches!(*change.0, Change::SetPrimary(_)) => V0_5,
-        Command::Enrolment(it) if matches!(*it.change, enrolment::Change::ReplaceWithId(..)) => {
-            V0_5
-        }
-        Command::SetLimits(_)
-        | Command::FireEventKeepingOlder(_)
-        | Command::Restore {
-            step: RestoreStep::Finish { .. },
-            ..
-        } => V0_5,
-        Command::Enrolment(it)
-            if matches!(
-                *it.change,
-                enrolment::Change::Replace(_) | enrolment::Change::AddGrantingToken(..)
-            ) =>
-        {
-            V0_4
-        }
-        Command::Restore {
-            step: RestoreStep::Append(_),
-            ..
-        }
-        | Command::Enrolment(_)
-        | Command::Acl(_)
-        | Command::Prepared(_) => V0_3,
         Command::KvSet { .. }
         | Command::KvDelete { .. }
         | Command::KvDeleteTree { .. }
@@ -138,10 +100,56 @@ const fn command_since(command: &Command) -> Version {
         | Command::BeginSession(_)
         | Command::EndSession(_)
         | Command::KvLock { .. }
-        | Command::Txn(_)
         | Command::SetCoordinates(_)
-        | Command::FireEvent(_)
-        | Command::Restore { .. } => V0_2,
+        | Command::FireEvent(_) => V0_2,
+        Command::FireEventKeepingOlder(_) => V0_5,
+        Command::RaiseVersion(version) => V0_6.max(*version),
+        Command::Txn(ops) => ops.iter().map(operation_since).fold(V0_2, Version::max),
+        Command::Restore { step, .. } => match step {
+            RestoreStep::Begin
+            | RestoreStep::Chunk(_)
+            | RestoreStep::Commit
+            | RestoreStep::Abort => V0_2,
+            RestoreStep::Append(_) => V0_3,
+            RestoreStep::Finish { .. } => V0_5,
+        },
+        Command::Acl(change) => match *change.0 {
+            acl::Change::Create(_)
+            | acl::Change::Update(_)
+            | acl::Change::Delete(..)
+            | acl::Change::Bootstrap(..)
+            | acl::Change::SetDefault(_) => V0_3,
+            acl::Change::Replicate(_) => V0_4,
+            acl::Change::DeleteLocalMethod(_) | acl::Change::SetPrimary(_) => V0_5,
+        },
+        Command::Enrolment(command) => match *command.change {
+            enrolment::Change::AddCa { .. }
+            | enrolment::Change::Admit(_)
+            | enrolment::Change::AddToken(..)
+            | enrolment::Change::DeleteToken(_)
+            | enrolment::Change::Revoke(_)
+            | enrolment::Change::Forget(_) => V0_3,
+            enrolment::Change::Replace(_) | enrolment::Change::AddGrantingToken(..) => V0_4,
+            enrolment::Change::ReplaceWithId(..) | enrolment::Change::ForgetWithId(..) => V0_5,
+        },
+        Command::Prepared(write) => match write.0 {
+            PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_3,
+        },
+        Command::SetLimits(change) => match *change.0 {
+            limits::Change::Quota(_) | limits::Change::Rates(..) | limits::Change::Follow(_) => {
+                V0_5
+            }
+        },
+    }
+}
+
+const fn operation_since(operation: &TxnOp) -> Version {
+    match operation {
+        TxnOp::Kv { .. }
+        | TxnOp::Node { .. }
+        | TxnOp::Service { .. }
+        | TxnOp::Check { .. }
+        | TxnOp::EndSession(_) => V0_2,
     }
 }
 
@@ -171,59 +179,9 @@ const fn query_since(query: &Query) -> Version {
     }
 }
 
-/// Whether servers of every version can apply a command, so that [`check`] is not needed.
+/// Whether servers of every version can apply a command, so that it needs no check.
 pub(crate) fn is_universal(command: &Command) -> bool {
     command_since(command) == V0_1
-}
-
-/// Whether all raft peers run at least `version`.
-pub(crate) fn all_run(
-    version: Version,
-    members: &[Member],
-    peers: &[PeerStatus],
-    state: &State,
-) -> bool {
-    outdated(version, members, peers, state).is_empty()
-}
-
-/// Checks that all raft peers can apply a command.
-///
-/// # Errors
-/// `Failed`, with the servers that have to be upgraded first.
-pub(crate) fn check(
-    command: &Command,
-    members: &[Member],
-    peers: &[PeerStatus],
-    state: &State,
-) -> Result<(), NodeError> {
-    let mut names = outdated(command_since(command), members, peers, state);
-    if has_new_kind_of_name(command) {
-        // Older clients could not decode a list of nodes either.
-        let present = members.iter().filter(|it| it.status != MemberStatus::Left);
-        let old = present.filter(|member| !runs(V0_3, &member.says));
-        names = outdated(V0_3, members, peers, state);
-        names.extend(old.map(|member| member.says.name.to_string()));
-        names.sort_unstable();
-        names.dedup();
-    }
-    let names = names.join(", ");
-    if names.is_empty() {
-        return Ok(());
-    }
-    Err(ErrorKind::TooOld.error(&format!("; upgrade {names} first")))
-}
-
-/// Whether a command has a node name with a space or a slash, which version 0.2 cannot decode. Only
-/// then does [`check`] look at clients.
-pub(crate) fn has_new_kind_of_name(command: &Command) -> bool {
-    let is_new = |node: &NodeInfo| node.name.as_str().parse::<NodeName>().is_err();
-    match command {
-        Command::Register(all) => all.iter().any(|one| is_new(&one.node)),
-        Command::Txn(ops) => ops
-            .iter()
-            .any(|op| matches!(op, TxnOp::Node { node, .. } if is_new(node))),
-        _ => false,
-    }
 }
 
 /// Rewrites a query into a form that older servers understand. Returns `None` if every
@@ -246,9 +204,15 @@ pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
     }
 }
 
-/// Whether a live server runs a version before `version`.
+/// Whether a live server that may get a request runs a version before `version`.
+///
+/// Once there is a cluster, only its servers count. One that the leader has refused as too old is a
+/// member in gossip, but announces no cluster.
 pub(crate) fn has_server_before(version: Version, members: &[Member]) -> bool {
-    alive_servers(members).any(|(member, _)| !runs(version, &member.says))
+    let has_formed = members.iter().any(|member| member.says.cluster.is_some());
+    alive_servers(members)
+        .filter(|(member, _)| member.says.cluster.is_some() || !has_formed)
+        .any(|(member, _)| !runs(version, &member.says))
 }
 
 /// Whether the server with this address is known to run at least `version`.
@@ -269,7 +233,12 @@ fn server_at(addr: SocketAddr, members: &[Member]) -> Option<&Announcement> {
 
 /// Whether an agent announces at least the version `wanted`.
 pub(crate) fn runs(wanted: Version, says: &Announcement) -> bool {
-    version(&says.build).is_some_and(|version| version >= wanted)
+    announced(says) >= wanted
+}
+
+/// The version of an agent. A build that names none counts as the first release.
+pub(super) fn announced(says: &Announcement) -> Version {
+    Version::of_build(&says.build).unwrap_or(V0_1)
 }
 
 /// Converts an answer from the format of version 0.1 to the current format. Use this for queries
@@ -290,162 +259,13 @@ pub(crate) fn from_older(answer: Answer) -> Answer {
     }
 }
 
-/// Names the raft peers that may run a version before `version`.
-fn outdated(
-    version: Version,
-    members: &[Member],
-    peers: &[PeerStatus],
-    state: &State,
-) -> Vec<String> {
-    let describe = |peer: &PeerStatus| {
-        let name = &peer.peer.name;
-        match last_announcement(members, peer.id) {
-            Some(says) => (!runs(version, says)).then(|| name.clone()),
-            None => (state_since(state) < version)
-                .then(|| format!("{name} (or start it: its version is unknown)")),
-        }
-    };
-    peers.iter().filter_map(describe).collect()
-}
-
-/// The first version that can hold this state.
-fn state_since(state: &State) -> Version {
-    use Section::{AclSource, Acls, Catalog, Enrolment, GivenCas, Granted, Prepared, Sessions};
-    let uses = |sections: &[Section]| sections.iter().any(|section| section.is_used(state));
-    if uses(&[Section::AclLineage, Section::Limits, Section::EnrolledIds]) {
-        V0_5
-    } else if uses(&[AclSource, GivenCas, Granted]) {
-        V0_4
-    } else if uses(&[Acls, Enrolment, Prepared]) {
-        V0_3
-    } else if uses(&[Catalog, Sessions]) {
-        V0_2
-    } else {
-        V0_1
-    }
-}
-
-/// The latest gossiped metadata, such as the version, of the server with this raft id.
-fn last_announcement(members: &[Member], id: RaftId) -> Option<&Announcement> {
-    members
-        .iter()
-        .filter(|member| has_raft_id(member, id))
-        .map(|member| &*member.says)
-        .max_by_key(|says| (says.generation, says.version))
-}
-
-/// Major and minor version of a build such as `0.2.0-rc1`.
-fn version(build: &str) -> Option<Version> {
-    let mut parts = build.split('.');
-    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::http::fake::server;
-    use crate::raft::Peer;
-
-    /// A server that runs this version.
-    fn running(number: u8, build: &str, status: MemberStatus) -> Member {
-        let mut member = server(number, &format!("s{number}"), status);
-        Arc::make_mut(&mut member.says).build = build.to_owned();
-        member
-    }
-
-    fn all_run(version: Version, members: &[Member], peers: &[PeerStatus]) -> bool {
-        super::all_run(version, members, peers, &State::default())
-    }
-
-    fn check(command: &Command, members: &[Member], peers: &[PeerStatus]) -> Result<(), NodeError> {
-        super::check(command, members, peers, &State::default())
-    }
-
-    fn end_session() -> Command {
-        Command::EndSession(crate::types::SessionId::new(1))
-    }
-
-    fn peer(number: u8) -> PeerStatus {
-        let member = server(number, &format!("s{number}"), MemberStatus::Alive);
-        let role = member.says.server().unwrap();
-        PeerStatus {
-            id: role.raft_id,
-            peer: Peer {
-                node_id: member.says.node_id,
-                name: member.says.name.to_string(),
-                rpc_addr: role.rpc_addr,
-            },
-            is_voter: true,
-            matched: None,
-            last_answer: None,
-        }
-    }
-
-    #[test]
-    fn new_commands_wait_for_the_last_server_of_the_configuration() {
-        let peers = [peer(1), peer(2), peer(3)];
-        let with_third = |build: &str, status| {
-            let first = running(1, "0.2.0", MemberStatus::Alive);
-            let second = running(2, "1.0.0-rc1", MemberStatus::Alive);
-            [first, second, running(3, build, status)]
-        };
-        let (alive, failed) = (MemberStatus::Alive, MemberStatus::Failed);
-        assert!(all_run(V0_2, &with_third("0.2.0", alive), &peers));
-        assert!(all_run(V0_2, &with_third("0.10.1", failed), &peers));
-        for build in ["0.1.0", "0.1.9-dev+a1", "unknown", ""] {
-            for status in [alive, failed] {
-                let members = with_third(build, status);
-                let refused = check(&end_session(), &members, &peers)
-                    .unwrap_err()
-                    .to_string();
-                assert!(refused.ends_with("upgrade s3 first"), "{refused}");
-                assert!(all_run(V0_2, &members, &peers[..2]), "s3 is no peer");
-            }
-        }
-    }
-
-    #[test]
-    fn upgrade_from_0_2_keeps_its_commands_and_queries() {
-        let alive = MemberStatus::Alive;
-        let members = [running(1, "0.3.0", alive), running(2, "0.2.0", alive)];
-        assert_eq!(check(&end_session(), &members, &[peer(1), peer(2)]), Ok(()));
-        assert_eq!(for_older(&Query::CatalogNodes, &members), None);
-        let step = RestoreStep::Append(bytes::Bytes::new());
-        check(&Command::Restore { id: 1, step }, &members, &[peer(2)]).unwrap_err();
-        assert!(has_server_before(V0_3, &members));
-    }
-
-    #[test]
-    fn node_name_with_a_space_waits_for_every_member() {
-        let register = |name| {
-            let json = serde_json::json!({"Register": [{
-                "node": {"name": name, "address": "", "datacenter": "", "tagged_addresses": {}, "meta": {}},
-                "skip_node_update": false,
-                "checks": [],
-            }]});
-            serde_json::from_value(json).unwrap()
-        };
-        let new = running(1, "0.3.0", MemberStatus::Alive);
-        let members = [new, running(2, "0.2.0", MemberStatus::Alive)];
-        check(&register("db"), &members, &[peer(1)]).unwrap();
-        check(&register("my db"), &members[..1], &[peer(1)]).unwrap();
-        let refused = check(&register("my db"), &members, &[peer(1)]).unwrap_err();
-        assert!(refused.to_string().ends_with("upgrade s2 first"));
-    }
-
-    #[test]
-    fn unknown_server_is_as_new_as_the_state_requires() {
-        use crate::state::tests::{after, on_node, service};
-        let members = [running(1, "0.4.0", MemberStatus::Alive)];
-        let peers = [peer(1), peer(2)];
-        let refused = check(&end_session(), &members, &peers).unwrap_err();
-        assert!(refused.to_string().contains("version is unknown"));
-        let state = after(&[on_node("a", service("web", "web"), Vec::new())]);
-        super::check(&end_session(), &members, &peers, &state).unwrap();
-        assert!(!super::all_run(V0_3, &members, &peers, &state));
-    }
+    use crate::protocol::cluster_version::tests::running;
+    use crate::types::{ClusterId, MemberStatus};
 
     #[test]
     fn query_is_downgraded_for_old_server() {
@@ -470,8 +290,28 @@ mod tests {
     }
 
     #[test]
-    fn package_version_is_at_least_newest_command_version() {
-        let own = version(env!("CARGO_PKG_VERSION")).unwrap();
-        assert!(own >= V0_3, "{own:?}");
+    fn old_server_outside_the_cluster_does_not_count() {
+        let server = |number, build, cluster| {
+            let mut member = running(number, build, MemberStatus::Alive);
+            Arc::make_mut(&mut member.says).cluster = cluster;
+            member
+        };
+        let counts =
+            |new, old| has_server_before(V0_5, &[server(1, "0.6.0", new), server(2, "0.4.0", old)]);
+        let cluster = Some(ClusterId::new(1));
+        assert!(counts(None, None));
+        assert!(counts(cluster, cluster));
+        assert!(!counts(cluster, None));
+    }
+
+    #[test]
+    fn no_command_needs_a_later_version_than_this_build() {
+        let own = Version::of_build(env!("CARGO_PKG_VERSION")).unwrap();
+        for (label, mut command) in crate::formats::samples::<Command>() {
+            if let Command::RaiseVersion(version) = &mut command {
+                *version = own;
+            }
+            assert!(command_since(&command) <= own, "{label}");
+        }
     }
 }

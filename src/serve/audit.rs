@@ -239,6 +239,7 @@ fn describe_write(command: &Command) -> Description {
         } => ("snapshot.restore", Vec::new()),
         Command::Restore { .. } => ("snapshot.upload", Vec::new()),
         Command::SetAutopilot { .. } => ("operator.autopilot", Vec::new()),
+        Command::RaiseVersion(version) => one("operator.cluster-version", &version.to_string()),
         Command::SetLimits(change) => describe_limits(&change.0),
         Command::RemoveServer(it) => one("operator.remove-peer", &it.raft_id.to_string()),
         Command::Acl(_) => ("acl.write", Vec::new()),

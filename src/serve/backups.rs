@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
 
 use crate::api::backups::{BackupView, Destination, Finding, Report, Verified};
-use crate::backup::{INDEX_GAP, Machine, Name};
+use crate::backup::{Machine, Name};
 use crate::config::BackupConfig;
 use crate::host::lock;
 use crate::raft::Raft;
@@ -60,12 +60,6 @@ impl BackupStatus {
     /// Whether the state is still the empty one that a backup is about to replace.
     pub(crate) fn awaits_restore(&self, raft: &Raft) -> bool {
         self.is_successor() && raft.shared_state().restore_index() == 0
-    }
-
-    /// Whether the cluster begins from a backup, or has begun so. A server before version 0.5 cannot
-    /// apply that restore, and could serve an empty state instead.
-    pub(crate) fn excludes_older_servers(&self, raft: &Raft) -> bool {
-        self.awaits_restore(raft) || raft.shared_state().restore_index() >= INDEX_GAP
     }
 
     /// Notes that the store lists a backup. One that was out of reach stays so until it has been read.

@@ -35,8 +35,8 @@ impl Server for Local {
         self.guard().authorizer(caller)
     }
 
-    fn is_upgraded(&self) -> bool {
-        self.writes.all_run(upgrade::V0_4)
+    fn has_version_0_4(&self) -> bool {
+        self.writes.cluster_version() >= upgrade::V0_4
     }
 
     async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
@@ -61,8 +61,8 @@ impl Server for Local {
         self.writes.reach_live_servers().await
     }
 
-    fn is_on_latest_version(&self) -> bool {
-        self.writes.all_run(upgrade::V0_5)
+    fn has_version_0_5(&self) -> bool {
+        self.writes.cluster_version() >= upgrade::V0_5
     }
 
     async fn digests_of_majority(&self, own: Digests) -> Option<(Digests, RaftId)> {

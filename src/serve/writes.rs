@@ -11,11 +11,12 @@ use super::limits::{Additions, Callers, Quota, Sender, Standing};
 use super::reads::{Rejection, barrier, failed};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
 use crate::gossip::Gossip;
+use crate::protocol::cluster_version::{self, cluster_version};
 use crate::protocol::{Response, upgrade};
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
 use crate::state::acl::Change;
 use crate::state::quota::{Part, Writer};
-use crate::state::{Applied, Command, KvVerb, TxnOp};
+use crate::state::{Applied, Command, KvVerb, TxnOp, Version};
 use crate::types::{MemberStatus, short_list};
 
 /// How long a revocation waits for the servers that its quorum did not need. Gossip notices a server
@@ -53,10 +54,8 @@ impl Writes {
         }
     }
 
-    /// Whether all servers run at least `version`.
-    pub(super) fn all_run(&self, version: upgrade::Version) -> bool {
-        let (peers, state) = (self.raft.status().peers, self.raft.shared_state());
-        upgrade::all_run(version, &self.gossip.servers(), &peers, &state)
+    pub(super) fn cluster_version(&self) -> Version {
+        cluster_version(&self.raft, &self.gossip)
     }
 
     /// Writes a command if the quota has room for it, and responds when it is applied.
@@ -105,7 +104,7 @@ impl Writes {
             return None;
         };
         let newer = || Box::new(Command::FireEventKeepingOlder(event.clone()));
-        self.all_run(upgrade::V0_5).then(newer)
+        (self.cluster_version() >= upgrade::V0_5).then(newer)
     }
 
     /// Like [`Self::write`], for what an operator cannot do without.
@@ -186,17 +185,10 @@ impl Writes {
     /// the log already. So an attempt enters the log only if it would succeed in the applied state,
     /// and no other attempt on the key is on its way. Then no holder can precede it.
     async fn admit(&self, command: &Command) -> Result<Vec<MutexGuard<'_, ()>>, Rejection> {
-        let status = self.raft.status();
-        if !status.is_leader() {
+        if !self.raft.status().is_leader() {
             return Err(Response::NotLeader);
         }
-        let members = if upgrade::has_new_kind_of_name(command) {
-            self.gossip.members()
-        } else {
-            self.gossip.servers()
-        };
-        upgrade::check(command, &members, &status.peers, &self.raft.shared_state())
-            .map_err(failed)?;
+        cluster_version::check(command, &self.raft, &self.gossip).map_err(failed)?;
         let (mut turns, locks) = (Vec::new(), command.locks());
         let is_free = self.raft.shared_state().needs_no_write_access(command);
         if locks.is_empty() && !is_free && !may_be_large(command) {

@@ -106,6 +106,8 @@ pub enum Command {
     /// Like `FireEvent`, but also keeps older events of the names and callers that have few. The leader
     /// writes this in its place once all servers can apply it.
     FireEventKeepingOlder(UserEvent),
+    /// Records that all servers run at least this version. A lower one changes nothing.
+    RaiseVersion(super::Version),
 }
 
 impl Command {

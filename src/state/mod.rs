@@ -32,6 +32,7 @@ mod tables;
 #[cfg(test)]
 pub(crate) mod tests;
 mod txn;
+mod version;
 
 pub use acl::{AclCommand, AclObjects, AclQuery};
 pub use autopilot::{Autopilot, AutopilotEntry};
@@ -53,6 +54,7 @@ pub use removed::{Removal, RemovalEntry, Removals};
 pub use restore::RestoreStep;
 pub use tables::Tables;
 pub use txn::{KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
+pub use version::Version;
 
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +95,8 @@ pub struct State {
     prepared: prepared::Queries,
     #[serde(skip)]
     limits: limits::Limits,
+    #[serde(skip)]
+    version: Option<Version>,
 }
 
 impl State {
@@ -146,6 +150,7 @@ impl State {
             Command::Enrolment(it) => return self.apply_enrolment(index, it, changes),
             Command::Prepared(write) => return self.write_prepared(index, &write.0, changes),
             Command::SetLimits(change) => return self.limits.apply(&change.0),
+            Command::RaiseVersion(version) => self.version = self.version.max(Some(*version)),
             Command::FireEvent(event) => {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);
@@ -260,6 +265,11 @@ impl State {
 
     pub(crate) const fn limits(&self) -> &limits::Limits {
         &self.limits
+    }
+
+    /// The cluster version; `None` until all servers run a release that can record it.
+    pub(crate) const fn recorded_version(&self) -> Option<Version> {
+        self.version
     }
 
     /// The servers that an operator removed.

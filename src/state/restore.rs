@@ -99,12 +99,13 @@ impl io::Read for Chunks {
 }
 
 impl State {
-    /// Writes the state as a backup, in many small pieces. Omits the removed servers and the
-    /// limits, because those are specific to this cluster.
+    /// Writes the state as a backup, in many small pieces. Omits the removed servers, the limits and
+    /// the cluster version, because those are specific to this cluster.
     pub(crate) fn export(&self, to: &mut impl Write) -> io::Result<()> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
         state.limits = super::limits::Limits::default();
+        state.version = None;
         state.acls.lineage = super::acl::Lineage::default();
         let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
         to.write_all(&MAGIC)?;
@@ -165,6 +166,7 @@ impl State {
             enrolled_ids: _,
             granted: _,
             limits: _,
+            version: _,
             prepared,
         } = self;
         let Tables {
@@ -277,6 +279,7 @@ impl State {
         // watch for events would run again for old events.
         self.tables.events = old.tables.events.clone();
         self.limits = old.limits.clone();
+        self.version = old.version;
         self.with_removals(old.removals.clone())
     }
 

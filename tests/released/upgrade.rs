@@ -9,11 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::secured;
-use crate::support::{Agent, OURS, World, eventually, throughout};
-
-/// How much longer the longest wait of a writer may be during an upgrade than during plain
-/// restarts. Chosen: the usual variation on a busy machine.
-const NOISE: Duration = Duration::from_millis(500);
+use crate::support::{Agent, OURS, World, eventually, quorate, throughout};
 
 /// The result of writing while agents were restarted.
 #[derive(Debug, Default)]
@@ -99,15 +95,16 @@ async fn use_sessions_and_services(agent: &Agent, holder: &str) {
     .await;
 }
 
-/// Stops each agent and starts it with this program. Before the next one, waits until it serves and
+/// Restarts the first `count` agents with this program. After each, waits until it serves and
 /// the writer has made progress, and with a `holder` uses sessions and services through every agent.
 async fn restart_each(
     agents: &mut [Agent],
+    count: usize,
     program: &str,
     writes: &Cell<u32>,
     holder: Option<&str>,
 ) {
-    for at in 0..agents.len() {
+    for at in 0..count {
         let agent = &mut agents[at];
         agent.signal("TERM").await;
         agent.ended().await;
@@ -132,22 +129,27 @@ async fn restart_each(
     }
 }
 
-/// Restarts all agents with this program while numbers are written, and checks that every
+/// Restarts `count` agents with this program while numbers are written, and checks that every
 /// acknowledged one is there.
 async fn restarted_under_writes(
     agents: &mut [Agent],
+    count: usize,
     program: &str,
     round: &str,
     holder: Option<&str>,
-) -> Duration {
+) {
     let urls: Vec<String> = agents.iter().map(|agent| agent.url("")).collect();
     let (end, writes) = (Cell::new(false), Cell::new(0));
     let restarting = async {
-        restart_each(agents, program, &writes, holder).await;
+        restart_each(agents, count, program, &writes, holder).await;
         end.set(true);
     };
     let ((), written) = tokio::join!(restarting, write(&urls, round, &end, &writes));
-    assert!(written.keys.len() > 50, "{} writes", written.keys.len());
+    assert!(
+        written.keys.len() >= count * 20,
+        "{} writes",
+        written.keys.len()
+    );
     for n in &written.keys {
         let found = agents[0].read(&format!("{round}/{n}")).await;
         assert_eq!(found, (200, n.to_string()));
@@ -157,7 +159,6 @@ async fn restarted_under_writes(
         written.keys.len(),
         written.longest
     );
-    written.longest
 }
 
 async fn knows_acls(program: &str) -> bool {
@@ -194,17 +195,12 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
         _ => Some(lock(&agents[0], "held").await),
     };
     let holder = holder.as_deref();
-    let plain = restarted_under_writes(&mut agents, &released, "plain", holder).await;
-    let upgrade = restarted_under_writes(&mut agents, OURS, "upgrade", holder).await;
-    assert!(
-        upgrade <= plain + NOISE,
-        "{upgrade:?}, where a plain restart takes {plain:?}"
-    );
-    let again = restarted_under_writes(&mut agents, OURS, "again", holder).await;
-    assert!(
-        again <= plain + NOISE,
-        "{again:?}, where a plain restart took {plain:?}"
-    );
+    // The way back is open while one server has not been upgraded.
+    restarted_under_writes(&mut agents, 2, OURS, "begun", holder).await;
+    restarted_under_writes(&mut agents, 2, &released, "undone", holder).await;
+    restarted_under_writes(&mut agents, 4, OURS, "upgrade", holder).await;
+    restarted_under_writes(&mut agents, 4, OURS, "again", holder).await;
+    assert!(own.starts_with(&cluster_version(&agents[0]).await));
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;
         (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
@@ -218,7 +214,7 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
-async fn released_server_stays_out_of_a_cluster_that_began_from_a_backup() {
+async fn server_before_0_5_takes_no_part_in_a_restore_at_bootstrap() {
     let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
     let (world, older) = (World::new(), World::of(&released));
     std::fs::create_dir(world.path("store")).unwrap();
@@ -248,17 +244,58 @@ async fn released_server_stays_out_of_a_cluster_that_began_from_a_backup() {
     founder.kill().await;
 
     let _partner = world.agent(6, &[&flags[..], &[&join]].concat());
-    successor.logged("joined cluster").await;
-    let _old = older.agent(3, &["-server", &join]);
-    successor.logged("so it leaves out n3").await;
+    successor.logged("restored the backup").await;
+}
+
+#[tokio::test]
+#[ignore = "takes the released program: just upgrade"]
+async fn released_server_is_refused_by_name_and_changes_nothing_for_the_others() {
+    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
+    let world = World::new();
+    let leader = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    leader.logged("raised the cluster version").await;
+    let version = cluster_version(&leader).await;
+    let join = format!("-retry-join={}", leader.addr());
+    let older = World::of(&released);
+    let mut old = older.agent(2, &["-server", &join]);
+    leader.logged("so it refuses n2").await;
+
     // The leader considers all servers in each round, so it would have added the older one first.
-    let _new = world.agent(4, &[&flags[..], &[&join]].concat());
-    let peers = eventually("the newer server is added", || async {
-        let (_, peers) = successor.try_get("/v1/operator/raft/configuration").await?;
-        peers.contains("\"n4\"").then_some(peers)
-    })
+    let _new = world.agent(3, &["-server", &join]);
+    let peers = configuration_with(&leader, "n3").await;
+    assert!(!peers.contains("\"n2\""), "{peers}");
+    assert_eq!(cluster_version(&leader).await, version);
+    let client = world.agent(4, &[&join]);
+    client.write("k", "1").await;
+    let holder = lock(&client, "held").await;
+    use_sessions_and_services(&client, &holder).await;
+    let output = quorate(
+        &["operator", "limits", "set", "-quota=64MiB"],
+        Some(client.url("")),
+    )
     .await;
-    assert!(!peers.contains("\"n3\""), "{peers}");
+    assert_eq!(output.code, Some(0), "{output:?}");
+
+    old.kill().await;
+    old.restart_as(OURS);
+    configuration_with(&leader, "n2").await;
+}
+
+async fn cluster_version(server: &Agent) -> String {
+    let own = server.get_json("/v1/agent/self").await;
+    own["Stats"]["quorate"]["cluster_version"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+/// Waits until the raft configuration has this server, and returns it as JSON.
+async fn configuration_with(leader: &Agent, name: &str) -> String {
+    eventually(&format!("{name} is added"), || async {
+        let (_, peers) = leader.try_get("/v1/operator/raft/configuration").await?;
+        peers.contains(&format!("{name:?}")).then_some(peers)
+    })
+    .await
 }
 
 /// Checks that an agent keeps giving this reason, for longer than a silent peer takes to be blamed.

@@ -149,7 +149,6 @@ pub(super) fn server(
         peers: Arc::clone(&parts.peers),
         tls: parts.tls.clone(),
         acls: local.acls(),
-        backups: Arc::clone(&parts.backups),
     };
     let membership = Arc::clone(&parts.membership);
     tasks.spawn("reconcile", duties.run(move || membership.cluster()));

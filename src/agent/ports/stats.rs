@@ -7,6 +7,7 @@ use crate::agent::running::Parts;
 use crate::api::AccessControl as _;
 use crate::gossip::{Counters, KeyUse, ShownKeys};
 use crate::http::{AutopilotReport, Stats};
+use crate::protocol::cluster_version::cluster_version;
 use crate::raft::Status;
 use crate::serve::local::Local;
 use crate::services::Counts;
@@ -116,6 +117,12 @@ fn quorate(parts: &Parts) -> Group {
     let replaces = parts.membership.predecessors().to_string();
     if !replaces.is_empty() {
         own.insert("replaces".to_owned(), replaces);
+    }
+    if let Some(raft) = &parts.raft
+        && parts.membership.cluster().is_some()
+    {
+        let version = cluster_version(raft, &parts.gossip);
+        own.insert("cluster_version".to_owned(), version.to_string());
     }
     if let Some(server) = parts.gossip.own().server() {
         own.insert("raft_id".to_owned(), server.raft_id.to_string());

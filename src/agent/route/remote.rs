@@ -18,6 +18,7 @@ use crate::protocol::wan::{Part, Target, WanRequest};
 use crate::protocol::{self, Request, Response, upgrade};
 use crate::rpc::RpcError;
 use crate::serve::local::Local;
+use crate::state::Version;
 use crate::state::{Answer, PreparedQuery, Query};
 use crate::telemetry::series;
 use crate::types::{ClusterId, Datacenter, Member, chain};
@@ -38,7 +39,7 @@ impl Router {
     }
 
     /// Whether all live servers of a datacenter, which may be the own one, run at least `version`.
-    pub(crate) fn all_run(&self, version: upgrade::Version, datacenter: &str) -> bool {
+    pub(crate) fn all_run(&self, version: Version, datacenter: &str) -> bool {
         if datacenter == self.own.as_str() {
             return !upgrade::has_server_before(version, &self.gossip.servers());
         }

@@ -23,10 +23,10 @@ use crate::api::{
 };
 use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::host::{Host, lock};
-use crate::protocol::upgrade::Version;
 use crate::protocol::{Request, Response, call};
 use crate::serve::acl::Link;
 use crate::serve::local::Local;
+use crate::state::Version;
 
 /// Maximum number of cached tokens. A new one evicts the oldest.
 const CACHED_MAX: usize = 4_096;

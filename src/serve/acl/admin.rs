@@ -11,7 +11,7 @@ use tracing::{info, warn};
 use super::guard::{Guard, management_token};
 use super::logins::{Logins, check_binding, uuid, verifier_of};
 use super::replica::Replica;
-use crate::acl::{ApiCaller, Body, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
+use crate::acl::{ApiCaller, Body, DENIED, Kind, NOT_FOUND, Object, Secret};
 use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::AclRules;
 use crate::protocol::{Response, upgrade};
@@ -186,7 +186,7 @@ impl AclAdmin {
         // An upgrade must not hold up a revocation, so older servers get the plain deletion.
         let sparing = state.acls().delete_sparing_copy(object);
         drop(state);
-        let sparing = sparing.filter(|_| self.writes.all_run(upgrade::V0_5));
+        let sparing = sparing.filter(|_| self.writes.cluster_version() >= upgrade::V0_5);
         self.write(sparing.unwrap_or(change)).await?;
         Ok(Some(object.clone()))
     }
@@ -331,16 +331,6 @@ impl AclAdmin {
             info!(target: "agent.acl", count, accessors, "deleted expired tokens");
         }
         Ok(())
-    }
-
-    fn denies(&self) -> bool {
-        self.guard.config.default_policy() == Some(DefaultPolicy::Deny)
-    }
-
-    /// Whether a server that knows no ACLs must stay out of the cluster. It could not read the log,
-    /// and would serve the state to anyone.
-    pub(crate) fn excludes_older_servers(&self) -> bool {
-        self.denies() || self.raft.shared_state().acls().index() > 0
     }
 }
 

@@ -23,7 +23,7 @@ impl AclAdmin {
         if recorded == Some(&own) {
             return Ok(());
         }
-        if !self.writes.all_run(upgrade::V0_5) {
+        if self.writes.cluster_version() < upgrade::V0_5 {
             // Version 0.4 has no record, so all that a majority can do is to take the copy over.
             if self.replica.lacks_primary() && self.setting_of_majority().await == Some(own) {
                 self.write(Change::Replicate(Batch::default())).await?;
@@ -58,7 +58,7 @@ impl AclAdmin {
 
     /// Asks a voter for its setting; `None` without an answer.
     async fn setting_of(&self, voter: SocketAddr) -> Option<Primary> {
-        if self.writes.all_run(upgrade::V0_5) {
+        if self.writes.cluster_version() >= upgrade::V0_5 {
             return majority::ask(call::primary_setting(), &self.pool, voter).await;
         }
         // A follower answers this only if it names no primary.

@@ -23,6 +23,7 @@ use crate::protocol::{Request, Response, upgrade};
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::serve::reads::{barrier, failed};
 use crate::serve::writes::Writes;
+use crate::state::Version;
 use crate::state::acl::{Change, Dispute, Offer, Plan, Pull, Scope};
 use crate::state::{Applied, Command, RestoreStep, State};
 use crate::telemetry::series;
@@ -50,7 +51,7 @@ pub(crate) trait Link: std::fmt::Debug + Send + Sync {
     fn token(&self) -> Option<Secret>;
 
     /// Whether all live servers of a datacenter run at least `version`.
-    fn all_run(&self, version: upgrade::Version, datacenter: &str) -> bool;
+    fn all_run(&self, version: Version, datacenter: &str) -> bool;
 
     /// The names of the other datacenters.
     fn linked(&self) -> Vec<String>;
@@ -219,7 +220,7 @@ impl Replica {
     pub(crate) async fn restore(&self, id: u64, takes_acls: bool) -> Response {
         let _turn = self.turn.lock().await;
         let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
-        let is_upgraded = self.writes.all_run(upgrade::V0_5);
+        let is_upgraded = self.writes.cluster_version() >= upgrade::V0_5;
         let step = if is_upgraded {
             RestoreStep::Finish {
                 takes_acls,
@@ -271,7 +272,7 @@ impl Replica {
                 .get()
                 .is_some_and(|it| it.all_run(upgrade::V0_5, name))
         };
-        self.writes.all_run(upgrade::V0_5) && self.linked().iter().all(runs)
+        self.writes.cluster_version() >= upgrade::V0_5 && self.linked().iter().all(runs)
     }
 
     /// The replication token. With a secret file, its management token is the default.

@@ -56,9 +56,10 @@ impl State {
             Command::FireEvent(event) | Command::FireEventKeepingOlder(event) => {
                 authorizer.require(Resource::Event, Write, &event.name)
             }
-            Command::SetAutopilot { .. } | Command::SetLimits(_) | Command::RemoveServer(_) => {
-                authorizer.require(Resource::Operator, Write, "")
-            }
+            Command::SetAutopilot { .. }
+            | Command::SetLimits(_)
+            | Command::RaiseVersion(_)
+            | Command::RemoveServer(_) => authorizer.require(Resource::Operator, Write, ""),
             // A backup holds all secrets.
             Command::Restore { .. } | Command::Acl(_) | Command::Enrolment(_) => {
                 authorizer.require(Resource::Acl, Write, "")

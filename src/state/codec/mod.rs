@@ -77,6 +77,7 @@ sections! {
     AclLineage = "acl-lineage" => acls.lineage,
     Limits = "limits" => limits,
     EnrolledIds = "enrolled-ids" => enrolled_ids,
+    Version = "cluster-version" => version,
 }
 
 /// Why a stored state cannot be read.

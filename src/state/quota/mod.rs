@@ -227,6 +227,7 @@ impl Command {
             | Self::RemoveServer(_)
             | Self::SetAutopilot { .. }
             | Self::SetLimits(_)
+            | Self::RaiseVersion(_)
             | Self::Restore { .. } => false,
         }
     }

@@ -27,6 +27,7 @@ use crate::bucket::BucketError;
 use crate::datadir::DataDirError;
 use crate::host::{chunked, propagate_panic};
 use crate::http::{Archive, NodeError};
+use crate::protocol::cluster_version::cluster_version;
 use crate::protocol::upgrade;
 use crate::raft::{Raft, Status};
 use crate::state::{Applied, Command, RestoreStep, State};
@@ -239,8 +240,7 @@ impl Successor<'_> {
             return write(RestoreStep::Abort).await;
         };
         // A leader without the setting may have added an older server.
-        let (members, peers) = (self.parts.gossip.servers(), self.raft.status().peers);
-        if !upgrade::all_run(upgrade::V0_5, &members, &peers, &self.raft.state()) {
+        if cluster_version(self.raft, &self.parts.gossip) < upgrade::V0_5 {
             return Err(
                 "not all servers are known to run 0.5; upgrade or remove the others".into(),
             );

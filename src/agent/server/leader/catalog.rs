@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::member_nodes::MemberNodes;
 use super::stale_nodes::StaleNodes;
 use crate::gossip::{Gossip, Roster};
+use crate::protocol::cluster_version::cluster_version;
 use crate::protocol::upgrade;
 use crate::raft::Raft;
 use crate::state::State;
@@ -55,8 +56,7 @@ impl Catalog {
         let has_removed = sweeper
             .sweep(raft, state, &self.due, &members, is_known, &mut is_gone)
             .await;
-        let may_write =
-            upgrade::all_run(upgrade::V0_2, roster.servers(), &raft.status().peers, state);
+        let may_write = cluster_version(raft, gossip) >= upgrade::V0_2;
         let has_written = may_write && self.member_nodes.sweep(raft, &members, &mut is_gone).await;
         if has_removed && has_written {
             let open = waiting.into_iter().chain(self.stale_nodes.missing());

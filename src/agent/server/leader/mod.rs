@@ -23,10 +23,10 @@ use crate::cloud::META_ZONE;
 use crate::gossip::Gossip;
 use crate::gossip::members::{alive_servers, holder};
 use crate::peers::{Probe, Question};
+use crate::protocol::cluster_version::Versions;
 use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::serve::acl::AclAdmin;
-use crate::serve::backups::BackupStatus;
 use crate::state::Command;
 use crate::tls::Tls;
 use crate::types::{
@@ -63,7 +63,6 @@ pub(crate) struct Reconciler {
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: Tls,
     pub(crate) acls: Arc<AclAdmin>,
-    pub(crate) backups: Arc<BackupStatus>,
     /// The autopilot settings to use until a leader has stored settings in the replicated state.
     pub(crate) initial: AutopilotConfig,
 }
@@ -98,24 +97,27 @@ impl Reconciler {
             // A new cluster records its ACL policy before autopilot's settings: see `Guard`.
             let may_go_on = !is_start || self.raft.state().autopilot().entry().is_some();
             if let Some(cluster) = cluster.filter(|_| may_go_on) {
+                self.raise_version().await;
                 self.reconcile(cluster, &mut stability, &mut checks).await;
                 self.prune_replaced_servers();
                 catalog
                     .sweep(&self.raft, &self.gossip, |node| checks.is_gone(node))
                     .await;
             }
-            let has_learners = self.raft.status().learners().next().is_some();
-            let pause = if has_learners {
-                LEARNER_POLL_INTERVAL
-            } else {
-                POLL_INTERVAL
-            };
             tokio::select! {
-                () = sleep(pause) => {}
+                () = sleep(self.poll_interval()) => {}
                 () = checks.next() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
+        }
+    }
+
+    fn poll_interval(&self) -> Duration {
+        if self.raft.status().learners().next().is_some() {
+            LEARNER_POLL_INTERVAL
+        } else {
+            POLL_INTERVAL
         }
     }
 
@@ -132,6 +134,19 @@ impl Reconciler {
             warn!(target: "agent.server",
                 "handing leadership over: the other servers answer over raft, but not at their gossip ports");
             let _tried_again_later = self.raft.transfer_leader(None).await;
+        }
+    }
+
+    /// Records a higher cluster version once all servers run it. The same task adds servers, so no
+    /// older one can be added in between.
+    async fn raise_version(&self) {
+        let Some(version) = Versions::observe(&self.raft, &self.gossip).to_record() else {
+            return;
+        };
+        match self.raft.write(Command::RaiseVersion(version)).await {
+            Ok(_) => info!(target: "agent.server", %version, "raised the cluster version"),
+            Err(error) => warn!(target: "agent.server", error = %error,
+                "cannot raise the cluster version, will retry"),
         }
     }
 
@@ -253,11 +268,11 @@ impl Reconciler {
         if !status.is_leader() {
             return None;
         }
-        let members = self.gossip.servers();
+        let members = self.eligible_servers(&status);
         let mut view = View {
             own: status.id,
             cluster,
-            servers: self.eligible_servers(&members, &status),
+            servers: servers(&members),
             expected: expected(&members),
             peers: peers(&status),
             last_index: status.last_log.map_or(0, |(index, _term)| index),
@@ -278,21 +293,24 @@ impl Reconciler {
         Some(view)
     }
 
-    /// The servers that autopilot may consider, taken from the member list. A server that fails the
-    /// TLS handshake, or is too old for the cluster's ACLs or its restore, is excluded unless it is
-    /// already a raft peer.
-    fn eligible_servers(&self, members: &[Member], status: &Status) -> Vec<Server> {
-        let mut servers = servers(members);
-        servers.retain(|server| {
-            let is_peer = status.peer(server.raft_id).is_some();
-            let lacks = |version| !upgrade::server_runs(version, server.addr, members);
-            let is_too_old = || {
-                (self.acls.excludes_older_servers() && lacks(upgrade::V0_3))
-                    || (self.backups.excludes_older_servers(&self.raft) && lacks(upgrade::V0_5))
+    /// The servers that autopilot may consider. A server that is too old for the cluster, or fails
+    /// the TLS handshake, is left out unless it is already a raft peer.
+    fn eligible_servers(&self, status: &Status) -> Vec<Member> {
+        let required = Versions::observe(&self.raft, &self.gossip).required();
+        let is_eligible = |member: &&Member| {
+            let Some(role) = member.says.server() else {
+                return false;
             };
-            is_peer || !(is_too_old() || (self.tls.dials_tls() && self.fails_tls(server.raft_id)))
-        });
-        servers
+            let fails_tls = self.tls.dials_tls() && self.fails_tls(role.raft_id);
+            status.peer(role.raft_id).is_some()
+                || (upgrade::runs(required, &member.says) && !fails_tls)
+        };
+        self.gossip
+            .servers()
+            .iter()
+            .filter(is_eligible)
+            .cloned()
+            .collect()
     }
 
     fn fails_tls(&self, server: RaftId) -> bool {

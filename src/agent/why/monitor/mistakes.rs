@@ -8,6 +8,7 @@ use super::{Inputs, every};
 use crate::agent::membership::conflicts::FRESH;
 use crate::gossip::members::alive_servers;
 use crate::gossip::{ConflictKind, Roster, SeenConflict};
+use crate::protocol::cluster_version::Versions;
 use crate::protocol::upgrade;
 use crate::tls::Tls;
 use crate::types::{Announcement, Member, MemberStatus, Reason, short_list};
@@ -73,17 +74,18 @@ fn held_clients(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
 
 /// Such a server reports only that it waits to be added.
 fn too_old(inputs: &Inputs, members: &Roster) -> Option<Warning> {
-    let raft = inputs.raft.as_ref()?;
-    let servers = alive_servers(members.servers()).map(|(it, _)| &it.says);
-    let old = servers.filter(|it| it.cluster.is_none() && !upgrade::runs(upgrade::V0_5, it));
-    let old = short_list(old.map(|it| &it.name));
-    let is_member = inputs.membership.cluster().is_some();
-    (is_member && !old.is_empty() && inputs.backups.excludes_older_servers(raft)).then(|| {
+    let required = Versions::observe(inputs.raft.as_ref()?, &inputs.gossip).required();
+    let older = alive_servers(members.servers())
+        .map(|(member, _)| &member.says)
+        .filter(|says| !upgrade::runs(required, says));
+    let older = short_list(older.map(|says| format!("{} ({})", says.name, says.build)));
+    (!older.is_empty()).then(|| {
         Warning::new(
+            format!("this cluster needs version {required} on its servers, so it refuses {older}"),
             format!(
-                "this cluster begins from a backup, which needs version 0.5, so it leaves out {old}"
+                "Upgrade {older} to {required} or later. In a scaling group, also update the image \
+                 from which servers start."
             ),
-            format!("Upgrade {old}."),
         )
     })
 }
