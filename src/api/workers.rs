@@ -10,7 +10,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use super::budget::{Budget, CallerId, Reservation, overloaded};
 use super::{ApiCaller, NodeError};
 use crate::acl::Secret;
-use crate::host::memory_limit;
+use crate::host::{Host, Real};
 use crate::state::{Command, memory_of};
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
@@ -74,7 +74,7 @@ impl Queue {
 
 impl Default for Workers {
     fn default() -> Self {
-        Self::with_memory(memory_limit())
+        Self::of(&Real)
     }
 }
 
@@ -82,10 +82,18 @@ impl Workers {
     /// Rows beyond this number make no difference to [`Self::run`].
     pub(crate) const ROWS_MAX: usize = MEDIUM_BYTES_MAX / ROW_BYTES + 1;
 
+    pub(crate) fn of(host: &dyn Host) -> Self {
+        Self::new(host.cores().max(1), host.memory())
+    }
+
+    #[cfg(test)]
+    pub(super) fn with_memory(memory: usize) -> Self {
+        Self::new(2, memory)
+    }
+
     /// Half of the cores take medium work, and a quarter large work. Medium results get the most
     /// memory, because every distinct blocking read holds one.
-    pub(super) fn with_memory(memory: usize) -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    fn new(cores: usize, memory: usize) -> Self {
         let responses = (memory / 8).clamp(RESPONSES_MIN, RESPONSES_MAX);
         let medium = Queue::new(cores.div_ceil(2), responses, memory / 4);
         let large = Queue::new(cores.div_ceil(4), responses, memory / 8);

@@ -34,6 +34,14 @@ struct Bound {
     reason = "a default would hide the host's own"
 )]
 impl Host for Bound {
+    fn cores(&self) -> usize {
+        self.host.cores()
+    }
+
+    fn memory(&self) -> usize {
+        self.host.memory()
+    }
+
     fn listen(&self, addr: SocketAddr) -> io::Result<Box<dyn Listener>> {
         self.host.listen(addr)
     }

@@ -27,6 +27,11 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
+    /// The machine whose clock this is.
+    pub(crate) fn host(&self) -> &dyn Host {
+        &*self.host
+    }
+
     pub(crate) fn new(host: Arc<dyn Host>) -> Self {
         let origins = Mutex::new(Origins::new(host.now_ms()));
         let started = Instant::now();

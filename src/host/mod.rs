@@ -45,7 +45,6 @@ pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub use file_system::{FileSystem, OpenFile, Opening};
 pub(crate) use location::Location;
 pub(crate) use log_limit::{LogLimiter, Refusal};
-pub(crate) use memory::memory_limit;
 pub(crate) use oldest_first::OldestFirst;
 pub(crate) use panics::{lock, propagate_panic};
 pub(crate) use private::create_private_dir;
@@ -105,6 +104,16 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// How many connections the server port may hold; by default [`descriptor_share`].
     fn connections_max(&self) -> usize {
         descriptor_share()
+    }
+
+    /// How many cores the agent may use; by default those of this process.
+    fn cores(&self) -> usize {
+        std::thread::available_parallelism().map_or(1, usize::from)
+    }
+
+    /// How many bytes of memory the agent may use; by default the limit of this process.
+    fn memory(&self) -> usize {
+        memory::memory_limit()
     }
 }
 

@@ -21,7 +21,7 @@ use crate::api::{Workers, overloaded, rehearse};
 use crate::config::AgentConfig;
 use crate::enrol::Issuer;
 use crate::gossip::Gossip;
-use crate::host::{Clock, memory_limit};
+use crate::host::Clock;
 use crate::http::{
     Archive, AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer,
     SavedSnapshot,
@@ -77,7 +77,8 @@ impl Local {
         stopping: CancellationToken,
         config: &AgentConfig,
     ) -> Self {
-        let workers = Workers::default();
+        let workers = Workers::of(clock.host());
+        let pace = Pace::with_cores(clock.host().cores());
         let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&clock)));
         let reads = Reads::new(
             raft.clone(),
@@ -89,7 +90,7 @@ impl Local {
             raft.clone(),
             gossip.clone(),
             workers.clone(),
-            memory_limit(),
+            workers.memory(),
         ));
         let data_dir = config.data_dir.as_deref();
         let replica = Replica::new(
@@ -125,7 +126,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             limiter: Arc::default(),
             turns: Arc::default(),
-            pace: Arc::default(),
+            pace: Arc::new(pace),
             links: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config

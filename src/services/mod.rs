@@ -133,6 +133,11 @@ impl Services {
         )
     }
 
+    /// Derives the room for registrations from the memory of the agent's host.
+    pub(crate) fn limit_to(&self, memory: usize) {
+        lock(&self.0.table).room.max = room::share_of(memory);
+    }
+
     /// The same registry for another caller. What it registers is synced with that caller's token.
     pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
         Self(Arc::clone(&self.0), caller)

@@ -7,7 +7,7 @@ use super::files::FileChange;
 use super::table::Table;
 use crate::acl::ApiCaller;
 use crate::definition::CheckDefinition;
-use crate::host::memory_limit;
+use crate::host::{Host as _, Real};
 use crate::state::memory_of;
 use crate::types::bytes::format;
 use crate::types::{ErrorKind, Service, encoded_len};
@@ -25,9 +25,14 @@ pub(super) struct Room {
 
 impl Default for Room {
     fn default() -> Self {
-        let max = BYTES_MIN.max(memory_limit() / MEMORY_DIVISOR);
+        let max = share_of(Real.memory());
         Self { taken: 0, max }
     }
+}
+
+/// The bytes that services and checks may take on a machine with this much memory.
+pub(super) fn share_of(memory: usize) -> usize {
+    BYTES_MIN.max(memory / MEMORY_DIVISOR)
 }
 
 /// What a check counts as. Its entry in the catalog repeats its service.

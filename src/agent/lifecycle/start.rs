@@ -157,7 +157,14 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         )
     });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
-    let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
+    let router = Router::new(
+        gossip.clone(),
+        pool,
+        Arc::clone(&peers),
+        local,
+        hold,
+        &*base.host,
+    );
     let router = router.with_datacenters(datacenters.clone());
     let router = Arc::new(router.with_default_policy(config.acl.default_policy()));
     let (gate, seen_gate) = watch::channel(Gate::Open);
@@ -284,6 +291,7 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMa
     };
     let node = register::own_node(gossip, machine, config);
     let services = Services::new(service_store::rules(config), node, Arc::new(keeper));
+    services.limit_to(base.host.memory());
     services.configure(service_store::rules(config), config.tls_of_checks());
     let definitions = &config.definitions;
     services

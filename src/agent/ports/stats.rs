@@ -20,7 +20,7 @@ pub(crate) fn collect(parts: &Parts) -> Stats {
     let mut stats = Stats::new();
     stats.insert("agent".to_owned(), agent(parts.services.counts()));
     stats.insert("build".to_owned(), build());
-    stats.insert("runtime".to_owned(), runtime());
+    stats.insert("runtime".to_owned(), runtime(parts.host.cores()));
     stats.insert("serf_lan".to_owned(), gossip(&parts.gossip.counters()));
     if let Some(shown) = parts.gossip.shown_keys() {
         stats.insert("gossip_keys".to_owned(), keys(&shown));
@@ -73,8 +73,7 @@ fn build() -> Group {
     ])
 }
 
-fn runtime() -> Group {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+fn runtime(cores: usize) -> Group {
     group([
         ("arch", architecture().to_owned()),
         ("cpu_count", cores.to_string()),

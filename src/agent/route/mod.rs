@@ -25,6 +25,7 @@ use crate::agent::peers::datacenters::Datacenters;
 use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Reservation, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::gossip::members::alive_servers;
+use crate::host::Host;
 use crate::http::NodeError;
 use crate::peers::Probe;
 use crate::protocol::call::Call;
@@ -89,6 +90,7 @@ impl Router {
         peers: Arc<Peers>,
         local: Option<Local>,
         hold: Duration,
+        host: &dyn Host,
     ) -> Self {
         Self {
             own: gossip.own().datacenter,
@@ -103,7 +105,7 @@ impl Router {
                 .as_ref()
                 .map(Local::workers)
                 .cloned()
-                .unwrap_or_default(),
+                .unwrap_or_else(|| Workers::of(host)),
             pool,
             local,
             hold,

@@ -182,7 +182,7 @@ fn router(gossip: &Gossip, hold: Duration) -> Router {
     let pool = Pool::new(identity(100));
     let (peers, prober) = Peers::new(gossip.clone(), pool.clone());
     tokio::spawn(prober.send_batches());
-    let router = Router::new(gossip.clone(), pool, peers, None, hold);
+    let router = Router::new(gossip.clone(), pool, peers, None, hold, &Real);
     tokio::spawn(router.close_failed());
     router
 }

@@ -87,6 +87,14 @@ impl Host for SimHost {
     fn connections_max(&self) -> usize {
         self.net.connections_max()
     }
+
+    fn cores(&self) -> usize {
+        2
+    }
+
+    fn memory(&self) -> usize {
+        4 << 30
+    }
 }
 
 /// What names resolve to, seen from one address.

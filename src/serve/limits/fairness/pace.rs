@@ -29,15 +29,9 @@ pub(crate) struct Pace {
     done_at: Vec<Mutex<Instant>>,
 }
 
-impl Default for Pace {
-    fn default() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Self::with_cores(u32::try_from(cores).unwrap_or(u32::MAX))
-    }
-}
-
 impl Pace {
-    fn with_cores(cores: u32) -> Self {
+    pub(crate) fn with_cores(cores: usize) -> Self {
+        let cores = u32::try_from(cores.max(1)).unwrap_or(u32::MAX);
         let now = Instant::now();
         Self {
             interval: INTERVAL / cores,
