@@ -19,6 +19,8 @@ mod key;
 mod kv;
 pub(crate) mod limits;
 mod map;
+#[cfg(test)]
+mod pinned_log;
 mod prepared;
 #[cfg(test)]
 mod properties;

@@ -5,7 +5,7 @@ mod edit;
 mod permission;
 mod replica;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod visible;
 
 use std::sync::{Arc, LazyLock};

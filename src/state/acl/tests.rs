@@ -6,11 +6,11 @@ fn apply(state: &mut State, change: Change) -> Applied {
     state.apply(state.last_index() + 1, &change.into())
 }
 
-fn id(number: u8) -> String {
+pub(crate) fn id(number: u8) -> String {
     format!("11111111-0000-0000-0000-{number:012}")
 }
 
-fn policy(number: u8, name: &str) -> Object {
+pub(crate) fn policy(number: u8, name: &str) -> Object {
     let policy = Policy {
         name: name.to_owned(),
         rules: [Rule::new(Resource::Key, name, Level::Read)].into(),
@@ -19,7 +19,7 @@ fn policy(number: u8, name: &str) -> Object {
     Object::new(&id(number), "", Body::Policy(policy))
 }
 
-fn token(number: u8, policy: &str) -> Object {
+pub(crate) fn token(number: u8, policy: &str) -> Object {
     let mut token = Token {
         secret: id(number + 100).as_str().into(),
         ..Token::default()

@@ -8,7 +8,7 @@ mod index;
 mod restore;
 mod rights;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::fmt;
 

@@ -15,7 +15,7 @@ fn apply(state: &mut State, now_ms: u64, change: Change) -> Result<(), String> {
 }
 
 /// The machine `vm-KEY`, with the ACL token `token-KEY`.
-fn admission(name: &str, key: u8) -> Admission {
+pub(crate) fn admission(name: &str, key: u8) -> Admission {
     let token = Token {
         secret: format!("secret-{key}").as_str().into(),
         ..Token::default()
