@@ -1,4 +1,4 @@
-# Commands for development, each of one or two lines. `just ci` runs everything that a change has to pass, and changes no files.
+# Commands for development, each of a few lines. `just ci` runs everything that a change has to pass, and changes no files.
 
 # Without the cloud SDKs, which take minutes to build. Only the providers `aws`, `azure` and `gce` need them.
 small := "--no-default-features"
@@ -6,6 +6,12 @@ small := "--no-default-features"
 # List the recipes.
 default:
     @just --list
+
+# Run formatting, clippy and the unit tests, without the cloud SDKs. For use after every edit: just quick [FILTER]
+quick *ARGS:
+    cargo fmt --all --check
+    cargo clippy --workspace --all-targets {{small}} -- -D warnings
+    cargo test --lib --no-fail-fast {{small}} {{ARGS}}
 
 # Compile everything except the cloud SDKs.
 check:
@@ -198,6 +204,6 @@ fix:
     cargo fmt --all
     cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-# Run everything that a change has to pass.
-ci:
-    .ci/run
+# Run everything that a change has to pass, or only some steps: just ci [clippy tests]
+ci *STEPS:
+    .ci/run {{STEPS}}

@@ -68,13 +68,16 @@ fn readme_repeats_only_figures_of_the_benchmarks_page() {
 fn ci_runs_the_commands_of_the_readme() {
     let lines = include_str!("../README.md").lines();
     let commands = lines.filter(|line| line.starts_with("cargo ")).take(2);
-    let steps = commands.map(|line| line.split('#').next().unwrap().trim());
-    let steps: Vec<_> = steps
-        .map(|it| format!("\nstep loopback_only {it}\n"))
+    let commands: Vec<_> = commands
+        .map(|line| line.split('#').next().unwrap().trim())
         .collect();
-    assert_eq!(steps.len(), 2);
-    for step in steps {
-        assert!(include_str!("../.ci/run").contains(&step), "{step}");
+    assert_eq!(commands.len(), 2);
+    let steps = include_str!("../.ci/steps").replace(" --no-fail-fast", "");
+    for command in commands {
+        assert!(
+            steps.contains(&format!(" step loopback_only {command}\n")),
+            "{command}"
+        );
     }
 }
 
