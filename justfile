@@ -178,6 +178,10 @@ etcd *ARGS:
 scale *ARGS:
     cargo bench --profile dist {{small}} --bench scale -- {{ARGS}}
 
+# Run the tests one at a time, and enforce their bounds on wall time. Needs an idle machine, root and Chromium: just timings [recovery::]
+timings FILTER="":
+    QUORATE_TIMINGS=1 cargo test --workspace --no-fail-fast --test main --test browser -- --include-ignored --test-threads=1 --nocapture {{FILTER}} --skip long:: --skip stand_ins:: --skip released::
+
 # Measure the time from the repair of a fault until all agents are ready: just cure 3 --only port
 cure *ARGS:
     cargo bench {{small}} --bench cure -- {{ARGS}}

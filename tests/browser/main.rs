@@ -30,5 +30,8 @@ mod rest;
 mod servers;
 mod tab;
 mod text;
+#[path = "../support/timing.rs"]
+#[expect(clippy::print_stdout, reason = "it reports figures")]
+mod timing;
 mod token;
 mod world;

@@ -1,5 +1,7 @@
 //! Large clusters, many keys, and frequent changes while the page is open.
 
+use std::time::Duration;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,6 +10,7 @@ use serde_json::{Value, json};
 use crate::chromium::Browser;
 use crate::made_up::{Asked, Made, cluster, member, ready, why};
 use crate::rest::faster;
+use crate::timing::record_time;
 use crate::world::World;
 
 #[tokio::test]
@@ -41,7 +44,7 @@ async fn thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth() 
     times.sort_by(f64::total_cmp);
     let took = times[1];
     println!("1,000 nodes: drawn {took:.0} ms after the answer");
-    assert!(took < 1_000.0, "{took}");
+    record_time(millis(took), Duration::from_secs(1));
     // Take the fastest of several attempts, to filter out CPU contention.
     let stroke = tab
         .run(
@@ -60,7 +63,7 @@ async fn thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth() 
         .iter()
         .filter_map(Value::as_f64)
         .fold(f64::MAX, f64::min);
-    assert!(quickest < 100.0, "{stroke}");
+    record_time(millis(quickest), Duration::from_millis(100));
     assert_eq!(
         tab.run("document.querySelectorAll('tbody tr').length")
             .await,
@@ -92,7 +95,8 @@ async fn first_page_of_three_servers_and_a_thousand_nodes_is_complete_within_a_s
         times.push(tab.until(is_complete).await.as_f64().unwrap());
     }
     println!("the first page was complete after {times:.0?} ms");
-    assert!(times.iter().any(|ms| *ms < 1_000.0), "{times:?}");
+    let quickest = times.into_iter().fold(f64::MAX, f64::min);
+    record_time(millis(quickest), Duration::from_secs(1));
 }
 
 #[tokio::test]
@@ -239,4 +243,8 @@ async fn memory_is_stable_over_an_hour() {
     }
     println!("memory after ten minutes and after an hour more: {held:?} bytes");
     assert!(held[1] < held[0] * 1.1, "{held:?}");
+}
+
+fn millis(ms: f64) -> Duration {
+    Duration::from_secs_f64(ms / 1_000.0)
 }

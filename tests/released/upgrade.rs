@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::secured;
-use crate::support::{Agent, OURS, World, eventually, quorate, throughout};
+use crate::support::{Agent, OURS, World, eventually, quorate, record_time, throughout};
 
 /// The result of writing while agents were restarted.
 #[derive(Debug, Default)]
@@ -137,7 +137,7 @@ async fn restarted_under_writes(
     program: &str,
     round: &str,
     holder: Option<&str>,
-) {
+) -> Duration {
     let urls: Vec<String> = agents.iter().map(|agent| agent.url("")).collect();
     let (end, writes) = (Cell::new(false), Cell::new(0));
     let restarting = async {
@@ -159,6 +159,7 @@ async fn restarted_under_writes(
         written.keys.len(),
         written.longest
     );
+    written.longest
 }
 
 async fn knows_acls(program: &str) -> bool {
@@ -198,8 +199,9 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     // The way back is open while one server has not been upgraded.
     restarted_under_writes(&mut agents, 2, OURS, "begun", holder).await;
     restarted_under_writes(&mut agents, 2, &released, "undone", holder).await;
-    restarted_under_writes(&mut agents, 4, OURS, "upgrade", holder).await;
-    restarted_under_writes(&mut agents, 4, OURS, "again", holder).await;
+    let upgrade = restarted_under_writes(&mut agents, 4, OURS, "upgrade", holder).await;
+    let plain = restarted_under_writes(&mut agents, 4, OURS, "again", holder).await;
+    record_time(upgrade, plain + Duration::from_millis(500));
     assert!(own.starts_with(&cluster_version(&agents[0]).await));
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;

@@ -22,6 +22,7 @@ mod names;
 mod netns;
 mod preload;
 mod throughout;
+mod timing;
 mod world;
 mod writer;
 
@@ -39,5 +40,6 @@ pub(crate) use manager::Manager;
 pub(crate) use names::{Data, NameServer};
 pub(crate) use netns::Net;
 pub(crate) use throughout::{Pulse, throughout};
+pub(crate) use timing::record_time;
 pub(crate) use world::{STEADY, World};
 pub(crate) use writer::Writer;

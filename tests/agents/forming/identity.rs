@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, STEADY, World, eventually, throughout};
+use crate::support::{Agent, STEADY, World, eventually, record_time, throughout};
 
 /// Copies a data directory like `cp -r`, even while its agent is running.
 fn copy(from: &Path, to: &Path) {
@@ -299,7 +299,7 @@ async fn live_name_is_rejected_until_holder_fails() {
     .await;
     let took = begin.elapsed();
     println!("admitted {took:?} after the start");
-    assert!(took.as_secs() < 10, "{took:?}");
+    record_time(took, Duration::from_secs(10));
     second.led().await;
 }
 

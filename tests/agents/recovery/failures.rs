@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, Clock, World, eventually, vote};
+use crate::support::{Agent, Clock, World, eventually, record_time, vote};
 
 /// Waits until a node's `serfHealth` has this status.
 pub(crate) async fn has_health(at: &Agent, node: &str, status: &str) {
@@ -40,7 +40,7 @@ async fn killed_client_is_critical_within_5_s() {
     has_health(&servers[0], "n4", "critical").await;
     let took = killed.elapsed();
     println!("critical after {took:?}");
-    assert!(took < Duration::from_secs(5), "{took:?}");
+    record_time(took, Duration::from_secs(5));
 }
 
 #[tokio::test]
