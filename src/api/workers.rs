@@ -145,8 +145,8 @@ impl Workers {
         let Ok(Some(permit)) = turn.await else {
             return Err(overloaded("too many large reads are waiting"));
         };
-        let working = tokio::task::spawn_blocking(move || (work(), permit).0);
-        crate::host::propagate_panic(working.await).unwrap_or_else(|| Err(overloaded("stopping")))
+        let working = crate::host::run_blocking(move || (work(), permit).0);
+        working.await.unwrap_or_else(|| Err(overloaded("stopping")))
     }
 
     /// Counts a response of this size until the reservation is dropped.

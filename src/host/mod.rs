@@ -7,6 +7,7 @@
 //! since tests can pause them.
 
 mod bind_error;
+mod blocking;
 mod bound;
 mod clock;
 mod closing;
@@ -36,6 +37,7 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use bind_error::why_not_bound;
+pub(crate) use blocking::run_blocking;
 pub(crate) use bound::leaving_from;
 pub(crate) use clock::{CLOCK_TOLERANCE_MS, Clock};
 pub(crate) use closing::{WriteTimeout, drain};

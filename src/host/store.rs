@@ -144,9 +144,10 @@ impl Volume {
             delay.await;
             return work();
         }
-        match tokio::task::spawn_blocking(work).await {
-            Ok(value) => value,
-            Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
+        match super::run_blocking(work).await {
+            Some(value) => value,
+            // The runtime is shutting down, and is about to drop this task too.
+            None => std::future::pending().await,
         }
     }
 }

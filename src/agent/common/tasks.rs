@@ -7,6 +7,7 @@ use std::future::Future;
 use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -37,10 +38,7 @@ impl Tasks {
         name: &'static str,
         work: impl Future<Output = ()> + Send + 'static,
     ) {
-        let stop = self.stop.clone();
-        self.spawn_to_end(name, async move {
-            stop.run_until_cancelled(work).await;
-        });
+        self.spawn_boxed(name, Box::pin(work), self.stop.clone());
     }
 
     /// Runs a future that is not cancelled on shutdown. The future must watch [`Self::stopping`]
@@ -50,8 +48,19 @@ impl Tasks {
         name: &'static str,
         work: impl Future<Output = ()> + Send + 'static,
     ) {
+        self.spawn_boxed(name, Box::pin(work), CancellationToken::new());
+    }
+
+    /// Not generic, because tokio's code for a task is compiled again for every type of future.
+    fn spawn_boxed(
+        &self,
+        name: &'static str,
+        work: BoxFuture<'static, ()>,
+        stop: CancellationToken,
+    ) {
         let panics = self.panics.clone();
         self.tracker.spawn(async move {
+            let work = stop.run_until_cancelled(work);
             if AssertUnwindSafe(work).catch_unwind().await.is_err() {
                 // A full channel means that another panic is already shutting down the agent.
                 let _first_panic_wins = panics.try_send(name.to_owned());
