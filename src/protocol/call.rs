@@ -157,7 +157,7 @@ calls! {
         Request::Autopilot, Response::Autopilot(report) => report
     }
     renew_session(id: SessionId) -> Option<SessionEntry> {
-        Request::RenewSession(id), Response::Session(entry) => entry.map(|it| *it)
+        Request::RenewSession(id), Response::Session(entry) => entry.map(|entry| *entry)
     }
     save_snapshot(consistency: Consistency) -> (SocketAddr, u64, SavedSnapshot) {
         Request::SaveSnapshot(consistency), Response::Snapshot(at, id, saved) => (at, id, saved)
@@ -166,7 +166,7 @@ calls! {
         Request::Resolve(accessor), Response::Grant(grant) => *grant
     }
     edit_acl(edit: Edit) -> Option<Object> {
-        Request::Acl(edit), Response::Acl(object) => object.map(|it| *it)
+        Request::Acl(edit), Response::Acl(object) => object.map(|object| *object)
     }
     pull_acls(pull: Pull) -> Offer {
         Request::PullAcls(pull), Response::AclOffer(offer) => *offer
@@ -196,10 +196,10 @@ calls! {
         Request::Backups, Response::Backups(report) => report
     }
     backup_view() -> crate::api::backups::BackupView {
-        Request::BackupView, Response::BackupView(it) => *it
+        Request::BackupView, Response::BackupView(view) => *view
     }
     hello(hello: Hello) -> Greeting {
-        Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(it) => *it
+        Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(greeting) => *greeting
     }
     datacenters() -> Vec<crate::peers::datacenters::Listed> {
         Request::Wan(WanRequest::List), Response::Datacenters(all) => all
@@ -209,7 +209,7 @@ calls! {
         Response::Chunk(chunk) | Response::SnapshotChunk(chunk) => chunk
     }
     fail_over(failover: Failover) -> FailedOver {
-        Request::Wan(WanRequest::Failover(Box::new(failover))), Response::FailedOver(it) => *it
+        Request::Wan(WanRequest::Failover(Box::new(failover))), Response::FailedOver(outcome) => *outcome
     }
     snapshot_chunk(id: u64) -> bytes::Bytes {
         Request::SnapshotChunk(id), Response::SnapshotChunk(chunk) => chunk

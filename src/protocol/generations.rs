@@ -75,13 +75,15 @@ impl Generations {
         listed: impl FnOnce(RaftId) -> Option<String>,
     ) -> Result<(), Stale> {
         let members = self.members()?;
-        let sender = members.iter().find(|it| it.says.node_id == node_id);
+        let sender = members.iter().find(|member| member.says.node_id == node_id);
         check_generation(sender, generation)?;
-        let Some(id) = sender.and_then(|it| Some(it.says.server()?.raft_id)) else {
+        let Some(id) = sender.and_then(|member| Some(member.says.server()?.raft_id)) else {
             return Ok(());
         };
-        let is_rival = |it: &Member| {
-            it.status == MemberStatus::Alive && has_raft_id(it, id) && it.says.node_id != node_id
+        let is_rival = |member: &Member| {
+            member.status == MemberStatus::Alive
+                && has_raft_id(member, id)
+                && member.says.node_id != node_id
         };
         if members.iter().any(is_rival) && holder(&members, id, listed(id).as_deref()) != sender {
             return Err(Stale::Copy);

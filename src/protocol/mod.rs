@@ -270,8 +270,8 @@ impl Request {
     /// Whether this is a read that any server may answer.
     pub(crate) fn is_stale(&self) -> bool {
         match self {
-            Self::Select(it) => it.consistency == Consistency::Stale,
-            Self::Read(it) => it.consistency == Consistency::Stale,
+            Self::Select(select) => select.consistency == Consistency::Stale,
+            Self::Read(read) => read.consistency == Consistency::Stale,
             _ => false,
         }
     }
@@ -595,7 +595,7 @@ pub(crate) fn decode_request(payload: &[u8]) -> Result<Decoded, WireError> {
     if !rest.is_empty() {
         let origin = decode::<&str>(rest)
             .ok()
-            .filter(|it| it.len() <= ORIGIN_BYTES_MAX);
+            .filter(|origin| origin.len() <= ORIGIN_BYTES_MAX);
         caller.origin = origin.map(Into::into);
     }
     Ok((target, caller, envelope))

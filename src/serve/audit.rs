@@ -65,7 +65,7 @@ impl<'a> Entry<'a> {
             operation,
             objects: objects
                 .iter()
-                .map(|it| it.chars().take(NAME_CHARS_MAX).collect())
+                .map(|name| name.chars().take(NAME_CHARS_MAX).collect())
                 .collect(),
             result: Outcome::Unknown,
         }
@@ -215,22 +215,31 @@ fn describe_write(command: &Command) -> Description {
             all.iter().flat_map(registered).collect(),
         ),
         Command::DeregisterNode { id } => one("catalog.deregister", &id.to_string()),
-        Command::Deregister(it) => match it.service_id.as_ref().or(it.check_id.as_ref()) {
-            Some(id) => one("catalog.deregister", &format!("{}/{id}", it.node)),
-            None => one("catalog.deregister", &it.node),
-        },
+        Command::Deregister(removal) => {
+            match removal.service_id.as_ref().or(removal.check_id.as_ref()) {
+                Some(id) => one("catalog.deregister", &format!("{}/{id}", removal.node)),
+                None => one("catalog.deregister", &removal.node),
+            }
+        }
         Command::SetCoordinates(all) => (
             "coordinate.update",
-            all.iter().map(|it| it.0.clone()).collect(),
+            all.iter().map(|update| update.0.clone()).collect(),
         ),
-        Command::BeginSession(it) => ("session.create", vec![short(&it.id), it.node.clone()]),
+        Command::BeginSession(session) => (
+            "session.create",
+            vec![short(&session.id), session.node.clone()],
+        ),
         Command::EndSession(id) => one("session.destroy", &short(id)),
         Command::FireEvent(event) | Command::FireEventKeepingOlder(event) => {
             one("event.fire", &event.name)
         }
         Command::Prepared(write) => match &write.0 {
-            PreparedWrite::Create(it) => ("query.create", vec![short(&it.id), it.name.clone()]),
-            PreparedWrite::Update(it) => ("query.update", vec![short(&it.id), it.name.clone()]),
+            PreparedWrite::Create(query) => {
+                ("query.create", vec![short(&query.id), query.name.clone()])
+            }
+            PreparedWrite::Update(query) => {
+                ("query.update", vec![short(&query.id), query.name.clone()])
+            }
             PreparedWrite::Delete(id) => one("query.delete", &short(id)),
         },
         Command::Restore {
@@ -241,11 +250,15 @@ fn describe_write(command: &Command) -> Description {
         Command::SetAutopilot { .. } => ("operator.autopilot", Vec::new()),
         Command::RaiseVersion(version) => one("operator.cluster-version", &version.to_string()),
         Command::SetLimits(change) => describe_limits(&change.0),
-        Command::RemoveServer(it) => one("operator.remove-peer", &it.raft_id.to_string()),
+        Command::RemoveServer(removal) => one("operator.remove-peer", &removal.raft_id.to_string()),
         Command::Acl(_) => ("acl.write", Vec::new()),
-        Command::Enrolment(it) => (
+        Command::Enrolment(change) => (
             "secure-join.enrol",
-            it.admitted().map(ToString::to_string).into_iter().collect(),
+            change
+                .admitted()
+                .map(ToString::to_string)
+                .into_iter()
+                .collect(),
         ),
     }
 }
@@ -253,7 +266,7 @@ fn describe_write(command: &Command) -> Description {
 fn describe_limits(change: &limits::Change) -> Description {
     match change {
         limits::Change::Quota(bytes) => {
-            let bytes = bytes.map_or_else(|| "auto".to_owned(), |it| it.to_string());
+            let bytes = bytes.map_or_else(|| "auto".to_owned(), |bytes| bytes.to_string());
             ("operator.quota", vec![bytes])
         }
         limits::Change::Follow(_) => ("operator.quota", Vec::new()),
@@ -264,7 +277,7 @@ fn describe_limits(change: &limits::Change) -> Description {
                 limits::Subject::Node => format!("node={name}"),
             };
             let show = |rate: Option<NonZeroU32>| {
-                rate.map_or_else(|| "none".to_owned(), |it| it.to_string())
+                rate.map_or_else(|| "none".to_owned(), |rate| rate.to_string())
             };
             let [reads, writes] = [rates.reads, rates.writes].map(show);
             let rates = format!("read-rate={reads} write-rate={writes}");
@@ -274,15 +287,17 @@ fn describe_limits(change: &limits::Change) -> Description {
 }
 
 /// The services and checks of a registration, or else its node.
-fn registered(it: &Registration) -> Vec<String> {
-    let ids = it
+fn registered(registration: &Registration) -> Vec<String> {
+    let ids = registration
         .service
         .iter()
-        .map(|it| &it.id)
-        .chain(it.checks.iter().map(|it| &it.id));
-    let names: Vec<_> = ids.map(|id| format!("{}/{id}", it.node.name)).collect();
+        .map(|service| &service.id)
+        .chain(registration.checks.iter().map(|check| &check.id));
+    let names: Vec<_> = ids
+        .map(|id| format!("{}/{id}", registration.node.name))
+        .collect();
     if names.is_empty() {
-        vec![it.node.name.to_string()]
+        vec![registration.node.name.to_string()]
     } else {
         names
     }

@@ -30,8 +30,8 @@ pub(crate) struct BackupStatus {
 
 impl BackupStatus {
     pub(crate) fn new(config: &BackupConfig) -> Self {
-        let destinations = config.locations().map(|it| Destination {
-            url: it.to_string(),
+        let destinations = config.locations().map(|location| Destination {
+            url: location.to_string(),
             ..Destination::default()
         });
         Self {
@@ -41,7 +41,11 @@ impl BackupStatus {
             verified: Mutex::default(),
             restores: config.restores,
             interval_seconds: config.interval.as_secs(),
-            destinations: Mutex::new(destinations.map(|it| (it, Instant::now())).collect()),
+            destinations: Mutex::new(
+                destinations
+                    .map(|destination| (destination, Instant::now()))
+                    .collect(),
+            ),
         }
     }
 
@@ -94,7 +98,7 @@ impl BackupStatus {
             backup_url: self.first_url(),
             restores: self.restores,
             finding: *lock(&self.finding),
-            verified: lock(&self.verified).map(|it| it.to_string()),
+            verified: lock(&self.verified).map(|name| name.to_string()),
         }
     }
 
@@ -107,7 +111,7 @@ impl BackupStatus {
         }
         Report {
             interval_seconds: self.interval_seconds,
-            destinations: all.into_iter().map(|it| it.0).collect(),
+            destinations: all.into_iter().map(|entry| entry.0).collect(),
         }
     }
 }

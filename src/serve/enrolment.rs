@@ -41,11 +41,11 @@ impl Server for Local {
 
     async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
         let node = match &command {
-            Command::Enrolment(it) => it.admitted(),
+            Command::Enrolment(change) => change.admitted(),
             _ => None,
         };
         let entry =
-            node.and_then(|it| self.audit(["", it.as_str()], &Request::Write(command.clone())));
+            node.and_then(|node| self.audit(["", node.as_str()], &Request::Write(command.clone())));
         let response = self.writes.write(&command, None).await;
         if let Some(mut entry) = entry {
             entry.finish(&response, Outcome::of(&response));
@@ -76,7 +76,7 @@ impl Server for Local {
     async fn ask_another(&self, operation: Operation) -> Option<Secret> {
         let members = self.gossip.servers();
         let others = other_servers(&members, self.gossip.own().node_id);
-        let able = others.filter(|it| upgrade::runs(upgrade::V0_5, &it.says));
+        let able = others.filter(|member| upgrade::runs(upgrade::V0_5, &member.says));
         let to = able.choose(&mut rand::rng())?.says.server()?.rpc_addr;
         self.ask_server(to, operation).await
     }

@@ -132,7 +132,7 @@ impl Local {
             audit_log: config
                 .audit
                 .sink(data_dir)
-                .map(|it| AuditLog::start(it).into()),
+                .map(|sink| AuditLog::start(sink).into()),
         }
     }
 
@@ -259,19 +259,22 @@ impl Local {
             Request::Write(command) => Box::pin(self.write(command, sender, &authorizer)).await,
             Request::Select(select) => {
                 let selected = self.reads.select((caller, authorizer), select).await;
-                selected.unwrap_or_else(|it| it)
+                selected.unwrap_or_else(|rejection| rejection)
             }
             Request::Read(read) => Box::pin(self.reads.read((caller, authorizer), read))
                 .await
-                .unwrap_or_else(|it| it),
+                .unwrap_or_else(|rejection| rejection),
             Request::Resolve(accessor) => {
                 let grant = self.guard.resolve(caller, accessor.as_deref());
-                grant.map_or_else(Response::Failed, |it| Response::Grant(Box::new(it)))
+                grant.map_or_else(Response::Failed, |grant| Response::Grant(Box::new(grant)))
             }
             Request::Enrolment(operation) => Box::pin(self.enrolment(caller, operation)).await,
             Request::Acl(edit) => {
                 let edited = Box::pin(self.acls.edit(caller, sender, edit.clone())).await;
-                edited.map_or_else(|it| it, |object| Response::Acl(object.map(Box::new)))
+                edited.map_or_else(
+                    |rejection| rejection,
+                    |object| Response::Acl(object.map(Box::new)),
+                )
             }
             Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
             Request::AskPrimary(question) => Box::pin(self.answer_secondary(question)).await,
@@ -348,7 +351,7 @@ impl Local {
 
     async fn answer_secondary(&self, question: &Question) -> Response {
         let answering = self.replica().answer(self.gossip.own().cluster, question);
-        answering.await.unwrap_or_else(|it| it)
+        answering.await.unwrap_or_else(|rejection| rejection)
     }
 
     fn chunk(&self, id: u64, offset: usize) -> Response {
@@ -412,7 +415,7 @@ impl Local {
             _ => None,
         };
         // Only the leader's setting counts. Another server sends the client there.
-        if let Some(Err(text)) = begun.map(|it| it.check_ttl(self.session_ttl_min))
+        if let Some(Err(text)) = begun.map(|session| session.check_ttl(self.session_ttl_min))
             && self.raft.status().is_leader()
         {
             return Response::Failed(NodeError::Failed(text));
@@ -454,7 +457,7 @@ impl Local {
             _ => None,
         };
         let shortened = shortened.map(|(ops, at)| Box::new((Command::Txn(ops), at)));
-        let command = shortened.as_ref().map_or(command, |it| &it.0);
+        let command = shortened.as_ref().map_or(command, |shortened| &shortened.0);
         let mut response = self.writes.write(command, Some(sender)).await;
         if let (Some(shortened), Response::Written(applied)) = (&shortened, &mut response) {
             shortened.1.restore(applied);

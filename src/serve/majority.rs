@@ -24,8 +24,9 @@ pub(super) async fn setting<T: PartialEq, F: Future<Output = Option<T>>>(
     ask: impl Fn(SocketAddr) -> F,
 ) -> Option<(T, RaftId)> {
     // A leader's other duties wait for this, so it asks only those that answer.
-    let may_answer =
-        |it: &&PeerStatus| !status.is_leader() || it.last_answer.is_some_and(|ago| ago < TIMEOUT);
+    let may_answer = |voter: &&PeerStatus| {
+        !status.is_leader() || voter.last_answer.is_some_and(|ago| ago < TIMEOUT)
+    };
     let mut asking = FuturesUnordered::new();
     for voter in status.voters().filter(may_answer) {
         let id = voter.id;
@@ -33,11 +34,14 @@ pub(super) async fn setting<T: PartialEq, F: Future<Output = Option<T>>>(
             asking.push(ask(voter.peer.rpc_addr).map(move |setting| Some((setting?, id))));
         }
     }
-    let votes = status.voters().any(|it| it.id == status.id);
+    let votes = status.voters().any(|voter| voter.id == status.id);
     let mut answers = Vec::from_iter(votes.then_some((own, status.id)));
     loop {
-        let last = answers.last().map(|it| &it.0);
-        let same = answers.iter().filter(|it| Some(&it.0) == last).count();
+        let last = answers.last().map(|answer| &answer.0);
+        let same = answers
+            .iter()
+            .filter(|answer| Some(&answer.0) == last)
+            .count();
         if same * 2 > status.voters().count() {
             return answers.pop();
         }

@@ -92,7 +92,7 @@ impl Reads {
         select: &Select,
     ) -> impl Future<Output = Result<Response, Rejection>> {
         self.find(admitted, select).map_ok(|(index, data)| {
-            let data = data.map(|it| it.without_expired(|| self.guard.now_ms()));
+            let data = data.map(|data| data.without_expired(|| self.guard.now_ms()));
             let payload = data.map_or(Payload::Known, Payload::Local);
             Response::Selected(self.reading(index, payload))
         })
@@ -121,9 +121,12 @@ impl Reads {
             found = self.find((caller, authorizer), &select).await?;
         }
         let (reading, data) = (self.reading(found.0, ()), found.1);
-        let data = data.map(|it| it.without_expired(|| self.guard.now_ms()));
+        let data = data.map(|data| data.without_expired(|| self.guard.now_ms()));
         let bytes = data.as_ref().map_or(0, |data| data.size());
-        let copy = move || data.and_then(|it| it.answer()).ok_or(NodeError::NoLeader);
+        let copy = move || {
+            data.and_then(|data| data.answer())
+                .ok_or(NodeError::NoLeader)
+        };
         Ok(Response::Found(Box::new(Found {
             answer: self.workers.run(bytes, copy).await.map_err(failed)?,
             index: reading.index,
@@ -203,7 +206,7 @@ impl Reads {
     fn slot(&self, selection: &Selection, authorizer: &Authorizer) -> Arc<Slot> {
         let filtering = selection.filtering(authorizer);
         let accessor = authorizer.accessor().filter(|_| selection.is_txn());
-        let rights = filtering.map(|it| (it.fingerprint(), accessor));
+        let rights = filtering.map(|rights| (rights.fingerprint(), accessor));
         self.slots.get(&(selection, rights))
     }
 
@@ -315,10 +318,10 @@ impl Reads {
         authorizer: &Authorizer,
     ) -> Result<Versioned, NodeError> {
         if selection.is_single() {
-            let (state, it) = (self.raft.shared_state(), selection.filtering(authorizer));
-            if selection.rows(&state, it, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
+            let (state, filtering) = (self.raft.shared_state(), selection.filtering(authorizer));
+            if selection.rows(&state, filtering, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
                 // A key that was found has its index with it, which saves a second lookup.
-                let data = selection.run(&state, it)?;
+                let data = selection.run(&state, filtering)?;
                 let index = data.modify_index().filter(|_| selection.is_key());
                 return Ok((index.unwrap_or_else(|| selection.index(&state)), data));
             }
@@ -355,24 +358,33 @@ impl Reads {
         {
             return Ok(latest);
         }
-        let (it, workers) = (
+        let (filtering, workers) = (
             selection.filtering(authorizer),
             self.workers.for_caller(caller),
         );
-        if selection.rows(&state, it, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
-            return refresh(slot, selection, &state, it, &workers);
+        if selection.rows(&state, filtering, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
+            return refresh(slot, selection, &state, filtering, &workers);
         }
         drop(state);
         let compute = || {
             let raft = self.raft.clone();
-            let (slot, selection, it) = (Arc::clone(slot), selection.clone(), it.cloned());
+            let (slot, selection, filtering) =
+                (Arc::clone(slot), selection.clone(), filtering.cloned());
             let reading = self.reading(0, ());
             async move {
-                let bytes = selection.rows(&raft.shared_state(), it.as_ref(), Workers::ROWS_MAX);
+                let bytes =
+                    selection.rows(&raft.shared_state(), filtering.as_ref(), Workers::ROWS_MAX);
                 let bytes = bytes.saturating_mul(ROW_BYTES);
                 let own = workers.clone();
-                let work =
-                    move || refresh(&slot, &selection, &raft.shared_state(), it.as_ref(), &own);
+                let work = move || {
+                    refresh(
+                        &slot,
+                        &selection,
+                        &raft.shared_state(),
+                        filtering.as_ref(),
+                        &own,
+                    )
+                };
                 let (index, data) = workers.run(bytes, work).await?;
                 Ok(Reading {
                     index,

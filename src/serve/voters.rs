@@ -81,8 +81,8 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
         let answered = watch.wait_for(|now| {
             let mut others = now
                 .voters()
-                .filter(|it| it.id != now.id && target.is_none_or(|id| id == it.id));
-            others.any(|it| it.last_answer.is_some_and(|ago| ago <= raft.heartbeat()))
+                .filter(|voter| voter.id != now.id && target.is_none_or(|id| id == voter.id));
+            others.any(|voter| voter.last_answer.is_some_and(|ago| ago <= raft.heartbeat()))
         });
         let _raft_decides = timeout(raft.heartbeat() * 10, answered).await;
     }

@@ -92,7 +92,7 @@ impl Writes {
         {
             Ok(_pending) => self.commit(command, sender).await,
             Err(error) => {
-                sender.inspect(|it| self.additions.note_refusal(*it));
+                sender.inspect(|sender| self.additions.note_refusal(*sender));
                 failed(error)
             }
         }
@@ -170,10 +170,11 @@ impl Writes {
     /// The other servers that are alive in gossip, and lack the log entry with this index.
     fn servers_behind(&self, status: &Status, index: Option<u64>) -> Vec<String> {
         let roster = self.gossip.roster();
-        let is_alive = |id| roster.get(id).map(|it| it.status) == Some(MemberStatus::Alive);
-        let others = status.peers.iter().filter(|it| it.id != status.id);
-        let behind = others.filter(|it| it.matched < index && is_alive(it.peer.node_id));
-        behind.map(|it| it.peer.name.clone()).collect()
+        let is_alive = |id| roster.get(id).map(|member| member.status) == Some(MemberStatus::Alive);
+        let others = status.peers.iter().filter(|server| server.id != status.id);
+        let behind =
+            others.filter(|server| server.matched < index && is_alive(server.peer.node_id));
+        behind.map(|server| server.peer.name.clone()).collect()
     }
 
     /// Rejects a command that some server is too old for, whose results are too large, or that would

@@ -107,9 +107,9 @@ mod tests {
     #[test]
     fn coordinate_is_written_only_after_significant_move() {
         let at = |(x_ms, height_ms): (f64, f64)| {
-            let mut it = Coordinate::initial();
-            (it.vec[0].0, it.height.0) = (x_ms / 1e3, height_ms / 1e3);
-            it
+            let mut coordinate = Coordinate::initial();
+            (coordinate.vec[0].0, coordinate.height.0) = (x_ms / 1e3, height_ms / 1e3);
+            coordinate
         };
         for (stored, own, expected) in [
             ((0.1, 0.1), (0.2, 0.2), false),

@@ -75,7 +75,10 @@ pub(crate) async fn open(config: &AgentConfig, tls: &Tls) -> Result<Vec<ApiListe
                 })?;
                 let addr = listener.local_addr().unwrap_or(addr);
                 if let Some(addr) = ipv6_loopback_for(addr) {
-                    loopback = TcpListener::bind(addr).await.ok().map(|it| tcp(it, addr));
+                    loopback = TcpListener::bind(addr)
+                        .await
+                        .ok()
+                        .map(|listener| tcp(listener, addr));
                 }
                 tcp(listener, addr)
             }

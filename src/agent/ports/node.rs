@@ -73,25 +73,28 @@ impl AgentNode {
     ) -> bool {
         caller.setting == TokenSetting::Dns
             && caller.token.is_none()
-            && reading.data.as_ref().is_some_and(|it| it.is_filtered())
+            && reading.data.as_ref().is_some_and(|data| data.is_filtered())
             && self.parts.access.identify(caller).token.is_some()
     }
 
     /// The names of those members that fetch gossip keys as soon as they lack one. Earlier versions
     /// do so only after they have failed. Without an answer from the leader, nobody counts.
     async fn fetching_keys(self, mut members: Vec<Arc<Announcement>>) -> BTreeSet<String> {
-        members.retain(|it| it.server().is_none() && upgrade::runs(upgrade::V0_5, it));
+        members.retain(|member| member.server().is_none() && upgrade::runs(upgrade::V0_5, member));
         let is_too_old = upgrade::has_server_before(upgrade::V0_5, &self.parts.gossip.servers());
         if members.is_empty() || is_too_old {
             return BTreeSet::new();
         }
-        let names = members.iter().map(|it| it.name.to_string()).collect();
+        let names = members
+            .iter()
+            .map(|member| member.name.to_string())
+            .collect();
         let json = self
             .ask(call::enrolment(Operation::GettingKeys(names)))
             .await;
         let names = json
             .ok()
-            .and_then(|it| serde_json::from_str(it.expose()).ok());
+            .and_then(|json| serde_json::from_str(json.expose()).ok());
         names.unwrap_or_default()
     }
 
@@ -101,7 +104,7 @@ impl AgentNode {
         let (voters, alive) = (self.ask(call::peers()).await, self.parts.router.servers());
         let mut missing = voters.map_err(|error| format!("cannot list the servers: {error}"))?;
         let all = missing.len();
-        missing.retain(|it| !alive.contains(it));
+        missing.retain(|voter| !alive.contains(voter));
         if !missing.is_empty() && missing.len() * 2 >= all {
             return Err(format!(
                 "gossip does not reach the servers at {}, so the others are no majority",
@@ -229,7 +232,7 @@ impl Source for AgentNode {
         async move {
             let parts = &self.parts;
             let has_issued_keys = parts.config.secret.content.is_some()
-                || (parts.joiner.as_ref()).is_some_and(|it| it.stored.gets_keys());
+                || (parts.joiner.as_ref()).is_some_and(|joiner| joiner.stored.gets_keys());
             if change.is_some()
                 && has_issued_keys
                 && let Err(why) = self.reaches_servers().await

@@ -89,7 +89,7 @@ impl ServerPort {
                 if !self
                     .router
                     .local()
-                    .is_some_and(|it| it.guard().shows_details(&user))
+                    .is_some_and(|local| local.guard().shows_details(&user))
                 {
                     said = Said::plain(said.reason);
                 }
@@ -138,8 +138,9 @@ impl ServerPort {
     /// Whether gossip lists a later process of the caller's node as alive. Generation 0 is unknown.
     fn has_restarted(&self, caller: &Caller) -> bool {
         let party = &caller.remote.party;
-        let is_later = |it: &Member| {
-            it.status == MemberStatus::Alive && (1..it.says.generation).contains(&party.generation)
+        let is_later = |member: &Member| {
+            member.status == MemberStatus::Alive
+                && (1..member.says.generation).contains(&party.generation)
         };
         self.gossip
             .roster()
@@ -158,7 +159,7 @@ impl ServerPort {
 
     fn gossip_keys_for_node(&self, caller: &Caller) -> Result<Response, Refusal> {
         let (name, local) = (caller.remote.party.name.as_str(), self.router.local());
-        if !local.is_some_and(|it| it.issuer().gives_keys_to(name)) {
+        if !local.is_some_and(|local| local.issuer().gives_keys_to(name)) {
             return Err(Refusal::new("this node was issued only a certificate"));
         }
         let offer = gossip_keys::offer(&self.gossip, self.membership.cluster());
@@ -320,10 +321,10 @@ impl Dispatch for ServerPort {
         // A new server is only in gossip, and after a restart raft knows the others first.
         let (members, peers) = (self.gossip.servers(), self.raft.status().peers);
         let in_gossip = alive_servers(&members)
-            .map(|(it, role)| (it.says.name.to_string(), role.rpc_addr.ip()));
+            .map(|(member, role)| (member.says.name.to_string(), role.rpc_addr.ip()));
         let in_raft = peers
             .iter()
-            .map(|it| (it.peer.name.clone(), it.peer.rpc_addr.ip()));
+            .map(|server| (server.peer.name.clone(), server.peer.rpc_addr.ip()));
         in_gossip.chain(in_raft).collect()
     }
 }
@@ -367,7 +368,7 @@ fn forward(
     // A client may know a server that has a leader, so do not hold its read at one that is cut
     // off. The client keeps trying by itself.
     let needs_leader = !router.is_remote(&user)
-        && matches!(&request, Request::Select(it) if it.consistency != Consistency::Stale);
+        && matches!(&request, Request::Select(select) if select.consistency != Consistency::Stale);
     async move {
         let forwarded = tokio::select! {
             biased;

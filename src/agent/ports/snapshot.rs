@@ -54,7 +54,11 @@ async fn fetch(
         return parts.router.ask_for(caller.clone(), relayed).await;
     }
     let call = call::snapshot_chunk(id);
-    if let Some(local) = parts.router.local().filter(|it| it.addr() == Some(server)) {
+    if let Some(local) = parts
+        .router
+        .local()
+        .filter(|local| local.addr() == Some(server))
+    {
         return (call.answer)(local.answer(&ApiCaller::default(), &call.request).await);
     }
     let fetched = call.send(parts.router.pool(), server, CHUNK_TIMEOUT).await;

@@ -40,7 +40,9 @@ pub(crate) fn collect(parts: &Parts) -> Stats {
             if let Some(report) = parts.router.local().and_then(Local::health) {
                 stats.insert("autopilot".to_owned(), autopilot(&report));
             }
-            stats.extend(backup(&parts.backups.report()).map(|it| ("backup".to_owned(), it)));
+            stats.extend(
+                backup(&parts.backups.report()).map(|section| ("backup".to_owned(), section)),
+            );
         }
         None => {
             stats.insert("consul".to_owned(), client(parts));
@@ -197,7 +199,11 @@ fn server(parts: &Parts, status: &Status) -> Group {
         .map(|(_, peer)| peer.rpc_addr.to_string());
     let known = parts.router.datacenters().map(Datacenters::listed);
     let known = known.unwrap_or_default();
-    let silent = known.iter().skip(1).filter(|it| it.is_silent()).count();
+    let silent = known
+        .iter()
+        .skip(1)
+        .filter(|datacenter| datacenter.is_silent())
+        .count();
     let (bytes, quota) = parts
         .router
         .local()
@@ -242,8 +248,11 @@ fn autopilot(report: &AutopilotReport) -> Group {
 
 /// The last verified backup. With several destinations, that of the one that is furthest behind.
 fn backup(report: &crate::api::backups::Report) -> Option<Group> {
-    let verified = report.destinations.iter().flat_map(|it| &it.verified);
-    let oldest = verified.max_by_key(|it| it.age_seconds)?;
+    let verified = report
+        .destinations
+        .iter()
+        .flat_map(|destination| &destination.verified);
+    let oldest = verified.max_by_key(|backup| backup.age_seconds)?;
     Some(group([
         ("age_seconds", oldest.age_seconds.to_string()),
         ("bytes", oldest.bytes.to_string()),

@@ -341,7 +341,7 @@ async fn dns_lookup_that_began_before_the_agent_had_a_token_fails_instead_of_fin
                 .select(&operator, select(&own, min_index))
                 .await
                 .unwrap();
-            if found.data.is_some_and(|it| !it.is_empty()) {
+            if found.data.is_some_and(|data| !data.is_empty()) {
                 break;
             }
             min_index = Some(found.index);

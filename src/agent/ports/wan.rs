@@ -47,11 +47,14 @@ impl Parts {
     async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
         let members = self.gossip.servers();
         let is_asked = self.raft.is_some()
-            || alive_servers(&members).any(|(it, _)| upgrade::runs(upgrade::V0_4, &it.says));
+            || alive_servers(&members)
+                .any(|(member, _)| upgrade::runs(upgrade::V0_4, &member.says));
         if is_asked {
             return self.router.ask(call::datacenters()).await;
         }
-        let servers = members.iter().filter(|it| it.says.server().is_some());
+        let servers = members
+            .iter()
+            .filter(|member| member.says.server().is_some());
         Ok(vec![Listed {
             name: self.config.datacenter.clone(),
             round_trip: Some(Duration::ZERO),
@@ -72,7 +75,7 @@ impl Wan for Parts {
     fn servers(&self) -> Vec<Member> {
         let listed = self.router.datacenters().map(Datacenters::listed);
         let listed = listed.into_iter().flatten();
-        listed.flat_map(|it| it.servers).collect()
+        listed.flat_map(|datacenter| datacenter.servers).collect()
     }
 
     fn join_wan<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<(), NodeError>> {

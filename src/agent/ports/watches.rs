@@ -32,7 +32,7 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<AgentConfig>
                 // Parse errors can be ignored: invalid watches are rejected when the configuration
                 // is loaded.
                 let block = Loose::new(block.clone()).ok();
-                let token = block.clone().and_then(|mut it| it.text("token").ok());
+                let token = block.clone().and_then(|mut block| block.text("token").ok());
                 let read = block.map(|block| WatchDefinition::read_with_shell(block, &shell()));
                 if let Some(Ok(watch)) = read {
                     running.spawn(follow(api.clone(), watch, token.unwrap_or_default()));

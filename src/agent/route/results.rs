@@ -64,7 +64,7 @@ impl Router {
         let workers = self.workers.for_caller(caller);
         let mut is_reachable = true;
         let room = check_size(select, len, workers.memory()).and_then(|()| workers.reserve(len));
-        let (_held, mut bytes) = match room.and_then(|it| Ok((it, allocate(len)?))) {
+        let (_held, mut bytes) = match room.and_then(|held| Ok((held, allocate(len)?))) {
             Ok(room) => room,
             Err(error) => {
                 // Asking for the last byte makes the server drop the result, and frees its room there.

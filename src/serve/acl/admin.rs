@@ -145,7 +145,9 @@ impl AclAdmin {
         change: Change,
     ) -> Result<Option<Object>, Rejection> {
         let written = match &change {
-            Change::Create(it) | Change::Update(it) | Change::Bootstrap(it, _) => Some(it.clone()),
+            Change::Create(object) | Change::Update(object) | Change::Bootstrap(object, _) => {
+                Some(object.clone())
+            }
             Change::Delete(..)
             | Change::SetDefault(_)
             | Change::Replicate(_)
@@ -159,7 +161,8 @@ impl AclAdmin {
         }
         let state = self.raft.shared_state();
         let acls = state.acls();
-        Ok(written.map(|it| acls.resolved(acls.get(it.kind(), &it.id).unwrap_or(&it))))
+        Ok(written
+            .map(|object| acls.resolved(acls.get(object.kind(), &object.id).unwrap_or(&object))))
     }
 
     async fn delete(
@@ -317,7 +320,7 @@ impl AclAdmin {
         self.create_initial_management(!is_start).await?;
         let retired = self.guard.config.retired_tokens.iter();
         let retired =
-            retired.filter_map(|it| Some(state.acls().by_secret(it.expose())?.id.clone()));
+            retired.filter_map(|secret| Some(state.acls().by_secret(secret.expose())?.id.clone()));
         let retired: Vec<String> = retired.collect();
         if !retired.is_empty() {
             self.write(Change::Delete(Kind::Token, retired)).await?;
@@ -423,7 +426,7 @@ fn put(
 fn check_line_ends(text: &str) -> Result<(), String> {
     let comments = text
         .lines()
-        .flat_map(|it| [it.split_once('#'), it.split_once("//")]);
+        .flat_map(|line| [line.split_once('#'), line.split_once("//")]);
     if comments
         .flatten()
         .any(|(_, rest)| rest.trim_end().contains('\r'))
@@ -445,7 +448,7 @@ fn keep(field: &mut String, old: &str, what: &str) -> Result<(), String> {
 
 fn clone(acls: &Acls, id: &str, description: String, now: u64) -> Result<Change, String> {
     let original = acls.get(Kind::Token, id);
-    let original = original.filter(|it| !it.is_expired(now / 1_000_000));
+    let original = original.filter(|token| !token.is_expired(now / 1_000_000));
     let original = original.ok_or_else(|| format!("{NOT_FOUND}: token does not exist"))?;
     if original.auth_method().is_some() {
         return Err("Cannot clone a token created from an auth method".to_owned());

@@ -98,15 +98,15 @@ impl Agreement {
         let (members, own_id) = (gossip.servers(), gossip.own().node_id);
         let before = lock(&self.others).clone();
         let others: Vec<_> = other_servers(&members, own_id)
-            .map(|it| &*it.says)
+            .map(|member| &*member.says)
             .collect();
         let mut asking = Vec::new();
         for says in &others {
             let known = before
                 .get(&says.node_id)
-                .filter(|it| it.0 == says.generation);
+                .filter(|answer| answer.0 == says.generation);
             asking.push(async move {
-                let known = known.map(|it| it.1);
+                let known = known.map(|answer| answer.1);
                 if known == Some(own.enforced) {
                     return known;
                 }
@@ -121,12 +121,13 @@ impl Agreement {
         }
         different.sort_by(|a, b| a.0.cmp(&b.0));
         let deny = Some(DefaultPolicy::Deny);
-        let denying = different.iter().filter(|it| it.1 == deny).count();
+        let denying = different.iter().filter(|server| server.1 == deny).count();
         let is_denied = denying > 0;
         let must_not_lead =
             own.enforced.is_none() && own.recorded == deny && denying * 2 > known.len();
-        let mut servers = members.iter().filter_map(|it| it.says.server());
-        let has_heard_all = known.len() == others.len() && servers.any(|it| it.rpc_addr == leader);
+        let mut servers = members.iter().filter_map(|member| member.says.server());
+        let has_heard_all =
+            known.len() == others.len() && servers.any(|role| role.rpc_addr == leader);
         // Without that record, the others are only beginning to deny, or this server lags behind.
         let must_stop = is_denied && own.recorded == deny && !self.is_settled();
         if has_heard_all && !is_denied {

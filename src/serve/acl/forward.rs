@@ -40,7 +40,9 @@ impl Replica {
             }
             _ => failed(error),
         })?;
-        let key = object.as_ref().map(|it| (it.kind(), it.id.clone()));
+        let key = object
+            .as_ref()
+            .map(|object| (object.kind(), object.id.clone()));
         let enforced = match (key.or(named), &object) {
             (Some(key), _) if is_deletion => self.enforce_deletion(key).await,
             (_, Some(object)) => self.enforce_put(object).await.map(|()| None),
@@ -80,7 +82,7 @@ impl Replica {
         let new_token = object
             .token()
             .filter(|_| !is_stored(&self.raft.shared_state()));
-        let need = new_token.map_or(Need::Everything, |it| Need::Token(it.secret.clone()));
+        let need = new_token.map_or(Need::Everything, |token| Need::Token(token.secret.clone()));
         let has_ended = self.wait_for(need).await;
         self.hold().map_or(Ok(()), Err)?;
         let state = self.raft.shared_state();

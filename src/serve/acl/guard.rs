@@ -61,7 +61,7 @@ struct Cached {
 impl Cached {
     /// What the entry counts towards [`CACHED_RULES_MAX`].
     fn rules(&self) -> usize {
-        let rules = self.grant.sources.iter().map(|it| it.rules.len());
+        let rules = self.grant.sources.iter().map(|source| source.rules.len());
         30 + rules.sum::<usize>()
     }
 }
@@ -75,7 +75,7 @@ impl Cache {
         rights_index: u64,
     ) -> Option<Arc<Authorizer>> {
         let cached = self.by_secret.get_mut(&caller.token);
-        let cached = cached.filter(|it| it.grant == *grant)?;
+        let cached = cached.filter(|entry| entry.grant == *grant)?;
         cached.rights_index = rights_index;
         Some(Arc::clone(&cached.authorizer))
     }
@@ -86,8 +86,8 @@ impl Cache {
         if self.rules > CACHED_RULES_MAX {
             *self = Self::default();
         } else if self.by_secret.len() > self.kept * 2 + 16 {
-            self.by_secret.retain(|secret, it| {
-                it.rights_index >= cached.rights_index || secret.as_ref().is_none_or(&is_stored)
+            self.by_secret.retain(|secret, entry| {
+                entry.rights_index >= cached.rights_index || secret.as_ref().is_none_or(&is_stored)
             });
             self.kept = self.by_secret.len();
             self.rules = self.by_secret.values().map(Cached::rules).sum();
@@ -166,7 +166,8 @@ impl Guard {
     fn is_in_doubt(&self) -> bool {
         let recorded = || self.raft.shared_state().acls().default_policy();
         !self.agreement.is_settled()
-            && recorded().is_some_and(|it| it == DefaultPolicy::Deny || !self.config.enabled)
+            && recorded()
+                .is_some_and(|policy| policy == DefaultPolicy::Deny || !self.config.enabled)
     }
 
     pub(crate) fn is_initial_management(&self, caller: &ApiCaller) -> bool {
@@ -187,7 +188,7 @@ impl Guard {
             )));
         };
         let mut of_servers = self.config.server_tokens.iter();
-        if caller.token.is_some() && of_servers.any(|it| *it == *caller.secret()) {
+        if caller.token.is_some() && of_servers.any(|secret| *secret == *caller.secret()) {
             return Ok(Grant::of_server(default));
         }
         if let Some(pass) = Pass::of(caller) {
@@ -244,7 +245,7 @@ impl Guard {
             return self.grant(caller, &state);
         };
         let token = state.acls().get(Kind::Token, accessor);
-        let token = token.filter(|it| !it.is_expired(self.now_ms()));
+        let token = token.filter(|token| !token.is_expired(self.now_ms()));
         let token = token.ok_or_else(not_found)?;
         Ok(state.acls().grant(token, &self.datacenter, default))
     }
@@ -296,8 +297,8 @@ impl Guard {
         let stored = caller
             .token
             .as_ref()
-            .and_then(|it| state.acls().by_secret(it.expose()));
-        let is_copied = |it: &Object| it.is_global() && it.id != ANONYMOUS_ID;
+            .and_then(|secret| state.acls().by_secret(secret.expose()));
+        let is_copied = |token: &Object| token.is_global() && token.id != ANONYMOUS_ID;
         state.acls().is_copy() && stored.is_some_and(is_copied)
     }
 
@@ -331,8 +332,8 @@ impl Guard {
         let cached = {
             let cache = lock(&self.cache);
             let cached = cache.by_secret.get(&caller.token);
-            let current = cached.filter(|it| it.rights_index == rights_index);
-            current.map(|it| Arc::clone(&it.authorizer))
+            let current = cached.filter(|entry| entry.rights_index == rights_index);
+            current.map(|entry| Arc::clone(&entry.authorizer))
         };
         let authorizer = match cached {
             Some(cached) => cached,
@@ -360,7 +361,7 @@ impl Guard {
                 authorizer: Arc::clone(&authorizer),
             };
             let state = self.raft.shared_state();
-            let is_stored = |it: &Secret| state.acls().by_secret(it.expose()).is_some();
+            let is_stored = |secret: &Secret| state.acls().by_secret(secret.expose()).is_some();
             lock(&self.cache).insert(caller, cached, is_stored);
         }
         authorizer
@@ -407,7 +408,7 @@ impl Guard {
             origin: caller.origin.clone(),
             ..ApiCaller::with_token(token)
         };
-        let Some(local) = stored.filter(|it| !it.is_global()) else {
+        let Some(local) = stored.filter(|token| !token.is_global()) else {
             return with_token(caller.secret());
         };
         if !is_of_enrolled_node(local, &state) || !takes_pass() {
@@ -421,7 +422,7 @@ impl Guard {
                 .iter_mut()
                 .chain(&mut links.nodes)
                 .chain(&mut links.templates);
-            identities.for_each(|it| it.datacenters.clear());
+            identities.for_each(|identity| identity.datacenters.clear());
         }
         let grant = state.acls().grant(&token, name, DefaultPolicy::Deny);
         ApiCaller {
@@ -608,9 +609,9 @@ fn is_of_enrolled_node(token: &Object, state: &State) -> bool {
         .into_iter()
         .flat_map(crate::acl::Links::identities);
     let mut records = identities
-        .filter(|it| it.template == template::NODE)
-        .filter_map(|it| state.enrolment().record(&it.name));
-    records.any(|it| !it.is_revoked && it.accessor.as_ref() == Some(&token.id))
+        .filter(|identity| identity.template == template::NODE)
+        .filter_map(|identity| state.enrolment().record(&identity.name));
+    records.any(|record| !record.is_revoked && record.accessor.as_ref() == Some(&token.id))
 }
 
 fn not_found() -> NodeError {
@@ -670,7 +671,7 @@ mod tests {
                 authorizer: Authorizer::unrestricted(),
             };
             let caller = ApiCaller::with_token(&n.to_string());
-            cache.insert(&caller, cached, |it| it.expose() == "0");
+            cache.insert(&caller, cached, |secret| secret.expose() == "0");
             assert!(cache.by_secret.len() < 20);
         }
         assert!(cache.by_secret.contains_key(&Some("0".into())));

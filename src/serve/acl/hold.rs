@@ -31,7 +31,7 @@ impl Replica {
         if let (Some(_), Some((of, before))) = (source, &lock(&self.progress).dispute)
             && *of == cluster
         {
-            dispute.lost.retain(|it| before.lost.contains(it));
+            dispute.lost.retain(|object| before.lost.contains(object));
         }
         if dispute.count() == 0 {
             let index = self.status().index;
@@ -85,7 +85,7 @@ impl Replica {
             ),
         ];
         let name = |(kind, id): &Key| format!("{} {id}", kind.as_str());
-        let effects = effects.iter().filter(|it| !it.1.is_empty());
+        let effects = effects.iter().filter(|effect| !effect.1.is_empty());
         let effects: Vec<String> = effects
             .map(|(effect, keys)| format!("{effect} {}", short_list(keys.iter().map(name))))
             .collect();

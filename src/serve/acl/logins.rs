@@ -104,7 +104,7 @@ impl Logins {
         let mut verifiers = lock(&self.verifiers);
         verifiers.retain(|name, (index, _)| {
             acls.get(Kind::AuthMethod, name)
-                .is_some_and(|it| it.modify_index == *index)
+                .is_some_and(|method| method.modify_index == *index)
         });
         if let Some((_, verifier)) = verifiers.get(&object.id) {
             return Ok(Arc::clone(verifier));

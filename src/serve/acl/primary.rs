@@ -101,7 +101,8 @@ impl Replica {
     /// The part of the wanted scope that the pull's token allows.
     fn allowed(&self, pull: &Pull) -> Scope {
         let caller = pull.token.as_ref().map(Secret::expose);
-        let rights = caller.and_then(|it| self.guard.authorizer(&ApiCaller::with_token(it)).ok());
+        let rights =
+            caller.and_then(|secret| self.guard.authorizer(&ApiCaller::with_token(secret)).ok());
         let allows = |level| {
             let rights = rights.as_deref();
             rights.is_some_and(|authorizer| authorizer.allows(Resource::Acl, level, ""))

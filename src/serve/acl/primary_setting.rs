@@ -40,7 +40,8 @@ impl AclAdmin {
         if is_alone && !is_new {
             return Ok(());
         }
-        let is_change = |it: &Primary| recorded != Some(it) && !(is_alone && *it == own);
+        let is_change =
+            |setting: &Primary| recorded != Some(setting) && !(is_alone && *setting == own);
         if let Some(agreed) = self.setting_of_majority().await.filter(is_change) {
             self.write(Change::SetPrimary(agreed.clone())).await?;
             let datacenter = agreed.describe(&self.guard.datacenter);

@@ -147,21 +147,21 @@ impl Replica {
     fn unknown(&self, caller: &ApiCaller, request: Option<&Request>) -> Vec<Secret> {
         if self.primary().is_none()
             || !self.leads()
-            || request.is_some_and(|it| is_open(caller, it))
+            || request.is_some_and(|request| is_open(caller, request))
         {
             return Vec::new();
         }
         let state = self.raft.shared_state();
         let of_query = match request {
-            Some(Request::Select(it)) => it.selection.executes(),
+            Some(Request::Select(select)) => select.selection.executes(),
             _ => None,
         };
         let of_query = of_query.and_then(|name| state.token_of_query(name));
         let own = caller.token.iter().filter(|_| !Pass::is_shown_by(caller));
         let all = own.chain(&of_query);
         let of_servers = &self.guard.config.server_tokens;
-        let unknown = all.filter(|it| {
-            let secret = it.expose();
+        let unknown = all.filter(|token| {
+            let secret = token.expose();
             state.acls().by_secret(secret).is_none() && of_servers.iter().all(|own| *own != *secret)
         });
         let is_asked = self.followed(&state).is_some();
@@ -257,12 +257,15 @@ impl Replica {
             .into_iter()
             .chain([&*self.guard.datacenter]);
         let link = self.link.get();
-        link.is_some_and(|link| both.all(|it| link.all_run(upgrade::V0_5, it)))
+        link.is_some_and(|link| both.all(|datacenter| link.all_run(upgrade::V0_5, datacenter)))
     }
 
     /// The names of the other datacenters.
     pub(crate) fn linked(&self) -> Vec<String> {
-        self.link.get().map(|it| it.linked()).unwrap_or_default()
+        self.link
+            .get()
+            .map(|link| link.linked())
+            .unwrap_or_default()
     }
 
     /// Whether all servers that could get a token know that a digest is not its secret.
@@ -270,7 +273,7 @@ impl Replica {
         let runs = |name: &String| {
             self.link
                 .get()
-                .is_some_and(|it| it.all_run(upgrade::V0_5, name))
+                .is_some_and(|link| link.all_run(upgrade::V0_5, name))
         };
         self.writes.cluster_version() >= upgrade::V0_5 && self.linked().iter().all(runs)
     }
@@ -292,7 +295,10 @@ impl Replica {
         let progress = lock(&self.progress);
         ReplicationStatus {
             primary: self.primary().map(String::from),
-            held: progress.dispute.as_ref().map(|it| (it.0, it.1.count())),
+            held: progress
+                .dispute
+                .as_ref()
+                .map(|held| (held.0, held.1.count())),
             ..progress.status.clone()
         }
     }
@@ -353,9 +359,9 @@ impl Replica {
 
     fn failure_warning(&self, primary: &str) -> Option<Warning> {
         let since = lock(&self.progress).failing_since;
-        since.filter(|it| it.elapsed() >= GRACE)?;
+        since.filter(|since| since.elapsed() >= GRACE)?;
         let linked = self.linked();
-        let remedy = if linked.is_empty() || linked.iter().any(|it| it == primary) {
+        let remedy = if linked.is_empty() || linked.iter().any(|name| name == primary) {
             "If this datacenter shall manage its own ACLs, remove `primary_datacenter` on its servers."
                 .to_owned()
         } else {
@@ -479,7 +485,11 @@ impl Replica {
             ..Pull::default()
         };
         let offer = self.objects(&pull).await?;
-        if self.status().held.is_some_and(|it| it.0 == offer.cluster) {
+        if self
+            .status()
+            .held
+            .is_some_and(|held| held.0 == offer.cluster)
+        {
             return Ok(Some(false));
         }
         let _turn = self.turn.lock().await;
@@ -508,7 +518,7 @@ impl Replica {
             scope,
             token,
             // The copy is then confirmed well before it is too old.
-            wait: self.guard.copy_ttl().map_or(WAIT, |it| WAIT.min(it / 3)),
+            wait: self.guard.copy_ttl().map_or(WAIT, |ttl| WAIT.min(ttl / 3)),
             ..Pull::default()
         };
         let copied = self.copy(&mut pull, secrets, accepted).await;

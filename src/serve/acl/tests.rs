@@ -114,7 +114,7 @@ impl Cluster {
     async fn callers(&self, needs: &str) -> Vec<(String, bool)> {
         let needed: Vec<Rule> = needs
             .split(", ")
-            .filter(|it| !it.is_empty())
+            .filter(|text| !text.is_empty())
             .map(rule)
             .collect();
         let mut callers = vec![(String::new(), needed.is_empty())];
@@ -131,7 +131,7 @@ impl Cluster {
             let others = Resource::ALL.map(|resource| Rule::new(resource, "", Level::Write));
             let others = others
                 .into_iter()
-                .filter(|it| it.resource != weaker.resource || it.resource.is_named());
+                .filter(|other| other.resource != weaker.resource || other.resource.is_named());
             callers.push((self.token(others.chain([weaker.clone()])).await, false));
         }
         callers.push((self.token(needed).await, true));
@@ -195,7 +195,7 @@ async fn every_route_needs_exactly_its_permission() {
     }
     let is_special = |path: &str| {
         path.strip_prefix("/v1/acl/")
-            .is_some_and(|it| WITHOUT_RULES.contains(&it))
+            .is_some_and(|route| WITHOUT_RULES.contains(&route))
     };
     let untried = routes().filter(|route| !is_special(route.1) && !tried.contains(route));
     assert_eq!(untried.collect::<Vec<_>>(), [], "add these to routes.txt");
@@ -387,7 +387,8 @@ async fn every_request_of_the_server_port_needs_exactly_its_permission() {
                 ..ApiCaller::with_token(&token)
             };
             let text = cluster.call(&caller, request.clone()).await;
-            let has_passed = marker.map_or_else(|| !text.contains(DENIED), |it| text.contains(it));
+            let has_passed =
+                marker.map_or_else(|| !text.contains(DENIED), |marker| text.contains(marker));
             assert_eq!(
                 has_passed, is_allowed,
                 "{request:?}, token {token:?}: {text}"

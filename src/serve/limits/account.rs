@@ -140,8 +140,8 @@ impl Local {
 
 fn is_blocking(request: &Request) -> bool {
     match request {
-        Request::Select(it) => it.min_index.is_some(),
-        Request::Read(it) => it.min_index.is_some(),
+        Request::Select(select) => select.min_index.is_some(),
+        Request::Read(read) => read.min_index.is_some(),
         _ => false,
     }
 }

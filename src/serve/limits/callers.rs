@@ -76,7 +76,7 @@ impl Callers {
         periods.advance();
         if periods.current.len() >= CALLERS_MAX {
             let mut all: Vec<_> = std::mem::take(&mut periods.current).into_iter().collect();
-            all.sort_unstable_by_key(|(_, it)| it.rank());
+            all.sort_unstable_by_key(|(_, caller)| caller.rank());
             periods
                 .current
                 .extend(all.into_iter().take(CALLERS_MAX / 2));
@@ -99,7 +99,7 @@ impl Callers {
         [node, all].map(|node| {
             let (key, mut sum) = (self.hasher.hash_one((accessor, node)), Caller::default());
             for period in [&periods.current, &periods.previous] {
-                period.get(&key).inspect(|it| sum.add(it));
+                period.get(&key).inspect(|caller| sum.add(caller));
             }
             sum.bytes_written >= heavy_bytes(quota) || sum.refused >= BUSY_REFUSALS
         })
@@ -113,7 +113,7 @@ impl Callers {
             .current
             .values()
             .chain(periods.previous.values())
-            .filter(|it| !it.node.is_empty())
+            .filter(|caller| !caller.node.is_empty())
             .cloned()
             .collect()
     }
@@ -165,7 +165,7 @@ mod tests {
         for (accessor, node) in [("a", "web1"), ("a", "web2"), ("", "web1"), ("", "web2")] {
             callers.count(accessor, node, &write);
         }
-        let are_busy = ["a", "b", ""].map(|it| callers.is_busy([it, "web1"], 0));
+        let are_busy = ["a", "b", ""].map(|accessor| callers.is_busy([accessor, "web1"], 0));
         assert_eq!(are_busy, [[false, true], [false; 2], [false; 2]]);
         assert_eq!(callers.all().len(), 4);
     }

@@ -49,10 +49,13 @@ impl Filling {
         };
         let freed = local.raft.freed();
         self.observe(&mut shares, &freed, quota);
-        let is_full = |it: &&Share| it.bytes > it.limit / 4 * 3;
-        let is_large = |it: &Share| it.bytes > total / 8;
-        let full = shares.iter().filter(is_full).min_by_key(|it| !is_large(it));
-        let warning = full.map(|it| nearly_full(*it, local));
+        let is_full = |share: &&Share| share.bytes > share.limit / 4 * 3;
+        let is_large = |share: &Share| share.bytes > total / 8;
+        let full = shares
+            .iter()
+            .filter(is_full)
+            .min_by_key(|share| !is_large(share));
+        let warning = full.map(|share| nearly_full(*share, local));
         warnings.set(WarningCode::StateNearlyFull, warning);
         if full.is_none() {
             self.quiet_polls = 0;
@@ -62,14 +65,17 @@ impl Filling {
         {
             self.remember(report.additions, freed);
             // A part that grows takes room from the others, so it need not be the one that is full.
-            let mut causes = shares
-                .iter()
-                .filter(|it| is_large(it) || (is_full(it) && it.bytes > heavy_bytes(quota) / 2));
+            let mut causes = shares.iter().filter(|share| {
+                is_large(share) || (is_full(share) && share.bytes > heavy_bytes(quota) / 2)
+            });
             // Otherwise the advice would be to delete keys that have not filled the state.
-            let largest = shares.iter().max_by_key(|it| it.bytes).map(|it| it.part);
+            let largest = shares
+                .iter()
+                .max_by_key(|share| share.bytes)
+                .map(|share| share.part);
             let prefixes = (largest == Some(Part::Keys)).then_some(report.prefixes);
             let prefixes = prefixes.unwrap_or_default();
-            let warning = causes.find_map(|it| filled_by(it, &self.additions.0, &prefixes));
+            let warning = causes.find_map(|share| filled_by(share, &self.additions.0, &prefixes));
             warnings.set(WarningCode::StateFilledBy, warning);
         }
     }
@@ -89,15 +95,15 @@ impl Filling {
             }
         }
         self.quiet_polls += 1;
-        shares.sort_by_key(|it| Reverse((self.trends[it.part].grown_at, it.bytes)));
+        shares.sort_by_key(|share| Reverse((self.trends[share.part].grown_at, share.bytes)));
     }
 
     fn remember(&mut self, mut additions: Vec<Addition>, freed: ByPart<usize>) {
         let (known, freed_then) = std::mem::take(&mut self.additions);
-        additions.extend(known.into_iter().map(|it| {
-            let since = freed[it.part].saturating_sub(freed_then[it.part]);
-            let bytes = it.bytes.saturating_sub(since);
-            Addition { bytes, ..it }
+        additions.extend(known.into_iter().map(|addition| {
+            let since = freed[addition.part].saturating_sub(freed_then[addition.part]);
+            let bytes = addition.bytes.saturating_sub(since);
+            Addition { bytes, ..addition }
         }));
         self.additions = (largest(additions, REMEMBERED_MAX, usize::max), freed);
     }
@@ -105,7 +111,7 @@ impl Filling {
 
 fn nearly_full(full: Share, local: &Local) -> Warning {
     let cause = (local.state().limits().lowered_for())
-        .map(|it| format!(", because the server {} has little memory", it.name))
+        .map(|server| format!(", because the server {} has little memory", server.name))
         .unwrap_or_default();
     // The limit moves with the other parts. Rounding keeps the warning from being logged each time.
     let unit = if full.limit < 16 << 20 {
@@ -131,19 +137,21 @@ fn nearly_full(full: Share, local: &Local) -> Warning {
 
 /// Names only what accounts for much of the part, because anything less may well be innocent.
 fn filled_by(share: &Share, additions: &[Addition], prefixes: &[Prefix]) -> Option<Warning> {
-    let tenths = |it: &Addition| (it.bytes * 10 / share.bytes.max(1)).min(10);
-    let of_part = additions.iter().filter(|it| it.part == share.part);
+    let tenths = |addition: &Addition| (addition.bytes * 10 / share.bytes.max(1)).min(10);
+    let of_part = additions
+        .iter()
+        .filter(|addition| addition.part == share.part);
     let mut named: Vec<_> = of_part
-        .filter(|it| tenths(it) > 0)
+        .filter(|addition| tenths(addition) > 0)
         .take(NAMED_MAX)
         .collect();
-    if named.iter().map(|it| it.bytes).sum::<usize>() < share.bytes / 3 {
+    if named.iter().map(|addition| addition.bytes).sum::<usize>() < share.bytes / 3 {
         named.clear();
     }
-    let additions = named.into_iter().map(|it| {
-        let (percent, part) = (tenths(it) * 10, share.part.as_str());
+    let additions = named.into_iter().map(|addition| {
+        let (percent, part) = (tenths(addition) * 10, share.part.as_str());
         let added = format!("has added at least {percent} % of the {part}");
-        match (it.accessor.as_str(), &it.node) {
+        match (addition.accessor.as_str(), &addition.node) {
             (token, node) if is_shared(token) => format!("the node {node} {added}"),
             (token, node) => {
                 format!("the token {token} {added}, most of all through the node {node}")
@@ -151,16 +159,16 @@ fn filled_by(share: &Share, additions: &[Addition], prefixes: &[Prefix]) -> Opti
         }
     });
     // Keys without a common folder leave an innocent prefix as the largest.
-    let has_filled = |it: &&Prefix| share.part == Part::Keys && it.bytes > share.bytes / 2;
+    let has_filled = |prefix: &&Prefix| share.part == Part::Keys && prefix.bytes > share.bytes / 2;
     let prefix = prefixes.first().filter(has_filled);
-    let folder = prefix.map(|it| {
-        let name = it.name.escape_debug().to_string();
+    let folder = prefix.map(|prefix| {
+        let name = prefix.name.escape_debug().to_string();
         let is_cut = name.chars().nth(PREFIX_CHARS_MAX).is_some();
         let rest = if is_cut { " (shortened)" } else { "" };
         format!("most of the keys' size is under the prefix {name:.PREFIX_CHARS_MAX$}{rest}")
     });
-    let deletion = prefix.map_or(String::new(), |it| {
-        let slash = it.slash_note().map(|it| format!(" {it}"));
+    let deletion = prefix.map_or(String::new(), |prefix| {
+        let slash = prefix.slash_note().map(|note| format!(" {note}"));
         format!(
             " If nobody needs those keys, `quorate kv delete -recurse PREFIX` deletes them.{}",
             slash.unwrap_or_default()

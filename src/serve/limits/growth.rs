@@ -76,7 +76,8 @@ impl Row {
 
     fn add_recent(&mut self, growth: &Growth) {
         self.age();
-        self.recent = ByPart::new(|it| self.recent[it].saturating_add_signed(growth.bytes[it]));
+        self.recent =
+            ByPart::new(|part| self.recent[part].saturating_add_signed(growth.bytes[part]));
     }
 
     fn recent_in(&mut self, part: Part) -> usize {
@@ -87,15 +88,15 @@ impl Row {
     /// A sender that is heavy in two parts is heavy in all.
     fn is_heavy(&mut self, quota: usize) -> ByPart<bool> {
         self.age();
-        let is_heavy = self.recent.map(|it| it >= heavy_bytes(quota));
+        let is_heavy = self.recent.map(|bytes| bytes >= heavy_bytes(quota));
         let is_runaway = is_heavy.map(usize::from).sum() > 1;
-        is_heavy.map(|it| it || is_runaway)
+        is_heavy.map(|in_part| in_part || is_runaway)
     }
 
     fn age(&mut self) {
         let age = self.period_began.elapsed();
         if age >= PERIOD {
-            let keep = |it| if age < PERIOD * 2 { it / 2 } else { 0 };
+            let keep = |bytes| if age < PERIOD * 2 { bytes / 2 } else { 0 };
             (self.recent, self.period_began) = (self.recent.map(keep), Instant::now());
         }
     }
@@ -121,17 +122,17 @@ impl Additions {
         let ([accessor, node], mut rows) = (sender, lock(&self.rows));
         if rows.len() >= ROWS_MAX - 1 {
             let mut all: Vec<_> = std::mem::take(&mut *rows).into_iter().collect();
-            all.sort_by_key(|(_, it)| Reverse(it.left(&growth.freed).sum() + it.recent.sum()));
+            all.sort_by_key(|(_, row)| Reverse(row.left(&growth.freed).sum() + row.recent.sum()));
             rows.extend(all.into_iter().take(ROWS_MAX / 2));
         }
         let [of_token, of_node] = self.keys(sender);
-        let mut is_top = growth.bytes.map(|it| it > 0);
+        let mut is_top = growth.bytes.map(|bytes| bytes > 0);
         if of_node != of_token {
             let row = rows.entry(of_node).or_insert_with(|| Row::new(""));
             row.add_recent(growth);
             let own = row.recent;
             is_top = ByPart::new(|part| {
-                let top = rows.get(&of_token).map(|it| &*it.node[part]);
+                let top = rows.get(&of_token).map(|row| &*row.node[part]);
                 let top = top.filter(|top| is_top[part] && *top != node);
                 let key = top.map(|top| self.keys([accessor, top])[1]);
                 let top = key.and_then(|key| rows.get_mut(&key));
@@ -140,11 +141,11 @@ impl Additions {
         }
         let row = rows.entry(of_token).or_insert_with(|| Row::new(accessor));
         row.add_recent(growth);
-        for part in Part::ALL.into_iter().filter(|it| is_top[*it]) {
+        for part in Part::ALL.into_iter().filter(|part| is_top[*part]) {
             node.clone_into(&mut row.node[part]);
         }
         let added = |part| usize::try_from(growth.bytes[part]).unwrap_or(0);
-        row.gone_at = ByPart::new(|it| row.gone_at[it].max(growth.freed[it]) + added(it));
+        row.gone_at = ByPart::new(|part| row.gone_at[part].max(growth.freed[part]) + added(part));
     }
 
     /// Keeps a loop heavy while the quota refuses it, although it adds nothing then.
@@ -177,7 +178,7 @@ impl Additions {
         let mut all = Vec::new();
         for row in lock(&self.rows).values() {
             let left = row.left(freed);
-            let parts = Part::ALL.into_iter().filter(|it| left[*it] > 0);
+            let parts = Part::ALL.into_iter().filter(|part| left[*part] > 0);
             all.extend(parts.map(|part| Addition {
                 accessor: row.accessor.clone(),
                 node: row.node[part].clone(),
@@ -195,9 +196,9 @@ pub(super) fn largest(
     count: usize,
     join: fn(usize, usize) -> usize,
 ) -> Vec<Addition> {
-    let key = |it: &Addition| {
-        let node = is_shared(&it.accessor).then(|| it.node.clone());
-        (it.part, it.accessor.clone(), node)
+    let key = |addition: &Addition| {
+        let node = is_shared(&addition.accessor).then(|| addition.node.clone());
+        (addition.part, addition.accessor.clone(), node)
     };
     all.sort_by_cached_key(key);
     all.dedup_by(|next, kept| {
@@ -207,7 +208,7 @@ pub(super) fn largest(
         }
         is_same
     });
-    all.sort_by_key(|it| Reverse(it.bytes));
+    all.sort_by_key(|addition| Reverse(addition.bytes));
     all.truncate(count);
     all
 }
@@ -219,8 +220,8 @@ mod tests {
     /// A change of `bytes` in one part, after which `freed` bytes have been freed there.
     fn growth(part: Part, bytes: isize, freed: usize) -> Growth {
         Growth {
-            bytes: ByPart::new(|it| if it == part { bytes } else { 0 }),
-            freed: ByPart::new(|it| if it == part { freed } else { 0 }),
+            bytes: ByPart::new(|other| if other == part { bytes } else { 0 }),
+            freed: ByPart::new(|other| if other == part { freed } else { 0 }),
         }
     }
 
@@ -241,7 +242,9 @@ mod tests {
         }
         assert!(lock(&additions.rows).len() <= ROWS_MAX);
         let all = additions.all(&growth(Part::Keys, 0, 910).freed);
-        let rows = all.iter().map(|it| (&*it.accessor, &*it.node, it.bytes));
+        let rows = all
+            .iter()
+            .map(|addition| (&*addition.accessor, &*addition.node, addition.bytes));
         assert_eq!(rows.collect::<Vec<_>>(), [("fleet", "web2", 300)]);
     }
 
@@ -251,7 +254,11 @@ mod tests {
         additions.count(["a", "web1"], &growth(Part::Keys, 900, 0));
         additions.count(["a", "web2"], &growth(Part::Sessions, 9, 0));
         let all = additions.all(&ByPart::default());
-        assert!(all.iter().map(|it| &it.node).eq(["web1", "web2"]));
+        assert!(
+            all.iter()
+                .map(|addition| &addition.node)
+                .eq(["web1", "web2"])
+        );
     }
 
     #[test]
@@ -272,7 +279,7 @@ mod tests {
         let heavy = || {
             let writer = additions.standing(sender, 0).writer;
             let parts = Part::ALL.into_iter();
-            parts.filter(|it| writer[*it] != Writer::Modest).count()
+            parts.filter(|part| writer[*part] != Writer::Modest).count()
         };
         let half = heavy_bytes(0).cast_signed() / 2;
         for (node, part, bytes, parts) in [

@@ -24,12 +24,12 @@ const fn is_much_less(memory: usize, usual: usize) -> bool {
 
 /// The memory of the smallest server that has about as much as most voters, or more.
 pub(super) fn usual(servers: &[Server]) -> Option<usize> {
-    let voters = servers.iter().filter(|it| it.is_voter);
-    let mut voters: Vec<_> = voters.filter_map(|it| it.memory).collect();
+    let voters = servers.iter().filter(|server| server.is_voter);
+    let mut voters: Vec<_> = voters.filter_map(|server| server.memory).collect();
     voters.sort_unstable();
     let median = *voters.get(voters.len().checked_sub(1)? / 2)?;
-    let all = servers.iter().filter_map(|it| it.memory);
-    all.filter(|it| !is_much_less(*it, median)).min()
+    let all = servers.iter().filter_map(|server| server.memory);
+    all.filter(|memory| !is_much_less(*memory, median)).min()
 }
 
 /// The small server that the quota should follow for a state of `bytes`, if it follows `now` so far.
@@ -41,16 +41,18 @@ pub(super) fn to_follow(
     let usual = usual(servers).unwrap_or(0);
     let counted = |server: &Server| {
         // It counts while it is down too, because it has to be able to start again.
-        if let Some(now) = now.filter(|it| it.name == server.name)
-            && server
-                .memory
-                .is_none_or(|it| !is_much_less(it, now.memory) && !is_much_less(now.memory, it))
+        if let Some(now) = now.filter(|small| small.name == server.name)
+            && server.memory.is_none_or(|memory| {
+                !is_much_less(memory, now.memory) && !is_much_less(now.memory, memory)
+            })
         {
             return Some(now.clone());
         }
-        let memory = server.memory.filter(|it| is_much_less(*it, usual))?;
+        let memory = server
+            .memory
+            .filter(|memory| is_much_less(*memory, usual))?;
         let stops_nobody = bytes <= memory / MEMORY_PER_QUOTA / 2
-            || now.is_some_and(|it| !is_much_less(memory, it.memory));
+            || now.is_some_and(|small| !is_much_less(memory, small.memory));
         let name = server.name.clone();
         stops_nobody.then_some(SmallServer { memory, name })
     };
@@ -66,7 +68,7 @@ mod tests {
         let server = |(n, memory): (usize, &usize)| Server {
             name: n.to_string(),
             is_voter: true,
-            memory: Some(*memory).filter(|it| *it > 0),
+            memory: Some(*memory).filter(|bytes| *bytes > 0),
         };
         memories.iter().enumerate().map(server).collect()
     }
@@ -98,7 +100,11 @@ mod tests {
             ([4_000, 790, 4_000], counted, 200, Some(790)),
         ] {
             let found = to_follow(&voters(&memories), now, bytes);
-            assert_eq!(found.map(|it| it.memory), wanted, "{memories:?}, {bytes}");
+            assert_eq!(
+                found.map(|server| server.memory),
+                wanted,
+                "{memories:?}, {bytes}"
+            );
         }
     }
 }

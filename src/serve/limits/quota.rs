@@ -56,7 +56,7 @@ impl InFlight {
     /// Changes each number by that of `own`.
     fn change(&mut self, own: &Self, by: fn(usize, usize) -> usize) {
         self.bytes = by(self.bytes, own.bytes);
-        self.beyond = ByPart::new(|it| by(self.beyond[it], own.beyond[it]));
+        self.beyond = ByPart::new(|part| by(self.beyond[part], own.beyond[part]));
     }
 }
 
@@ -84,7 +84,10 @@ impl Quota {
     /// The quota in bytes.
     pub(crate) fn of(&self, state: &State) -> usize {
         let (limits, usual) = (state.limits(), self.memory.load(Ordering::Relaxed));
-        let small = limits.small_server.as_ref().map_or(usual, |it| it.memory);
+        let small = limits
+            .small_server
+            .as_ref()
+            .map_or(usual, |server| server.memory);
         let default = usual.min(small) / MEMORY_PER_QUOTA;
         limits.quota.unwrap_or(default)
     }
@@ -135,14 +138,14 @@ impl Quota {
         let judge = move || {
             let after = state.after(&command);
             let (before, sizes) = (state.sizes(), after.sizes());
-            let added = ByPart::new(|it| sizes[it].saturating_sub(before[it]));
-            let grown = Part::ALL.into_iter().filter(|it| added[*it] > 0);
-            let writers = grown.clone().map(|it| sender.writer[it]);
+            let added = ByPart::new(|part| sizes[part].saturating_sub(before[part]));
+            let grown = Part::ALL.into_iter().filter(|part| added[*part] > 0);
+            let writers = grown.clone().map(|part| sender.writer[part]);
             let writer = writers.min().unwrap_or(Writer::Modest);
             let is_urgent = state.is_urgent(&command, &after);
             let writer = if is_urgent { writer.urgent() } else { writer };
             let mut all = lock(&in_flight);
-            let taken = grown.map(|it| sender.recent[it] + all.beyond[it] + added[it]);
+            let taken = grown.map(|part| sender.recent[part] + all.beyond[part] + added[part]);
             let taken = taken.max().filter(|_| !is_urgent).unwrap_or(0);
             let outgrown = |writer, more| state.outgrown(&after, quota, writer, all.bytes + more);
             let has_reserve = after.bytes() + all.bytes <= reserve_end(ceiling, quota, writer);
@@ -179,7 +182,7 @@ impl Quota {
     pub(crate) fn note_copy(&self, state: &State, bytes: isize) {
         let (mut found, quota) = (lock(&self.ceiling), self.of(state));
         let [least, most] =
-            [quota, state.bytes().max(quota)].map(|it| it + quota / RESERVE_DIVISOR);
+            [quota, state.bytes().max(quota)].map(|size| size + quota / RESERVE_DIVISOR);
         found.bytes = found.bytes.saturating_add_signed(bytes).clamp(least, most);
     }
 }
@@ -208,9 +211,9 @@ fn exceeded(full: Share, added: usize, quota: usize, state: &State) -> NodeError
         ""
     };
     let sizes = state.sizes();
-    let largest = Part::ALL.into_iter().max_by_key(|it| sizes[*it]);
-    let beside = largest.filter(|it| *it != full.part).map(|it| {
-        let (part, size) = (it.as_str(), bytes::format(sizes[it]));
+    let largest = Part::ALL.into_iter().max_by_key(|part| sizes[*part]);
+    let beside = largest.filter(|part| *part != full.part).map(|part| {
+        let (part, size) = (part.as_str(), bytes::format(sizes[part]));
         format!(", beside {size} of {part}")
     });
     let beside = beside.unwrap_or_default();

@@ -40,8 +40,12 @@ impl Class {
     /// revocations, the operator's commands, and the agents' own work.
     pub(crate) fn of(request: &Request) -> Option<Self> {
         match request {
-            Request::Select(it) if it.selection.plain_query().is_some_and(is_for_repair) => None,
-            Request::Read(it) if is_for_repair(&it.query) => None,
+            Request::Select(select)
+                if select.selection.plain_query().is_some_and(is_for_repair) =>
+            {
+                None
+            }
+            Request::Read(read) if is_for_repair(&read.query) => None,
             Request::Select(_) | Request::Read(_) => Some(Self::Read),
             Request::Write(
                 Command::EndSession(_)
@@ -88,9 +92,11 @@ pub(crate) struct Work {
 impl Work {
     pub(crate) fn of(request: &Request, state: &State) -> Self {
         let purpose = match request {
-            Request::Select(it) => return Self::of_read(&it.selection.query(), state),
-            Request::Read(it) => return Self::of_read(&it.query, state),
-            Request::Write(Command::Register(all)) if all.iter().all(|it| it.service.is_none()) => {
+            Request::Select(select) => return Self::of_read(&select.selection.query(), state),
+            Request::Read(read) => return Self::of_read(&read.query, state),
+            Request::Write(Command::Register(all))
+                if all.iter().all(|entry| entry.service.is_none()) =>
+            {
                 Purpose::Health
             }
             Request::Write(Command::Deregister(_)) => Purpose::Removal,
@@ -116,7 +122,9 @@ impl Work {
             _ => Purpose::Other,
         };
         let service = match query {
-            Query::Instances { service } => service.as_deref().filter(|it| state.has_service(it)),
+            Query::Instances { service } => {
+                service.as_deref().filter(|name| state.has_service(name))
+            }
             _ => None,
         };
         let service = service.map(str::to_lowercase);
@@ -194,7 +202,7 @@ impl Limiter {
         let is_limited = !limits.rates.is_empty() && work.purpose != Purpose::Removal;
         for (subject, name) in [(Subject::Token, token), (Subject::Node, node)]
             .into_iter()
-            .filter(|it| is_limited && !it.1.is_empty())
+            .filter(|pair| is_limited && !pair.1.is_empty())
         {
             let rates = limits.rates_of(subject, name).unwrap_or_default();
             let Some(rate) = (if class == Class::Read {
@@ -394,7 +402,7 @@ mod tests {
         });
         let count = |token, class| admitted(&limiter, &limits, token, class);
         assert_eq!(
-            ["a", "b", "large"].map(|it| count(it, Class::Write)),
+            ["a", "b", "large"].map(|token| count(token, Class::Write)),
             [10, 10, 50]
         );
         assert_eq!(

@@ -64,10 +64,14 @@ impl Local {
         }
         let servers = self.other_servers();
         let (own, peers) = (self.gossip.own().node_id, self.raft.status().peers);
-        let is_asked = |id| id == own || servers.iter().any(|it| it.node_id == id);
-        let failed = peers.into_iter().filter(|it| !is_asked(it.peer.node_id));
-        report.silent_servers.extend(failed.map(|it| it.peer.name));
-        let answers = join_all(servers.iter().map(|it| self.report_of(it))).await;
+        let is_asked = |id| id == own || servers.iter().any(|server| server.node_id == id);
+        let failed = peers
+            .into_iter()
+            .filter(|server| !is_asked(server.peer.node_id));
+        report
+            .silent_servers
+            .extend(failed.map(|server| server.peer.name));
+        let answers = join_all(servers.iter().map(|server| self.report_of(server))).await;
         for (server, answer) in servers.iter().zip(answers) {
             let Some(theirs) = answer else {
                 report.silent_servers.push(server.name.to_string());
@@ -139,9 +143,9 @@ impl Local {
             }
             Subject::Node => state.has_node(name),
         };
-        let has_called = |it: &Caller| match subject {
-            Subject::Token => it.accessor.eq_ignore_ascii_case(name),
-            Subject::Node => it.node.eq_ignore_ascii_case(name),
+        let has_called = |caller: &Caller| match subject {
+            Subject::Token => caller.accessor.eq_ignore_ascii_case(name),
+            Subject::Node => caller.node.eq_ignore_ascii_case(name),
         };
         let has_rate = state
             .limits()
@@ -153,7 +157,7 @@ impl Local {
     pub(super) fn other_servers(&self) -> Vec<Arc<Announcement>> {
         let members = self.gossip.servers();
         let others = other_servers(&members, self.gossip.own().node_id);
-        others.map(|it| Arc::clone(&it.says)).collect()
+        others.map(|member| Arc::clone(&member.says)).collect()
     }
 
     pub(super) async fn report_of(&self, server: &Announcement) -> Option<Report> {

@@ -64,10 +64,10 @@ type Reports = BTreeMap<NodeId, (u64, Report)>;
 /// Asks each server of the raft configuration once per start.
 async fn ask_servers(local: &Local, known: &mut Reports) {
     let peers = local.raft.status().peers;
-    let is_peer = |id: &_| peers.iter().any(|it| it.peer.node_id == *id);
+    let is_peer = |id: &_| peers.iter().any(|server| server.peer.node_id == *id);
     known.retain(|id, _| is_peer(id));
     for server in local.other_servers() {
-        let asked = known.get(&server.node_id).map(|it| it.0);
+        let asked = known.get(&server.node_id).map(|answer| answer.0);
         if is_peer(&server.node_id)
             && asked != Some(server.generation)
             && let Some(report) = local.report_of(&server).await
@@ -86,10 +86,10 @@ async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
         Some((_, report)) => Some(report.memory),
         None => (id == own).then_some(quota.own_memory),
     };
-    let servers = peers.iter().map(|it| memory::Server {
-        name: it.peer.name.clone(),
-        is_voter: it.is_voter,
-        memory: memory_of(it.peer.node_id),
+    let servers = peers.iter().map(|server| memory::Server {
+        name: server.peer.name.clone(),
+        is_voter: server.is_voter,
+        memory: memory_of(server.peer.node_id),
     });
     let servers: Vec<_> = servers.collect();
     let usual = memory::usual(&servers).unwrap_or(quota.own_memory);
@@ -97,8 +97,8 @@ async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
 
     let now = local.state().limits().small_server.as_deref().cloned();
     let wanted = memory::to_follow(&servers, now.as_ref(), bytes);
-    let answered = servers.into_iter().filter_map(|it| {
-        let (memory, name) = (it.memory?, it.name);
+    let answered = servers.into_iter().filter_map(|server| {
+        let (memory, name) = (server.memory?, server.name);
         Some(SmallServer { memory, name })
     });
     *lock(&quota.smallest) = answered.chain(now.clone()).min();
@@ -133,7 +133,7 @@ fn audit_trouble(local: &Local, others: &Reports) -> Option<Warning> {
     }
     let name = &others
         .values()
-        .find(|it| !it.1.is_audited)?
+        .find(|answer| !answer.1.is_audited)?
         .1
         .smallest_server;
     Some(Warning::new(

@@ -275,11 +275,11 @@ async fn each_ttl_limits_how_long_a_client_caches_a_token() {
     ];
     for (n, (zero, status)) in (2..).zip(settings) {
         let ttls = ["token_ttl", "policy_ttl", "role_ttl"];
-        let ttls = ttls.map(|it| format!("{it} = \"{}h\"", u8::from(it != zero)));
+        let ttls = ttls.map(|setting| format!("{setting} = \"{}h\"", u8::from(setting != zero)));
         let client = client(&world, n, &[&acl("deny", &ttls.join(" "))]).await;
         let links = json!({"Roles": [{"Name": "ops"}]});
         let token = send(&server, ROOT, "PUT", "acl/token", &links).await.json();
-        let [secret, id] = ["SecretID", "AccessorID"].map(|it| token[it].as_str().unwrap());
+        let [secret, id] = ["SecretID", "AccessorID"].map(|field| token[field].as_str().unwrap());
         get(&client, secret, "agent/self").await.json();
         let path = format!("acl/token/{id}");
         send(&server, ROOT, "DELETE", &path, &json!(null))

@@ -37,7 +37,9 @@ async fn status(agent: &Agent, is_wanted: impl Fn(&Value) -> bool) -> Value {
 }
 
 fn has_copied(status: &Value) -> bool {
-    status["LastSuccess"].as_str().is_some_and(|it| it > "1")
+    status["LastSuccess"]
+        .as_str()
+        .is_some_and(|time| time > "1")
 }
 
 async fn write(agent: &Agent, token: &str, path: &str) -> u16 {
@@ -188,7 +190,7 @@ async fn edit_during_a_hold_is_in_force_or_names_the_hold() {
     let newer = put(&secondary, "acl/token", newer).await;
     rebuild(&world, &mut primary, &secondary).await;
     snapshot(&world, &primary, "restore").await;
-    status(&secondary, |it| it["Held"]["Objects"] == 1).await;
+    status(&secondary, |report| report["Held"]["Objects"] == 1).await;
     warns(&primary, "acl-replication-held").await;
 
     let refused = send(&secondary, ROOT, "PUT", "acl/token", &json!({})).await;
@@ -204,7 +206,7 @@ async fn edit_during_a_hold_is_in_force_or_names_the_hold() {
     let deleted = send(&secondary, ROOT, "DELETE", &path, &json!({})).await;
     assert_eq!(deleted.status, 200, "{}", deleted.text);
     assert_eq!(write(&secondary, secret, "a").await, 403);
-    status(&secondary, |it| !it["Held"].is_object()).await;
+    status(&secondary, |report| !report["Held"].is_object()).await;
     eventually("the primary no longer warns", || async {
         let why = get(&primary, ROOT, "agent/why").await;
         (!why.text.contains("acl-replication-held")).then_some(())
@@ -365,10 +367,10 @@ async fn restored_secondary_revives_no_token_and_loses_none_to_an_empty_primary(
     assert_eq!(write(&secondary, &token.secret, "a").await, 403);
 
     rebuild(&world, &mut primary, &secondary).await;
-    status(&secondary, |it| it["Held"].is_object()).await;
+    status(&secondary, |report| report["Held"].is_object()).await;
     output(&secondary, ROOT, "acl|replication|accept").await;
     snapshot(&world, &secondary, "restore|-acls").await;
-    status(&secondary, |it| it["Held"].is_object()).await;
+    status(&secondary, |report| report["Held"].is_object()).await;
     assert_eq!(write(&secondary, &token.secret, "a").await, 200);
 }
 
@@ -387,7 +389,7 @@ async fn empty_primary_deletes_nothing_until_it_is_accepted() {
     assert!(early.stderr.contains("not held"), "{early:?}");
 
     rebuild(&world, &mut primary, &secondary).await;
-    let held = status(&secondary, |it| it["Held"].is_object()).await;
+    let held = status(&secondary, |report| report["Held"].is_object()).await;
     assert_eq!(held["Held"]["Objects"], 3, "a policy and two tokens");
     warns(&secondary, "acl-replication-held").await;
     assert_eq!(write(&secondary, &old.secret, "a").await, 200);
@@ -408,7 +410,7 @@ async fn own_acls_work_as_before_until_the_operator_gives_them_up() {
     second = server(&world, 2, &[PRIMARY, COPIES_ALL]).await;
     let without_primary = Token::create(&second, "key_prefix * write").await;
     let mut primary = server(&world, 1, &[]).await;
-    status(&second, |it| it["Held"].is_object()).await;
+    status(&second, |report| report["Held"].is_object()).await;
     let while_held = Token::create(&second, "key_prefix * write").await;
     for token in [&own, &without_primary, &while_held] {
         assert_eq!(write(&second, &token.secret, "a").await, 200);
@@ -483,7 +485,10 @@ async fn one_secret_file_serves_a_primary_and_a_secondary_that_enrols_alone() {
     assert_eq!(write(&client, root, "a").await, 200);
     let listed = get(&secondary, root, "acl/tokens").await.json();
     let mut listed = listed.as_array().unwrap().iter();
-    assert!(listed.any(|it| it["Local"] == true), "that of the client");
+    assert!(
+        listed.any(|token| token["Local"] == true),
+        "that of the client"
+    );
 }
 
 #[tokio::test]
@@ -513,7 +518,11 @@ async fn rate_of_another_datacenter_limits_each_enrolled_node_and_denies_no_name
     let [greedy, modest] = [3, 4].map(|n| world.agent(n, &[&token, &world.list([1])[0]]));
     let code = async |at: &Agent| Some(dns::ask(at.addr(), "q.query.consul.").await?.response_code);
     for client in [&greedy, &modest] {
-        let resolves = async || code(client).await.filter(|it| *it == ResponseCode::NoError);
+        let resolves = async || {
+            code(client)
+                .await
+                .filter(|code| *code == ResponseCode::NoError)
+        };
         eventually("the query fails over", resolves).await;
     }
 
@@ -526,7 +535,7 @@ async fn rate_of_another_datacenter_limits_each_enrolled_node_and_denies_no_name
     let refused = async || {
         code(&greedy)
             .await
-            .filter(|it| *it != ResponseCode::NoError)
+            .filter(|code| *code != ResponseCode::NoError)
     };
     assert_eq!(
         eventually("the rate is used up", refused).await,

@@ -36,7 +36,7 @@ async fn what_reaches_beyond_a_client_is_refused_unless_a_server_allows_it() {
         requests.map(async move |(method, path)| {
             let reply = send(client, secret, method, path, &Value::Null).await;
             let causes = ["No cluster leader", "No known Consul servers", "rpc error"];
-            let has_cause = causes.iter().any(|it| reply.text.contains(it));
+            let has_cause = causes.iter().any(|cause| reply.text.contains(cause));
             assert!(reply.status == 500 && has_cause, "{path}: {reply:?}");
         })
     });
@@ -253,7 +253,7 @@ async fn local_alias_check_sees_only_what_its_token_may_read() {
             .json();
         let shown = eventually("the alias has a result", || async {
             let checks = get(&server, &token.secret, "agent/checks").await.json();
-            Some(checks[name]["Output"].as_str()?.to_owned()).filter(|it| !it.is_empty())
+            Some(checks[name]["Output"].as_str()?.to_owned()).filter(|output| !output.is_empty())
         })
         .await;
         assert!(shown.starts_with(output), "{shown}");

@@ -11,7 +11,9 @@ async fn run(at: &Agent, words: &[&str]) -> String {
     ];
     let output = quorate_with(
         words,
-        variables.map(|(name, it)| (name.to_owned(), it)).into(),
+        variables
+            .map(|(name, value)| (name.to_owned(), value))
+            .into(),
     )
     .await;
     assert_eq!(output.code, Some(0), "{output:?}");
@@ -45,7 +47,7 @@ pub(super) async fn warning(at: &Agent, token: &str, code: &str) -> Option<Strin
     let why = get(at, token, "agent/why").await.json();
     let mut all = why["Warnings"].as_array()?.iter();
     Some(
-        all.find(|it| it["Code"] == code)?["Line"]
+        all.find(|warning| warning["Code"] == code)?["Line"]
             .as_str()?
             .to_owned(),
     )
@@ -144,7 +146,7 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
     put(&server, "kv/new", json!("x".repeat(64 << 10))).await;
     eventually("the warning names the flood", || async {
         let line = warning(&server, ROOT, "state-filled-by").await;
-        line.filter(|it| it.contains(accessor(&greedy)))
+        line.filter(|line| line.contains(accessor(&greedy)))
     })
     .await;
 
@@ -155,10 +157,13 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
     let report = get(&server, ROOT, "operator/limits").await.json();
     assert_eq!(report["Prefixes"][0]["Prefix"], "app/flood/");
     let mut additions = report["Additions"].as_array().unwrap().iter();
-    assert!(additions.all(|it| it["Part"] != "Keys"), "{report}");
+    assert!(
+        additions.all(|addition| addition["Part"] != "Keys"),
+        "{report}"
+    );
     eventually("the warning names only the prefix", || async {
         let line = warning(&server, ROOT, "state-filled-by").await;
-        line.filter(|it| !it.contains("token"))
+        line.filter(|line| !line.contains("token"))
     })
     .await;
 }
@@ -183,7 +188,7 @@ async fn advice_leads_to_no_prefix_but_the_one_that_fills_the_state() {
     run(&server, &["kv", "delete", "-recurse", "job-"]).await;
     fill("/config/", 20).await;
     eventually("the prefix is named", || async {
-        filled_by().await.filter(|it| it.ends_with(" /config/"))
+        filled_by().await.filter(|line| line.ends_with(" /config/"))
     })
     .await;
     for words in [&["info", "-why"][..], &["operator", "limits", "show"]] {
@@ -201,7 +206,7 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     let start = |n, bytes: usize, more: &[&str]| {
         let mut flags = [world.flags(n), world.list([1, 2])].concat();
         flags.extend(["-server".to_owned(), acl("deny", "")]);
-        flags.extend(more.iter().map(|it| (*it).to_owned()));
+        flags.extend(more.iter().map(|flag| (*flag).to_owned()));
         let capped = vec!["prlimit".to_owned(), format!("--data={bytes}")];
         Agent::start_through(capped, world.addr(n), flags)
     };
@@ -229,7 +234,9 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     for (quota, is_too_large) in [(550_000_000, true), (450_000_000, false)] {
         put(&first, "operator/limits", json!({"Quota": quota})).await;
         eventually("the warning follows a set quota", || async {
-            let is_named = small().await.is_some_and(|it| it.contains("the server n3"));
+            let is_named = small()
+                .await
+                .is_some_and(|line| line.contains("the server n3"));
             (is_named == is_too_large).then_some(())
         })
         .await;
@@ -389,20 +396,20 @@ async fn repairs_succeed(world: &World, [server, client]: [&Agent; 2], token: &T
 fn lines_about_keys(text: &str) -> Value {
     let lines = text
         .lines()
-        .map(|it| serde_json::from_str::<Value>(it).unwrap());
-    let of_keys = lines.filter(|it| {
-        it["node"] == "n2"
-            && it["operation"]
+        .map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let of_keys = lines.filter(|entry| {
+        entry["node"] == "n2"
+            && entry["operation"]
                 .as_str()
-                .is_some_and(|it| it.starts_with("kv.") || it == "txn")
+                .is_some_and(|name| name.starts_with("kv.") || name == "txn")
     });
     of_keys
-        .map(|it| {
+        .map(|entry| {
             json!([
-                it["accessor_id"],
-                it["operation"],
-                it["objects"],
-                it["result"]
+                entry["accessor_id"],
+                entry["operation"],
+                entry["objects"],
+                entry["result"]
             ])
         })
         .collect()
@@ -443,7 +450,7 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
     let text = eventually("the last line is written", || async {
         std::fs::read_to_string(&path)
             .ok()
-            .filter(|it| it.contains("operator.rates") && it.ends_with('\n'))
+            .filter(|text| text.contains("operator.rates") && text.ends_with('\n'))
     })
     .await;
     for secret in [ROOT, &token.secret, "a-guessed", "private", "dmFsdWU"] {
@@ -488,7 +495,7 @@ async fn requests_that_need_no_rights_cannot_rotate_the_audit_log_away() {
     put(&server, "kv/last", json!(1)).await;
     let text = eventually("the last line is written", || async {
         let text = std::fs::read_to_string(&path).ok();
-        text.filter(|it| it.contains(r#"["last"]"#))
+        text.filter(|text| text.contains(r#"["last"]"#))
     })
     .await;
     assert!(text.contains(r#"["first"]"#), "{text}");

@@ -99,8 +99,8 @@ async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
         "leader_reconcile_count",
     ] {
         let prefix = format!("consul_{name} ");
-        let count = metrics.lines().find_map(|it| it.strip_prefix(&prefix));
-        assert!(count.is_some_and(|it| it != "0"), "{name}");
+        let count = metrics.lines().find_map(|line| line.strip_prefix(&prefix));
+        assert!(count.is_some_and(|count| count != "0"), "{name}");
     }
 }
 
@@ -108,7 +108,7 @@ async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
 #[cfg(feature = "aws")]
 async fn sts() -> String {
     let handler = |headers: HeaderMap, body: String| async move {
-        let field = |name| body.split('&').find_map(|it| it.strip_prefix(name));
+        let field = |name| body.split('&').find_map(|pair| pair.strip_prefix(name));
         let Some(session) = field("RoleSessionName=") else {
             let session = headers["authorization"]
                 .to_str()

@@ -42,7 +42,7 @@ fn new_server(cluster: &Secured, tls: &std::path::Path) -> Agent {
 async fn never_logs(agent: &Agent, texts: &[&str]) {
     throughout(ROUNDS, || async {
         let log = agent.log_text();
-        assert!(!texts.iter().any(|it| log.contains(it)), "{log}");
+        assert!(!texts.iter().any(|text| log.contains(text)), "{log}");
     })
     .await;
 }

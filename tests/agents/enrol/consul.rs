@@ -123,7 +123,7 @@ async fn admitted_and_refused_jwts_show_in_no_log() {
         signer.0.public_key_pem()
     );
     let cluster = Secured::start(World::new(), 1, &settings).await;
-    let jwts = [signer, Signer::new()].map(|it| it.sign(json!({"sub": "web"})));
+    let jwts = [signer, Signer::new()].map(|signer| signer.sign(json!({"sub": "web"})));
     let trust = cluster.trust();
     let flags = [
         trust.as_str(),

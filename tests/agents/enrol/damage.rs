@@ -58,7 +58,7 @@ async fn opening_damages(agent: &mut Agent, dir: &Path) -> Vec<String> {
     let (intact, mut opening) = (dir.with_extension("intact"), Vec::new());
     copy(dir, &intact);
     let entries = fs::read_dir(&intact).unwrap().map(Result::unwrap);
-    let files = entries.filter(|it| it.path().is_file() && it.file_name() != "lock");
+    let files = entries.filter(|entry| entry.path().is_file() && entry.file_name() != "lock");
     for file in files.collect::<Vec<_>>() {
         for (how, damage) in DAMAGES {
             fs::remove_dir_all(dir).unwrap();

@@ -27,7 +27,7 @@ struct Region {
 impl Region {
     /// Starts three servers and two enrolled clients, and waits for a backup of a key and a token.
     async fn start() -> Self {
-        let mut it = Self {
+        let mut region = Self {
             servers: Vec::new(),
             clients: Vec::new(),
             instances: Vec::new(),
@@ -35,28 +35,30 @@ impl Region {
             token: String::new(),
             world: World::new(),
         };
-        std::fs::create_dir(it.world.path("store")).unwrap();
-        let secret = it.world.path("secret").display().to_string();
-        it.run(&format!("secure-join init {secret}")).await;
-        it.token = it
+        std::fs::create_dir(region.world.path("store")).unwrap();
+        let secret = region.world.path("secret").display().to_string();
+        region.run(&format!("secure-join init {secret}")).await;
+        region.token = region
             .run(&format!("secure-join show management-token {secret}"))
             .await;
-        it.launch([1, 2, 3]).await;
-        for server in &it.servers {
+        region.launch([1, 2, 3]).await;
+        for server in &region.servers {
             says(server, "ready", "").await;
         }
         for n in CLIENTS {
-            let token = it.run("secure-join token create -service=web -dns").await;
+            let token = region
+                .run("secure-join token create -service=web -dns")
+                .await;
             let (token, web) = (
                 format!("-join-token={token}"),
                 r#"-hcl=service { name = "web" }"#,
             );
-            let client = it.agent(n, &[&token, web]).await;
+            let client = region.agent(n, &[&token, web]).await;
             says(&client, "ready", "").await;
-            it.clients.push(client);
+            region.clients.push(client);
         }
-        it.back_up_a_key_and_a_token().await;
-        it
+        region.back_up_a_key_and_a_token().await;
+        region
     }
 
     async fn back_up_a_key_and_a_token(&self) {
@@ -145,7 +147,7 @@ impl Region {
             let (status, body) = read.unwrap_or_default();
             assert!(![403, 404].contains(&status), "{status}: {body}");
             let web = dns::ask(client.addr(), "web.service.consul").await;
-            if body != "kept" || web.is_none_or(|it| it.answers.len() < CLIENTS.len()) {
+            if body != "kept" || web.is_none_or(|reply| reply.answers.len() < CLIENTS.len()) {
                 return false;
             }
         }
@@ -158,7 +160,9 @@ impl Region {
         eventually(&format!("{names:?} have the status {status}"), || async {
             let (_, known) = self.clients[0].try_get(&path).await?;
             let known: Vec<Value> = serde_json::from_str(&known).ok()?;
-            let has = |name| (known.iter()).any(|it| it["Name"] == name && it["Status"] == status);
+            let has = |name| {
+                (known.iter()).any(|member| member["Name"] == name && member["Status"] == status)
+            };
             names.into_iter().all(has).then_some(())
         })
         .await;

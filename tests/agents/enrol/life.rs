@@ -88,8 +88,8 @@ impl Fleet {
     async fn lack_ca(&self, names: &[&str]) {
         eventually(&format!("{names:?} lack a CA"), || async {
             let records = self.cluster.records().await;
-            let lacking = records.iter().filter(|it| it["LacksCA"] == true);
-            let lacking = lacking.map(|it| it["Node"].as_str().unwrap());
+            let lacking = records.iter().filter(|record| record["LacksCA"] == true);
+            let lacking = lacking.map(|record| record["Node"].as_str().unwrap());
             lacking.eq(names.iter().copied()).then_some(())
         })
         .await;
@@ -117,7 +117,7 @@ async fn reports(agent: &Agent, token: &str, words: &[&str]) {
     let path = format!("/v1/agent/why?token={token}");
     eventually(&format!("{} reports {words:?}", agent.addr()), || async {
         let (_, body) = agent.try_get(&path).await?;
-        words.iter().all(|it| body.contains(it)).then_some(())
+        words.iter().all(|word| body.contains(word)).then_some(())
     })
     .await;
 }
@@ -139,7 +139,7 @@ async fn platform_client_gets_in_whatever_is_stored() {
         let to = world.path(&format!("data-{n}"));
         std::fs::create_dir(&to).unwrap();
         let files = std::fs::read_dir(world.path("data-2")).unwrap().flatten();
-        for file in files.filter(|it| it.path().is_file()) {
+        for file in files.filter(|entry| entry.path().is_file()) {
             std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
         }
         copies.push(fleet.admitted(n).await);
@@ -223,7 +223,7 @@ async fn revocation_and_a_removed_rule_take_access_away() {
     let write = format!("/v1/kv/a?token={ROOT}");
     // A refused agent restarts to leave the cluster, which may close this connection.
     let answer = dropped.http().put(dropped.url(&write)).send().await;
-    assert!(!answer.is_ok_and(|it| it.status() == 200));
+    assert!(!answer.is_ok_and(|reply| reply.status() == 200));
     // Its connection is older than a certificate's life, but it has renewed.
     assert_eq!(kept.put(&write, "1").await.0, 200);
     assert_eq!(cluster.get("/v1/catalog/node/n2").await, Value::Null);

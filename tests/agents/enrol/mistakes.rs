@@ -85,14 +85,14 @@ async fn no_command_quotes_a_secret_that_stands_for_a_path() {
         for secret in secrets.iter().chain(&short_keys) {
             let words: Vec<_> = line
                 .split_whitespace()
-                .map(|it| it.replace('%', secret))
+                .map(|argument| argument.replace('%', secret))
                 .collect();
             let words: Vec<_> = words.iter().map(String::as_str).collect();
             let variables = [addr.clone(), env("CONSUL_HTTP_TOKEN_FILE", secret)];
             let variables = variables[..=usize::from(line == "members")].concat();
             let output = crate::support::quorate_with(&words, variables).await;
             let said = output.stdout + &output.stderr;
-            if hidden.iter().any(|it| said.contains(it)) {
+            if hidden.iter().any(|text| said.contains(text)) {
                 quoting.push(line.to_owned());
             }
         }
@@ -102,38 +102,39 @@ async fn no_command_quotes_a_secret_that_stands_for_a_path() {
 
 #[tokio::test]
 async fn commands_name_a_missing_policy_and_a_token_that_is_none() {
-    let mut it = Deployment::start().await;
-    it.run("quorate acl policy create -name=shop").await;
+    let mut deployment = Deployment::start().await;
+    deployment.run("quorate acl policy create -name=shop").await;
     let create = "quorate secure-join token create -policy=shop -policy=shpo 2>&1 >/dev/null";
-    let warned = it.run(create).await;
+    let warned = deployment.run(create).await;
     assert!(
         warned.contains("no policy shpo") && !warned.contains("shop"),
         "{warned}"
     );
-    let listed = it.run("quorate secure-join token list").await;
+    let listed = deployment.run("quorate secure-join token list").await;
     assert!(
         listed.contains("policy:shop,policy:shpo(missing)"),
         "{listed}"
     );
     for command in ["kv put a 1", "status"] {
         let line = format!("QUORATE_HTTP_TOKEN={ROOT} quorate {command} 2>&1 || true");
-        let printed = it.run(&line).await;
+        let printed = deployment.run(&line).await;
         assert!(printed.contains("no AccessorID"), "{printed}");
     }
 }
 
 #[tokio::test]
 async fn client_names_the_rate_that_fails_its_dns() {
-    let mut it = Deployment::start().await;
-    it.run("quorate operator limits set -node=n4 -read-rate=1")
+    let mut deployment = Deployment::start().await;
+    deployment
+        .run("quorate operator limits set -node=n4 -read-rate=1")
         .await;
     eventually("the client warns", || async {
         let name = format!("s{}.service.consul", rand::random::<u32>());
-        crate::agents::serving::dns::ask(it.world.addr(4), &name).await;
-        let log = it.clients[0].log_text();
-        let mut warnings = log.lines().filter(|it| it.contains("dns-rate-limited"));
+        crate::agents::serving::dns::ask(deployment.world.addr(4), &name).await;
+        let log = deployment.clients[0].log_text();
+        let mut warnings = log.lines().filter(|line| line.contains("dns-rate-limited"));
         warnings
-            .any(|it| it.contains("n4 may send 1"))
+            .any(|line| line.contains("n4 may send 1"))
             .then_some(())
     })
     .await;
@@ -141,12 +142,12 @@ async fn client_names_the_rate_that_fails_its_dns() {
 
 #[tokio::test]
 async fn servers_of_another_datacenter_in_retry_join_are_named() {
-    let it = Deployment::start().await;
-    let secret = it.shell.localise(&format!("-secret-file={FILE}"));
-    let join = it.world.list([1, 5, 6]);
+    let deployment = Deployment::start().await;
+    let secret = deployment.shell.localise(&format!("-secret-file={FILE}"));
+    let join = deployment.world.list([1, 5, 6]);
     let mut flags = vec!["-server", "-bootstrap-expect=2", "-datacenter=dc2", &secret];
     flags.extend(join.iter().map(String::as_str));
-    let servers = [5, 6].map(|n| it.world.agent(n, &flags));
+    let servers = [5, 6].map(|n| deployment.world.agent(n, &flags));
     servers[0].logged("must be valid for server.dc2").await;
     // The refusal of the join comes after that error, which goes on.
     says(&servers[0], "wrong-datacenter", "").await;

@@ -161,7 +161,7 @@ impl Signer {
     fn sign(&self, mut claims: Value) -> String {
         let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
         (claims["iat"], claims["exp"]) = (now.into(), (now + 600).into());
-        let parts = [json!({"alg": "ES256"}), claims].map(|it| BASE64.encode(it.to_string()));
+        let parts = [json!({"alg": "ES256"}), claims].map(|part| BASE64.encode(part.to_string()));
         let (message, random) = (parts.join("."), SystemRandom::new());
         let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
         let key = EcdsaKeyPair::from_pkcs8(algorithm, self.0.serialized_der(), &random).unwrap();

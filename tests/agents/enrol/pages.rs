@@ -19,7 +19,9 @@ fn section(name: &str, heading: &str) -> String {
     let (_, rest) = page.split_once(&format!("\n## {heading}\n")).unwrap();
     let text = rest.split("\n## ").next().unwrap();
     // Blocks are indented within numbered steps.
-    let lines = text.lines().map(|it| it.strip_prefix("   ").unwrap_or(it));
+    let lines = text
+        .lines()
+        .map(|line| line.strip_prefix("   ").unwrap_or(line));
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -35,10 +37,12 @@ fn examples(text: &str) -> Vec<Example> {
     };
     for block in text.split("```").skip(1).step_by(2) {
         match block.split_once('\n').unwrap() {
-            ("console", lines) => lines.lines().for_each(|it| add(it.strip_prefix("$ "), it)),
-            ("text", lines) => lines.lines().for_each(|it| add(None, it)),
+            ("console", lines) => lines
+                .lines()
+                .for_each(|line| add(line.strip_prefix("$ "), line)),
+            ("text", lines) => lines.lines().for_each(|line| add(None, line)),
             ("sh", lines) if lines.starts_with("for ") => add(Some(lines), ""),
-            ("sh", lines) => lines.lines().for_each(|it| add(Some(it), "")),
+            ("sh", lines) => lines.lines().for_each(|line| add(Some(line), "")),
             _ => {}
         }
     }
@@ -49,7 +53,7 @@ fn examples(text: &str) -> Vec<Example> {
 fn shape(line: &str) -> Vec<&str> {
     let is_fixed = |word: &&str| {
         let is_role = ["leader", "follower", "commit", "commits", "-"].contains(word);
-        !is_role && !word.contains(|it: char| it.is_ascii_digit())
+        !is_role && !word.contains(|letter: char| letter.is_ascii_digit())
     };
     line.split_whitespace().filter(is_fixed).collect()
 }
@@ -61,8 +65,10 @@ async fn try_example(shell: &mut Shell, example: &Example) -> Result<(), String>
         return shell.run(command).await.map(drop);
     }
     let printed = shell.run(&format!("exec 2>&1; {command} || true")).await?;
-    let mut shown = shown.iter().filter(|it| !it.is_empty() && *it != "...");
-    let is_missing = |line: &&String| printed.lines().all(|it| shape(it) != shape(line));
+    let mut shown = shown
+        .iter()
+        .filter(|line| !line.is_empty() && *line != "...");
+    let is_missing = |line: &&String| printed.lines().all(|actual| shape(actual) != shape(line));
     shown.find(is_missing).map_or(Ok(()), |line| {
         Err(format!(
             "{command} does not print {line:?}, but:\n{printed}"
@@ -82,12 +88,15 @@ async fn await_example(shell: &mut Shell, example: &Example) {
 
 #[tokio::test]
 async fn guides_for_a_running_cluster_print_what_they_show() {
-    let mut it = Deployment::start().await;
-    it.shell.replacements.push(("=web-1", "=n4".to_owned()));
-    let key = it
+    let mut deployment = Deployment::start().await;
+    deployment
+        .shell
+        .replacements
+        .push(("=web-1", "=n4".to_owned()));
+    let key = deployment
         .run(&format!("quorate secure-join show gossip-key {FILE}"))
         .await;
-    it.shell.replacements.push(("OLD_KEY", key));
+    deployment.shell.replacements.push(("OLD_KEY", key));
     for (name, heading, count) in [
         ("acl.md", "Give a program a token", 4),
         ("acl.md", "Why is this denied?", 3),
@@ -99,7 +108,7 @@ async fn guides_for_a_running_cluster_print_what_they_show() {
         let examples = examples(&section(name, heading));
         assert_eq!(examples.len(), count, "{name}: {heading}");
         for example in examples {
-            try_example(&mut it.shell, &example).await.unwrap();
+            try_example(&mut deployment.shell, &example).await.unwrap();
         }
     }
 }
@@ -129,7 +138,11 @@ async fn getting_started_prints_what_it_shows() {
     for example in examples(&section("getting-started.md", "Three servers and a client")) {
         if example.command.contains("quorate agent") {
             for flags in agents_of(&mut shell, &example.command).await {
-                let bind = flags.iter().skip_while(|it| *it != "-bind").nth(1).unwrap();
+                let bind = flags
+                    .iter()
+                    .skip_while(|flag| *flag != "-bind")
+                    .nth(1)
+                    .unwrap();
                 agents.push(Agent::start(bind.parse().unwrap(), flags));
             }
         } else if !example.command.starts_with("sleep") {
@@ -150,7 +163,7 @@ async fn page_links_two_datacenters() {
     let server = |(n, file): (u8, String)| {
         // Addresses take the place of the clouds, which the demo with `--wan` imitates.
         let mut own = String::new();
-        for line in file.lines().filter(|it| !it.contains("_wan")) {
+        for line in file.lines().filter(|line| !line.contains("_wan")) {
             writeln!(own, "{line}").unwrap();
         }
         let own = flag(&world.write(&format!("{n}.hcl"), &own));
@@ -169,7 +182,7 @@ async fn page_links_two_datacenters() {
         "export QUORATE_HTTP_TOKEN=$(quorate secure-join show management-token cluster.secret)";
     shell.run(token).await.unwrap();
     let mut examples = examples(&text);
-    examples.retain(|it| it.command.starts_with("quorate"));
+    examples.retain(|example| example.command.starts_with("quorate"));
     assert_eq!((servers.len(), examples.len()), (2, 2));
     for example in examples {
         await_example(&mut shell, &example).await;
@@ -190,7 +203,9 @@ async fn installation_prints_what_it_shows() {
         replacements: vec![("sudo -u consul ", String::new()), ("/etc/consul.d", home)],
     };
     let headings = ["The Debian package", "Completion and manual pages"];
-    let text = headings.map(|it| section("install.md", it)).concat();
+    let text = headings
+        .map(|heading| section("install.md", heading))
+        .concat();
     let examples = examples(&text);
     assert_eq!(examples.len(), 6);
     for example in examples {

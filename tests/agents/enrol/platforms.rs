@@ -21,8 +21,9 @@ impl Issuer {
             let (issuer, uri) = (format!("http://{own}"), format!("http://{own}/keys"));
             let discovery = json!({"issuer": issuer, "jwks_uri": uri});
             let body = if path == "/keys" { &keys } else { &discovery };
-            let failed =
-                left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| it.checked_sub(1));
+            let failed = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |count| {
+                count.checked_sub(1)
+            });
             failed.is_err().then(|| body.to_string())
         });
         let url = format!("http://{}", addr.await);

@@ -36,14 +36,14 @@ async fn granted(cluster: &Secured, n: u8) -> Vec<String> {
     let records = cluster.records().await;
     let record = records
         .iter()
-        .find(|it| it["Node"] == format!("n{n}"))
+        .find(|record| record["Node"] == format!("n{n}"))
         .unwrap();
     assert_eq!(record["Method"], "gce project=shop service_account=a@shop");
     let path = format!("/v1/acl/token/{}", record["AccessorID"].as_str().unwrap());
     let token = cluster.get(&path).await;
     let services = token["ServiceIdentities"].as_array().into_iter().flatten();
     services
-        .map(|it| it["ServiceName"].as_str().unwrap().to_owned())
+        .map(|service| service["ServiceName"].as_str().unwrap().to_owned())
         .collect()
 }
 
@@ -182,7 +182,7 @@ async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
     let at = cluster
         .servers
         .iter()
-        .position(|it| first == format!("{}:8300", it.addr()));
+        .position(|server| first == format!("{}:8300", server.addr()));
     let (odd, its_file) = (&cluster.servers[at.unwrap()], &files[at.unwrap()]);
     let warns = async || {
         let (_, why) = odd.get(&format!("/v1/agent/why?token={ROOT}")).await;
@@ -224,7 +224,7 @@ async fn another_server_verifies_a_proof_that_the_leader_cannot() {
     let log = client.log_text();
     assert!(!log.contains(" 503"), "{log}");
     let mut logs = cluster.servers.iter().map(Agent::log_text);
-    assert!(logs.any(|it| it.contains("another server verifies proofs")));
+    assert!(logs.any(|log| log.contains("another server verifies proofs")));
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ async fn leave(client: &mut Agent) {
 async fn shows(cluster: &Secured, wanted: [&[&str]; 3]) {
     eventually(&format!("the status has {wanted:?}"), || async {
         let status = cluster.get("/v1/secure-join/status").await;
-        let lists = ["Lagging", "Absent", "Unenrolled"].map(|it| &status[it]);
+        let lists = ["Lagging", "Absent", "Unenrolled"].map(|field| &status[field]);
         (json!(lists) == json!(wanted)).then_some(())
     })
     .await;
@@ -142,7 +142,7 @@ async fn old_management_token_cannot_read_the_new_one() {
     let list = async |server: &Agent, token: &str| {
         let path = format!("/v1/acl/tokens?token={token}");
         eventually("the token works", || async {
-            server.try_get(&path).await.filter(|it| it.0 == 200)
+            server.try_get(&path).await.filter(|reply| reply.0 == 200)
         })
         .await
         .1
@@ -211,7 +211,9 @@ async fn status_names_members_without_a_record_and_one_command_forgets_the_absen
     let forgotten = cluster.run(&["secure-join", "forget", "-gone"]).await;
     assert_eq!(forgotten.lines().count(), 2, "{forgotten}");
     let records = cluster.records().await;
-    let left = records.iter().map(|it| [&it["Node"], &it["Running"]]);
+    let left = records
+        .iter()
+        .map(|record| [&record["Node"], &record["Running"]]);
     let left: Vec<_> = left.collect();
     assert_eq!(json!(left), json!([["n2", true], ["n5", false]]));
 }

@@ -39,32 +39,34 @@ impl Deployment {
                 ("10.0.0.", format!("{a}.{b}.{c}.")),
             ],
         };
-        let mut it = Self {
+        let mut deployment = Self {
             servers: Vec::new(),
             clients: Vec::new(),
             shell,
             issuer: Issuer::start().await,
             world,
         };
-        it.grant("services = [\"api\"] dns = true");
+        deployment.grant("services = [\"api\"] dns = true");
         let (mut file, mut commands) = (String::new(), 0);
         for step in steps(&page("deploy.md")) {
             match step {
-                Step::File(text) => file = it.shell.localise(&text),
+                Step::File(text) => file = deployment.shell.localise(&text),
                 Step::Command(line) if line.starts_with("sudo systemctl") => {
-                    it.start_agents(&file).await;
+                    deployment.start_agents(&file).await;
                 }
                 Step::Command(line) if line.starts_with("dig ") => {
-                    it.resolves(4, line.rsplit(' ').next().unwrap(), 4).await;
+                    deployment
+                        .resolves(4, line.rsplit(' ').next().unwrap(), 4)
+                        .await;
                 }
                 Step::Command(line) => {
-                    it.run(&line).await;
+                    deployment.run(&line).await;
                     commands += 1;
                 }
             }
         }
-        assert_eq!((commands, it.clients.len()), (3, 1));
-        it
+        assert_eq!((commands, deployment.clients.len()), (3, 1));
+        deployment
     }
 
     async fn start_agents(&mut self, file: &str) {
@@ -126,7 +128,7 @@ impl Deployment {
     pub(crate) fn token(&self) -> &str {
         let mut variables = self.shell.env.iter();
         &variables
-            .rfind(|it| it.0 == "QUORATE_HTTP_TOKEN")
+            .rfind(|variable| variable.0 == "QUORATE_HTTP_TOKEN")
             .unwrap()
             .1
     }
@@ -144,7 +146,7 @@ impl Deployment {
             let answer = dns::ask(self.world.addr(at), name).await?;
             let mut addresses = answer.answers.iter();
             addresses
-                .any(|it| it.data.to_string() == wanted)
+                .any(|record| record.data.to_string() == wanted)
                 .then_some(())
         })
         .await;
@@ -153,13 +155,13 @@ impl Deployment {
 
 #[tokio::test]
 async fn enrolled_client_resolves_names_in_a_datacenter_with_the_same_secret_file() {
-    let it = Deployment::start().await;
-    let secret = it.world.path("cluster.secret");
+    let deployment = Deployment::start().await;
+    let secret = deployment.world.path("cluster.secret");
     let secret = format!(
         "-hcl=secure_join {{ secret_file = \"{}\" }}",
         secret.display()
     );
-    let link = format!("-retry-join-wan={}", it.world.addr(1));
+    let link = format!("-retry-join-wan={}", deployment.world.addr(1));
     let flags = [
         "-server",
         "-bootstrap-expect=1",
@@ -167,54 +169,57 @@ async fn enrolled_client_resolves_names_in_a_datacenter_with_the_same_secret_fil
         &secret,
         &link,
     ];
-    let _other = it.world.agent(5, &flags);
-    it.resolves(4, "n5.node.dc2.consul", 5).await;
-    let anonymous = it.clients[0].get_json("/v1/catalog/nodes?dc=dc2").await;
+    let _other = deployment.world.agent(5, &flags);
+    deployment.resolves(4, "n5.node.dc2.consul", 5).await;
+    let anonymous = deployment.clients[0]
+        .get_json("/v1/catalog/nodes?dc=dc2")
+        .await;
     assert_eq!(anonymous, json!([]));
 }
 
 #[tokio::test]
 async fn page_leads_from_one_secret_to_a_service_in_dns() {
-    let mut it = Deployment::start().await;
-    let path = it.world.path("cluster.secret");
+    let mut deployment = Deployment::start().await;
+    let path = deployment.world.path("cluster.secret");
     assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let secret = std::fs::read_to_string(&path).unwrap();
     let again = format!("quorate secure-join init {FILE}");
-    it.shell.run(&again).await.unwrap_err();
+    deployment.shell.run(&again).await.unwrap_err();
     assert_eq!(std::fs::read_to_string(&path).unwrap(), secret);
 
     // Servers register themselves and answer DNS queries without a token of their own.
-    it.resolves(2, "web.service.consul", 4).await;
-    let path = format!("/v1/catalog/node/n3?token={}", it.token());
+    deployment.resolves(2, "web.service.consul", 4).await;
+    let path = format!("/v1/catalog/node/n3?token={}", deployment.token());
     eventually("a server has registered itself", || async {
-        let node = it.servers[0].get_json(&path).await;
+        let node = deployment.servers[0].get_json(&path).await;
         node["Node"]["Meta"].get("consul-version").map(drop)
     })
     .await;
-    it.run("quorate keyring -list").await;
-    for agent in [&it.servers[0], &it.clients[0]] {
+    deployment.run("quorate keyring -list").await;
+    for agent in [&deployment.servers[0], &deployment.clients[0]] {
         for path in ["agent/leave", "agent/maintenance?enable=true", "kv/a"] {
             assert_eq!(agent.put(&format!("/v1/{path}"), "").await.0, 403, "{path}");
         }
     }
-    let deregister = it.clients[0].put("/v1/agent/service/deregister/web", "");
+    let deregister = deployment.clients[0].put("/v1/agent/service/deregister/web", "");
     assert_ne!(deregister.await.0, 200);
 
-    it.add_platform_client(5).await;
-    it.resolves(4, "vm-5.node.consul", 5).await;
+    deployment.add_platform_client(5).await;
+    deployment.resolves(4, "vm-5.node.consul", 5).await;
     // A rule may name a policy before that exists, and a reload reaches enrolled machines.
-    it.grant("policies = [\"db\"]");
+    deployment.grant("policies = [\"db\"]");
     for n in 1..=3 {
         let reload = format!("quorate reload -http-addr=10.0.0.{n}:8500");
-        it.run(&reload).await;
+        deployment.run(&reload).await;
     }
-    it.run("quorate acl policy create -name=db -rules='service \"db\" { policy = \"write\" }'")
+    deployment
+        .run("quorate acl policy create -name=db -rules='service \"db\" { policy = \"write\" }'")
         .await;
-    let path = format!("/v1/acl/tokens?token={}", it.token());
+    let path = format!("/v1/acl/tokens?token={}", deployment.token());
     eventually("the node's token has only the policy", || async {
-        let tokens = it.servers[0].get_json(&path).await;
+        let tokens = deployment.servers[0].get_json(&path).await;
         let mut tokens = tokens.as_array()?.iter();
-        let token = tokens.find(|it| it["Policies"][0]["Name"] == "db")?;
+        let token = tokens.find(|token| token["Policies"][0]["Name"] == "db")?;
         token["ServiceIdentities"][0].is_null().then_some(())
     })
     .await;
@@ -222,16 +227,19 @@ async fn page_leads_from_one_secret_to_a_service_in_dns() {
     let parts: Value = serde_json::from_str(&secret).unwrap();
     for part in ["gossip_key", "management_token", "server_token"] {
         let part = parts["active"][part].as_str().unwrap();
-        let own = format!("/v1/agent/self?token={}", it.token());
-        assert!(!it.servers[0].get(&own).await.1.contains(part));
-        assert!(!it.servers[0].log_text().contains(part));
+        let own = format!("/v1/agent/self?token={}", deployment.token());
+        assert!(!deployment.servers[0].get(&own).await.1.contains(part));
+        assert!(!deployment.servers[0].log_text().contains(part));
     }
     // Without servers, the client's API stays closed across a restart.
-    it.servers.clear();
-    it.clients[0].kill().await;
-    it.clients[0].restart();
-    it.clients[0].logged("agent running").await;
-    assert_eq!(it.clients[0].put("/v1/agent/leave", "").await.0, 403);
+    deployment.servers.clear();
+    deployment.clients[0].kill().await;
+    deployment.clients[0].restart();
+    deployment.clients[0].logged("agent running").await;
+    assert_eq!(
+        deployment.clients[0].put("/v1/agent/leave", "").await.0,
+        403
+    );
 }
 
 #[tokio::test]

@@ -25,7 +25,7 @@ async fn start() -> (Secured, StandIn) {
         env("AWS_SECRET_ACCESS_KEY", "b"),
         on(&own),
     ];
-    let files = ["tls.hcl", "common.hcl"].map(|it| flag(&cluster.world.path(it)));
+    let files = ["tls.hcl", "common.hcl"].map(|name| flag(&cluster.world.path(name)));
     cluster.servers[0].kill().await;
     let flags = [
         "-server",
@@ -88,8 +88,8 @@ async fn terminated_machine_goes_with_its_record_and_a_stopped_one_stays() {
             let names = list
                 .as_array()?
                 .iter()
-                .map(|it| &it[field])
-                .filter(|it| *it != "n1");
+                .map(|entry| &entry[field])
+                .filter(|name| *name != "n1");
             names.eq(&["n3", "n4"]).then_some(())
         })
         .await;

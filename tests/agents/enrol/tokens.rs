@@ -17,7 +17,7 @@ async fn three_voters(settings: &str) -> Secured {
     eventually("all servers vote", || async {
         let configuration = cluster.get("/v1/operator/raft/configuration").await;
         let servers = configuration["Servers"].as_array()?.iter();
-        (servers.filter(|it| it["Voter"] == true).count() == 3).then_some(())
+        (servers.filter(|server| server["Voter"] == true).count() == 3).then_some(())
     })
     .await;
     cluster
@@ -285,7 +285,7 @@ async fn clients_get_one_record_each_although_the_leader_is_killed() {
     let at = cluster
         .servers
         .iter()
-        .position(|it| leader.starts_with(&format!("{}:", it.addr())));
+        .position(|server| leader.starts_with(&format!("{}:", server.addr())));
     let clients: Vec<Agent> = (11..19)
         .map(|n| cluster.client(n, &[&token], Env::new()))
         .collect();

@@ -82,10 +82,10 @@ impl Fleet {
         fleet.take_management_token().await;
         let (first, second) = Box::pin(join(fleet.datacenter(0), fleet.datacenter(1))).await;
         let steady = [first.1, second.1];
-        for (dc, it) in steady.iter().enumerate() {
+        for (dc, datacenter) in steady.iter().enumerate() {
             // Until the datacenters are linked, the name does not exist.
             eventually("the datacenters are linked", || async {
-                let answer = dns::ask(it.client.addr(), &other_service(dc)).await?;
+                let answer = dns::ask(datacenter.client.addr(), &other_service(dc)).await?;
                 answer.answers.first().map(drop)
             })
             .await;
@@ -138,7 +138,11 @@ impl Fleet {
         flags.push(format!("-datacenter=dc{}", dc + 1));
         flags.push("-retry-interval=500ms".to_owned());
         let servers = self.servers(dc).into_iter();
-        flags.extend(servers.map(|it| format!("-retry-join={it}")).chain(more));
+        flags.extend(
+            servers
+                .map(|addr| format!("-retry-join={addr}"))
+                .chain(more),
+        );
         let Some(net) = &self.net else {
             return Agent::start(self.addr(n), flags);
         };
@@ -154,7 +158,7 @@ impl Fleet {
         let wan = "-retry-interval-wan=1s";
         flags.extend(["-server", "-bootstrap-expect=3", primary, wan, SOON].map(str::to_owned));
         let others = self.servers(1 - dc).into_iter();
-        flags.extend(others.map(|it| format!("-retry-join-wan={it}")));
+        flags.extend(others.map(|addr| format!("-retry-join-wan={addr}")));
         self.agent(dc, n, flags)
     }
 
@@ -167,7 +171,7 @@ impl Fleet {
     /// Waits until exactly the servers of the template vote.
     async fn all_vote(&self, dc: usize, at: &Agent) {
         let servers = self.servers(dc).into_iter();
-        let peers: Vec<String> = servers.map(|it| format!("{it}:8300")).collect();
+        let peers: Vec<String> = servers.map(|addr| format!("{addr}:8300")).collect();
         eventually(&format!("{peers:?} vote"), || async {
             let (_, body) = at.try_get("/v1/status/peers").await?;
             (serde_json::from_str::<Vec<String>>(&body).ok()? == peers).then_some(())
@@ -216,9 +220,9 @@ impl Fleet {
     /// tell, or says nothing. Any other answer must be the right one.
     async fn look_up(&self, dc: usize, client: &Agent) -> bool {
         let answer = dns::ask(client.addr(), &other_service(dc)).await;
-        let answer = answer.filter(|it| it.metadata.response_code != ResponseCode::ServFail);
+        let answer = answer.filter(|reply| reply.metadata.response_code != ResponseCode::ServFail);
         let Some(answer) = answer else { return false };
-        let found = answer.answers.iter().map(|it| it.data.to_string());
+        let found = answer.answers.iter().map(|record| record.data.to_string());
         let wanted = self.addr(number(1 - dc, STEADY_CLIENT)).to_string();
         let found: Vec<String> = found.collect();
         assert_eq!(found, [wanted], "{} says {answer:?}", client.addr());

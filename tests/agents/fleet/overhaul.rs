@@ -68,7 +68,13 @@ impl Fleet {
 
 /// How often each steady client has got a certificate from the servers.
 fn certificates(steady: &[Steady; 2]) -> [usize; 2] {
-    let count = |it: &Steady| it.client.log_text().matches("certificate renewed").count();
+    let count = |datacenter: &Steady| {
+        datacenter
+            .client
+            .log_text()
+            .matches("certificate renewed")
+            .count()
+    };
     steady.each_ref().map(count)
 }
 

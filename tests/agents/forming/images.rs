@@ -117,7 +117,7 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
     eventually("the former node ids are forgotten", || async {
         let members = client.get_json("/v1/agent/members").await;
         let members = members.as_array()?;
-        (members.len() == 4 && members.iter().all(|it| it["Status"] == 1)).then_some(())
+        (members.len() == 4 && members.iter().all(|member| member["Status"] == 1)).then_some(())
     })
     .await;
     drop(client);

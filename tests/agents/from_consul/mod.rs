@@ -13,7 +13,7 @@ const SNAPSHOT: &str = concat!(
 async fn found(at: &Agent, query: &str) -> Vec<Value> {
     let answer = at.get_json(&format!("/v1/query/{query}/execute")).await;
     let nodes = answer["Nodes"].as_array().unwrap().iter();
-    nodes.map(|it| it["Node"]["Node"].clone()).collect()
+    nodes.map(|entry| entry["Node"]["Node"].clone()).collect()
 }
 
 #[tokio::test]

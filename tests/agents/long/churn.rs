@@ -31,7 +31,7 @@ async fn oldest_servers_keep_little_memory_and_no_descriptor_for_a_former_client
     let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
         return;
     };
-    let minutes: usize = std::env::var(MINUTES).map_or(60, |it| it.parse().unwrap());
+    let minutes: usize = std::env::var(MINUTES).map_or(60, |text| text.parse().unwrap());
     assert!(
         minutes >= MINUTES_MIN,
         "{MINUTES} must be {MINUTES_MIN} or more"
@@ -53,13 +53,13 @@ async fn oldest_servers_keep_little_memory_and_no_descriptor_for_a_former_client
     let rows = fleet.during_churn(&steady, watch).await;
     fleet.have_sessions(&servers, &steady).await;
     for (server, (_, at_start)) in rows[0].iter().enumerate() {
-        let peak = |rows: &[Vec<(u64, usize)>]| rows.iter().map(|it| it[server].0).max().unwrap();
+        let peak = |rows: &[Vec<(u64, usize)>]| rows.iter().map(|row| row[server].0).max().unwrap();
         let (first_half, all) = (peak(&rows[..=minutes / 2]), peak(&rows));
         assert!(
             all <= first_half + GROWTH_KIB_MAX,
             "server {server} has grown from {first_half} to {all} KiB in the second half"
         );
-        let most = rows.iter().map(|it| it[server].1).max().unwrap();
+        let most = rows.iter().map(|row| row[server].1).max().unwrap();
         assert!(
             most <= at_start + DESCRIPTORS_MORE_MAX,
             "server {server} had {at_start} descriptors, and later {most}"

@@ -173,7 +173,7 @@ async fn stand_by(cluster: &Cluster, at: &Agent, until: Instant) {
 #[ignore = "runs six loops of two minutes"]
 async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
     let variable = |name| std::env::var(name).ok();
-    let seconds = variable("QUORATE_RUNAWAY_SECONDS").map_or(120, |it| it.parse().unwrap());
+    let seconds = variable("QUORATE_RUNAWAY_SECONDS").map_or(120, |text| text.parse().unwrap());
     let program = variable("QUORATE_PROGRAM").unwrap_or_else(|| OURS.to_owned());
     // The clients run that build too, because the loops' requests pass through one of them.
     let world = World::of(&program);
@@ -197,7 +197,8 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
     for (n, kind) in (20..).zip(KINDS.split(' ')) {
         let token = json!({"Policies": [{"Name": "loops"}]});
         let token = cluster.put(&runner, "acl/token", &token).await;
-        let [secret, accessor] = ["SecretID", "AccessorID"].map(|it| token[it].as_str().unwrap());
+        let [secret, accessor] =
+            ["SecretID", "AccessorID"].map(|field| token[field].as_str().unwrap());
         let session = cluster.external_session(&runner).await;
         let until = Instant::now() + Duration::from_secs(seconds);
         let looping = run_loop(&runner, secret, kind, &session, until);
@@ -238,7 +239,9 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
 }
 
 fn peaks_mib(servers: &[Agent]) -> Vec<u64> {
-    let peaks = servers.iter().map(|it| it.status_kib("VmHWM") >> 10);
+    let peaks = servers
+        .iter()
+        .map(|server| server.status_kib("VmHWM") >> 10);
     peaks.collect()
 }
 

@@ -9,10 +9,10 @@ use crate::support::{Agent, eventually};
 
 /// The page's cluster, with client 5 from a platform, and a key.
 async fn cluster() -> Deployment {
-    let mut it = Deployment::start().await;
-    it.add_platform_client(5).await;
-    it.run("quorate kv put kept 1").await;
-    it
+    let mut deployment = Deployment::start().await;
+    deployment.add_platform_client(5).await;
+    deployment.run("quorate kv put kept 1").await;
+    deployment
 }
 
 /// The commands of a section of a page.
@@ -39,7 +39,7 @@ impl Deployment {
         eventually("the servers vote", || async {
             let peers = self.ask(&self.servers[0], "/v1/status/peers").await?;
             let peers = peers.as_array()?;
-            let votes = |it: &Agent| peers.contains(&format!("{}:8300", it.addr()).into());
+            let votes = |server: &Agent| peers.contains(&format!("{}:8300", server.addr()).into());
             self.servers.iter().all(votes).then_some(())
         })
         .await;
@@ -119,25 +119,33 @@ impl Deployment {
 #[ignore = "takes over 30 seconds: just long"]
 async fn secret_file_and_node_ca_are_rotated() {
     let _turn = super::turn().await;
-    let mut it = cluster().await;
-    let (old_token, old_key) = (it.token().to_owned(), it.gossip_key().await);
-    it.shell.replacements.push(("OLD_KEY", old_key.clone()));
-    let old_file = std::fs::read_to_string(it.world.path("cluster.secret")).unwrap();
+    let mut deployment = cluster().await;
+    let (old_token, old_key) = (deployment.token().to_owned(), deployment.gossip_key().await);
+    deployment
+        .shell
+        .replacements
+        .push(("OLD_KEY", old_key.clone()));
+    let old_file = std::fs::read_to_string(deployment.world.path("cluster.secret")).unwrap();
     for line in commands("secure-join.md", "Rotating the secret file") {
         if line.starts_with("sudo systemctl restart") {
-            it.restart_servers().await;
+            deployment.restart_servers().await;
         } else {
-            it.run(&line).await;
+            deployment.run(&line).await;
         }
     }
-    assert!(!it.run("quorate keyring -list").await.contains(&old_key));
+    assert!(
+        !deployment
+            .run("quorate keyring -list")
+            .await
+            .contains(&old_key)
+    );
     let path = format!("/v1/acl/token/self?token={old_token}");
-    assert_eq!(it.servers[0].get(&path).await.0, 403);
-    it.add_platform_client(6).await;
-    it.restart_servers().await;
+    assert_eq!(deployment.servers[0].get(&path).await.0, 403);
+    deployment.add_platform_client(6).await;
+    deployment.restart_servers().await;
 
-    it.world.write("cluster.secret", &old_file);
-    let with_old_file = it.server(7);
+    deployment.world.write("cluster.secret", &old_file);
+    let with_old_file = deployment.server(7);
     with_old_file.logged("outgoing TLS failed").await;
     assert!(!with_old_file.log_text().contains("took the gossip keys"));
 }
@@ -146,41 +154,51 @@ async fn secret_file_and_node_ca_are_rotated() {
 #[ignore = "takes over 30 seconds: just long"]
 async fn servers_are_replaced_after_a_new_gossip_key_with_and_without_a_leader() {
     let _turn = super::turn().await;
-    let mut it = cluster().await;
-    it.rotate_gossip_key().await;
-    it.servers[1].kill().await;
-    it.lose(&[3]).await;
-    it.servers[2].restart();
-    it.servers[2].logged("took the gossip keys").await;
-    it.servers[1].restart();
-    it.serves().await;
+    let mut deployment = cluster().await;
+    deployment.rotate_gossip_key().await;
+    deployment.servers[1].kill().await;
+    deployment.lose(&[3]).await;
+    deployment.servers[2].restart();
+    deployment.servers[2].logged("took the gossip keys").await;
+    deployment.servers[1].restart();
+    deployment.serves().await;
 
     // The management token is lost, and even deleted.
     let other = "quorate acl token create -policy-name=global-management -format=json";
-    let other: Value = serde_json::from_str(&it.run(other).await).unwrap();
-    let own = it.ask(&it.servers[0], "/v1/acl/token/self").await.unwrap();
+    let other: Value = serde_json::from_str(&deployment.run(other).await).unwrap();
+    let own = deployment
+        .ask(&deployment.servers[0], "/v1/acl/token/self")
+        .await
+        .unwrap();
     let [id, other] = [&own["AccessorID"], &other["SecretID"]].map(Value::to_string);
-    it.run(&format!("quorate acl token delete -id={id} -token={other}"))
+    deployment
+        .run(&format!("quorate acl token delete -id={id} -token={other}"))
         .await;
-    it.shell.env.truncate(1);
+    deployment.shell.env.truncate(1);
     let lost = commands("recovery.md", "The management token is lost");
-    it.run(&lost[0]).await;
-    it.restart_servers().await;
+    deployment.run(&lost[0]).await;
+    deployment.restart_servers().await;
 
     for n in 6..=8 {
-        it.servers.push(it.server(n));
+        deployment.servers.push(deployment.server(n));
     }
-    it.serves().await;
+    deployment.serves().await;
     for n in 1..=3 {
-        let addr = format!("{}:8500", it.world.addr(n));
-        it.shell.env.push(("QUORATE_HTTP_ADDR".to_owned(), addr));
+        let addr = format!("{}:8500", deployment.world.addr(n));
+        deployment
+            .shell
+            .env
+            .push(("QUORATE_HTTP_ADDR".to_owned(), addr));
         for line in commands("recovery.md", "Replacing all servers") {
-            it.run(&line).await;
+            deployment.run(&line).await;
         }
-        it.servers.remove(0).ended().await;
+        deployment.servers.remove(0).ended().await;
     }
-    it.serves().await;
-    let kept = it.ask(&it.servers[0], "/v1/kv/kept").await.unwrap();
+    deployment.serves().await;
+    let kept = deployment
+        .ask(&deployment.servers[0], "/v1/kv/kept")
+        .await
+        .unwrap();
     assert_eq!(kept[0]["Key"], "kept");
 }
 
@@ -188,34 +206,37 @@ async fn servers_are_replaced_after_a_new_gossip_key_with_and_without_a_leader()
 #[ignore = "takes over 30 seconds: just long"]
 async fn secured_cluster_recovers_from_lost_quorum_and_from_a_backup() {
     let _turn = super::turn().await;
-    let mut it = cluster().await;
-    it.lose(&[2, 3]).await;
-    it.servers[0].kill().await;
+    let mut deployment = cluster().await;
+    deployment.lose(&[2, 3]).await;
+    deployment.servers[0].kill().await;
     for line in commands("recovery.md", "Most servers are lost") {
-        it.run(&line).await;
+        deployment.run(&line).await;
     }
-    it.servers.iter_mut().for_each(Agent::restart);
-    it.serves().await;
+    deployment.servers.iter_mut().for_each(Agent::restart);
+    deployment.serves().await;
 
-    it.run("quorate snapshot save backup.snap").await;
-    it.add_platform_client(6).await;
-    it.replace_cluster("All servers are lost, and there is a backup")
+    deployment.run("quorate snapshot save backup.snap").await;
+    deployment.add_platform_client(6).await;
+    deployment
+        .replace_cluster("All servers are lost, and there is a backup")
         .await;
-    it.serves().await;
-    it.resolves(6, "api.service.consul", 6).await;
-    assert_eq!(it.run("quorate kv get kept").await, "1");
+    deployment.serves().await;
+    deployment.resolves(6, "api.service.consul", 6).await;
+    assert_eq!(deployment.run("quorate kv get kept").await, "1");
 }
 
 #[tokio::test]
 #[ignore = "takes over 30 seconds: just long"]
 async fn secured_cluster_is_replaced_without_a_backup_or_its_gossip_key() {
     let _turn = super::turn().await;
-    let mut it = cluster().await;
-    it.rotate_gossip_key().await;
-    it.replace_cluster("All servers are lost, and there is no backup")
+    let mut deployment = cluster().await;
+    deployment.rotate_gossip_key().await;
+    deployment
+        .replace_cluster("All servers are lost, and there is no backup")
         .await;
-    it.resolves(5, "api.service.consul", 5).await;
-    it.run("quorate secure-join token create -service=web -dns > join.token")
+    deployment.resolves(5, "api.service.consul", 5).await;
+    deployment
+        .run("quorate secure-join token create -service=web -dns > join.token")
         .await;
-    it.serves().await;
+    deployment.serves().await;
 }

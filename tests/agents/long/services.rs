@@ -40,10 +40,10 @@ async fn passing(at: &Agent, count: usize) -> BTreeMap<String, Value> {
         let (_, body) = at.try_get("/v1/health/state/passing").await?;
         let mut checks: Vec<Value> = serde_json::from_str(&body).ok()?;
         checks.retain(|check| check["ServiceID"] != "");
-        let row = |it: &Value| {
+        let row = |check: &Value| {
             (
-                format!("{} {}", it["Node"], it["CheckID"]),
-                it["ModifyIndex"].clone(),
+                format!("{} {}", check["Node"], check["CheckID"]),
+                check["ModifyIndex"].clone(),
             )
         };
         (checks.len() == count).then(|| checks.iter().map(row).collect())

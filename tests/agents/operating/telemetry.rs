@@ -77,7 +77,7 @@ async fn leader_without_a_quorum_does_not_count_as_leader() {
     let mut servers = world.servers(2, &[]);
     crate::support::all_vote(&servers.iter().collect::<Vec<_>>()).await;
     let leader = servers[0].led().await;
-    servers.sort_by_key(|it| leader != format!("{}:8300", it.addr()));
+    servers.sort_by_key(|server| leader != format!("{}:8300", server.addr()));
     servers[1].kill().await;
     crate::support::eventually("the survivor knows no leader", || async {
         servers[0].leader().await.is_empty().then_some(())

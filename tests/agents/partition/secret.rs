@@ -26,7 +26,7 @@ fn start(net: &Net, world: &World, n: u8, more: &[&str]) -> Agent {
     let mut flags = world.flags(n);
     flags.push(format!("-bind={}", Net::addr(n)));
     flags.push(format!("-client={}", Net::api(n)));
-    flags.extend(SERVERS.map(|it| format!("-retry-join={}", Net::addr(it))));
+    flags.extend(SERVERS.map(|server| format!("-retry-join={}", Net::addr(server))));
     flags.extend(more.iter().map(ToString::to_string));
     Agent::start_through(net.through(n), Net::api(n), flags)
 }
@@ -39,16 +39,16 @@ impl Secured {
         let shown = quorate(&["secure-join", "show", "management-token", &file], None).await;
         let secret = format!("-secret-file={file}");
         let server = ["-server", "-bootstrap-expect=3", &secret, SOON];
-        let mut it = Self {
+        let mut cluster = Self {
             agents: SERVERS.map(|n| start(net, &world, n, &server)).into(),
             root: shown.stdout.trim().to_owned(),
             world,
         };
-        for server in &it.agents {
+        for server in &cluster.agents {
             ready(server).await;
         }
-        it.enrol(net, 4, "n4").await;
-        it
+        cluster.enrol(net, 4, "n4").await;
+        cluster
     }
 
     /// Starts the n-th agent as a client with a new join token.
@@ -193,7 +193,7 @@ async fn leader_that_missed_a_key_change_does_not_undo_it() {
         async move {
             let rings: Value =
                 serde_json::from_str(&cluster.at(at).try_get(&path).await?.1).ok()?;
-            let mut lan = rings.as_array()?.iter().filter(|it| it["WAN"] == false);
+            let mut lan = rings.as_array()?.iter().filter(|ring| ring["WAN"] == false);
             lan.next()?["Keys"].as_object().cloned()
         }
     };
@@ -201,7 +201,10 @@ async fn leader_that_missed_a_key_change_does_not_undo_it() {
     let old = old.keys().next().unwrap();
 
     // The client keeps the late server company, so that it is not simply a server that is alone.
-    let others: Vec<u8> = SERVERS.into_iter().filter(|it| *it != late).collect();
+    let others: Vec<u8> = SERVERS
+        .into_iter()
+        .filter(|server| *server != late)
+        .collect();
     for protocol in ["tcp", "udp"] {
         net.drop_port(&others, &[late, 4], protocol, 8301);
         net.drop_port(&[late, 4], &others, protocol, 8301);
@@ -238,7 +241,9 @@ async fn leader_that_missed_a_key_change_does_not_undo_it() {
     cluster.at(leader).signal("CONT").await;
 
     let all = eventually("all members have one key", || async {
-        keys(leader).await.filter(|it| it.values().eq([4].iter()))
+        keys(leader)
+            .await
+            .filter(|counts| counts.values().eq([4].iter()))
     })
     .await;
     assert!(all.contains_key(KEY), "the removed key is in use again");

@@ -83,7 +83,7 @@ async fn keeps_sessions(server: &Agent, end: Instant) {
             server
                 .try_get("/v1/session/list")
                 .await
-                .filter(|it| it.0 == 200)
+                .filter(|reply| reply.0 == 200)
         });
         let sessions: Vec<serde_json::Value> = serde_json::from_str(&list.await.1).unwrap();
         assert_eq!(sessions.len(), usize::from(HOSTS) - 1, "{sessions:?}");

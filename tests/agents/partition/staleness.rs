@@ -18,8 +18,8 @@ async fn reads_leave_an_isolated_leader_and_it_reports_its_age() {
     old.write("key", "old").await;
     let index = old.header("/v1/kv/key", "x-consul-index").await;
     let clients = (SERVERS + 1..=HOSTS).map(|n| cluster.at(n));
-    let paths =
-        ["consistent", "stale", "leader"].map(|it| format!("/v1/kv/key?raw&{it}&index={index}"));
+    let paths = ["consistent", "stale", "leader"]
+        .map(|mode| format!("/v1/kv/key?raw&{mode}&index={index}"));
     // Each client reaches all servers, and waits at the old leader directly or through a follower.
     let watchers = clients.flat_map(|client| paths.iter().map(|path| client.get(path)));
     let (seen, ()) = tokio::join!(join_all(watchers), async {
@@ -27,7 +27,7 @@ async fn reads_leave_an_isolated_leader_and_it_reports_its_age() {
         cluster.at(rest[0]).write("key", "new").await;
     });
     assert!(
-        seen.iter().all(|it| *it == (200, "new".to_owned())),
+        seen.iter().all(|reply| *reply == (200, "new".to_owned())),
         "{seen:?}"
     );
 

@@ -80,7 +80,7 @@ impl Site {
     pub(in crate::agents) async fn list(&self) -> Vec<String> {
         let all = self.succeeds(1, "snapshot list -format=json URL").await;
         let all: Vec<Value> = serde_json::from_str(&all).unwrap();
-        let url = |it: &Value| it["URL"].as_str().unwrap().to_owned();
+        let url = |destination: &Value| destination["URL"].as_str().unwrap().to_owned();
         all.iter().map(url).collect()
     }
 
@@ -127,7 +127,7 @@ pub(in crate::agents) async fn verified(agent: &Agent, token: &str, index: u64) 
 pub(in crate::agents) async fn explains(agent: &Agent, words: &[&str]) {
     eventually(&format!("{} says {words:?}", agent.addr()), || async {
         let (_, why) = agent.try_get("/v1/agent/why").await?;
-        words.iter().all(|it| why.contains(it)).then_some(())
+        words.iter().all(|word| why.contains(word)).then_some(())
     })
     .await;
 }
@@ -166,7 +166,7 @@ async fn leader_keeps_its_newest_backups_and_uploads_only_a_changed_state() {
     back_up(&server, "k", "2").await;
     let last = back_up(&server, "k", "3").await;
     let kept = eventually("two are left", || async {
-        Some(site.list().await).filter(|it| it.len() == 2 && it[1] == last)
+        Some(site.list().await).filter(|names| names.len() == 2 && names[1] == last)
     })
     .await;
     assert!(!kept.contains(&first));
@@ -192,7 +192,7 @@ async fn leader_keeps_its_newest_backups_and_uploads_only_a_changed_state() {
         site.run(1, "snapshot inspect KEY URL")
             .await
             .code
-            .filter(|it| *it == 0)
+            .filter(|code| *code == 0)
     })
     .await;
 }
@@ -260,7 +260,7 @@ async fn follower_warns_while_the_leader_lacks_the_setting() {
     .await;
     eventually("the follower votes, and takes over", || async {
         let ran = site.run(1, "operator raft transfer-leader").await;
-        ran.code.filter(|it| *it == 0)
+        ran.code.filter(|code| *code == 0)
     })
     .await;
     back_up(&follower, "k", "1").await;
@@ -295,7 +295,7 @@ async fn new_servers_wait_for_one_command_and_never_show_an_empty_state() {
             .then_some(())
     })
     .await;
-    let answers = [&new[0], &new[1], &client].map(|it| first_answer(it, "k"));
+    let answers = [&new[0], &new[1], &client].map(|agent| first_answer(agent, "k"));
     assert_eq!(futures_util::future::join_all(answers).await, ["kept"; 3]);
     let index = new[0].header("/v1/kv/k", "x-consul-index").await;
     assert!(index.parse::<u64>().unwrap() > 1 << 36, "{index}");

@@ -185,7 +185,7 @@ async fn recovery_by_root_keeps_file_ownership() {
             let path = entry.unwrap().path();
             if path
                 .extension()
-                .is_some_and(|end| written.iter().any(|it| end == *it))
+                .is_some_and(|end| written.iter().any(|extension| end == *extension))
             {
                 assert_eq!(path.metadata().unwrap().uid(), other, "{}", path.display());
             }

@@ -58,7 +58,7 @@ pub(crate) async fn on_disk(world: &World, n: u8, text: &str) {
     eventually(&format!("n{n} has {text} on disk"), || async {
         let log = files(&data(world, n).join("raft/log"));
         let mut pieces = log.iter().flat_map(|(_, bytes)| bytes.windows(text.len()));
-        pieces.any(|it| it == text.as_bytes()).then_some(())
+        pieces.any(|piece| piece == text.as_bytes()).then_some(())
     })
     .await;
 }

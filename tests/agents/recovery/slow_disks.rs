@@ -23,7 +23,10 @@ async fn unhealthy(at: &Agent, count: usize) -> Value {
     eventually(&format!("{count} servers are unhealthy"), || async {
         let report: Value = serde_json::from_str(&at.try_get(HEALTH).await?.1).ok()?;
         let servers = report["Servers"].as_array()?;
-        let unhealthy = servers.iter().filter(|it| it["Healthy"] == false).count();
+        let unhealthy = servers
+            .iter()
+            .filter(|server| server["Healthy"] == false)
+            .count();
         (servers.len() == 3 && unhealthy == count).then_some(report)
     })
     .await
@@ -76,7 +79,10 @@ async fn cluster_forms_serves_and_elects_with_slow_fsyncs() {
     explains(&servers[0], "data-1 has waited").await;
 
     let leader = leader_and_others(&servers).await.0.addr();
-    let leader = servers.iter_mut().find(|it| it.addr() == leader).unwrap();
+    let leader = servers
+        .iter_mut()
+        .find(|server| server.addr() == leader)
+        .unwrap();
     leader.kill().await;
     client.write("after", "v").await;
     assert_eq!(client.read("a").await.0, 200);
@@ -91,7 +97,10 @@ async fn leader_with_a_hung_disk_hands_over_and_keeps_serving() {
     vote(&servers.iter().collect::<Vec<_>>()).await;
     unhealthy(&servers[0], 0).await;
     let old = leader_and_others(&servers).await.0.addr();
-    let index = servers.iter().position(|it| it.addr() == old).unwrap();
+    let index = servers
+        .iter()
+        .position(|server| server.addr() == old)
+        .unwrap();
     let old = servers.remove(index);
 
     disk.delay_syncs(Duration::from_hours(1), &format!("data-{}", index + 1));
@@ -111,7 +120,10 @@ async fn leader_with_a_hung_disk_hands_over_and_keeps_serving() {
 
     // The tolerance is true: one more failure stops the cluster, and it names the disk.
     let leader = leader_and_others(&servers).await.0.addr();
-    let index = servers.iter().position(|it| it.addr() != leader).unwrap();
+    let index = servers
+        .iter()
+        .position(|server| server.addr() != leader)
+        .unwrap();
     servers.remove(index).kill().await;
     explains(&servers[0], "an fsync takes more than 1 s").await;
     disk.mend();

@@ -325,7 +325,9 @@ async fn data_is_private_in_a_directory_that_all_can_read() {
     let mut server = world.agent(1, &ALONE);
     server.write("secret", "v").await;
     server.kill().await;
-    let top = fs::read_dir(&data).unwrap().map(|it| it.unwrap().path());
+    let top = fs::read_dir(&data)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
     for path in top.chain([wal(&data), data.join("raft/snapshots")]) {
         let mode = fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0, "{path:?}");
@@ -371,7 +373,7 @@ async fn client_with_full_disk_restarts_and_serves() {
     client.kill().await;
 
     let data = world.path("data-2");
-    let [pid, log] = ["pid", "log"].map(|it| format!("-{it}-file={}/{it}", data.display()));
+    let [pid, log] = ["pid", "log"].map(|kind| format!("-{kind}-file={}/{kind}", data.display()));
     // With another primary key, the agent rewrites its keyring file.
     let key = format!("-encrypt={OTHER_KEY}");
     let flags = [&join, &pid, &log, &key].map(String::as_str);

@@ -35,11 +35,11 @@ impl Arrivals {
     /// Notes a request, and returns how long ago the latest one for another queue came.
     pub(super) fn note(&self, queue: usize, at: Instant) -> Duration {
         let mut latest = lock(&self.0);
-        let other_at = latest.and_then(|it| {
-            if it.queue == queue {
-                it.other_at
+        let other_at = latest.and_then(|previous| {
+            if previous.queue == queue {
+                previous.other_at
             } else {
-                Some(it.at)
+                Some(previous.at)
             }
         });
         *latest = Some(Latest {
@@ -47,6 +47,6 @@ impl Arrivals {
             at,
             other_at,
         });
-        other_at.map_or(Duration::MAX, |it| at.saturating_duration_since(it))
+        other_at.map_or(Duration::MAX, |other| at.saturating_duration_since(other))
     }
 }

@@ -109,7 +109,7 @@ async fn aws_role_enrols_and_logs_in_with_checked_signatures() {
     });
     cluster.bind("aws-iam", config, "${entity_name}").await;
     let [id, secret, token] =
-        ["AccessKeyId", "SecretAccessKey", "Token"].map(|it| key[it].as_str().unwrap());
+        ["AccessKeyId", "SecretAccessKey", "Token"].map(|field| key[field].as_str().unwrap());
     let words = format!(
         "-aws-auto-bearer-token -aws-include-entity -aws-region=us-east-1 -aws-sts-endpoint={moto} \
          -aws-access-key-id={id} -aws-secret-access-key={secret} -aws-session-token={token} \

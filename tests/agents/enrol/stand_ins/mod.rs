@@ -55,7 +55,7 @@ async fn reach(url: &str) -> reqwest::Client {
             .get(url)
             .send()
             .await
-            .is_ok_and(|it| it.status() == 200)
+            .is_ok_and(|reply| reply.status() == 200)
         {
             tick.tick().await;
         }

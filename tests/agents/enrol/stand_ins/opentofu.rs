@@ -118,7 +118,7 @@ impl Account {
             let agent = Agent::start_with(*ip, flags.into(), variables.concat());
             self.agents.insert(id.clone(), agent);
         }
-        instances.into_iter().map(|it| it.0).collect()
+        instances.into_iter().map(|instance| instance.0).collect()
     }
 
     /// The credentials that EC2 would give an instance.
@@ -136,7 +136,7 @@ impl Account {
         names
             .into_iter()
             .zip(key.split('\t'))
-            .flat_map(|(name, it)| env(name, it))
+            .flat_map(|(name, value)| env(name, value))
             .collect()
     }
 
@@ -225,7 +225,7 @@ async fn module_deploys_a_cluster_that_returns_after_its_servers_are_terminated(
     }
     let new = account.boot("server").await;
     assert!(
-        new.len() == 3 && new.iter().all(|it| !servers.contains(it)),
+        new.len() == 3 && new.iter().all(|server| !servers.contains(server)),
         "{new:?}"
     );
     says(&account.agents[&new[0]], "ready", "").await;

@@ -154,7 +154,9 @@ async fn all_servers_leave_at_once_and_return_with_their_data() {
     let mut servers = world.servers(3, &[SOON]);
     servers[0].write("before", "1").await;
     vote(&servers.iter().collect::<Vec<_>>()).await;
-    let asked = servers.iter().map(|it| it.put("/v1/agent/leave", ""));
+    let asked = servers
+        .iter()
+        .map(|server| server.put("/v1/agent/leave", ""));
     for (status, said) in join_all(asked).await {
         assert_eq!(status, 200, "{said}");
     }
