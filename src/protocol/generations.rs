@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn raft_id_counts_for_the_listed_server_while_that_is_alive() {
         for (status, is_copy_heard) in [(MemberStatus::Alive, false), (MemberStatus::Left, true)] {
-            let (original, mut copy) = (member(10, status), member(20, MemberStatus::Alive));
+            let original = member(10, status);
+            let mut copy = member(20, MemberStatus::Alive);
             let says = Arc::make_mut(&mut copy.says);
             (says.node_id, says.name) = (NodeId::new(99), "s9".parse().unwrap());
             let id = original.says.server().unwrap().raft_id;

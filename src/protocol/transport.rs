@@ -101,7 +101,8 @@ mod tests {
     #[tokio::test]
     async fn heartbeat_and_large_message_use_different_connections() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (name, datacenter) = ("s1".parse().unwrap(), "dc1".parse().unwrap());
+        let name = "s1".parse().unwrap();
+        let datacenter = "dc1".parse().unwrap();
         let (_cluster, cluster) = watch::channel(None);
         let pool = Pool::new(Identity::new(NodeId::new(1), name, datacenter, cluster));
         let (_speech, speech) = watch::channel(Some(Speech {

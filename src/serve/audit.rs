@@ -7,6 +7,7 @@ use std::num::NonZeroU32;
 
 use serde::Serialize;
 
+use super::limits::Sender;
 use crate::acl::Object;
 use crate::api::enrolment::Operation;
 use crate::api::{Edit, ErrorKind};
@@ -45,7 +46,7 @@ impl<'a> Entry<'a> {
     pub(super) fn new(
         log: &'a AuditLog,
         now_ms: u64,
-        [accessor, node]: [&str; 2],
+        Sender { accessor, node }: Sender<'_>,
         request: &Request,
         state: &State,
     ) -> Self {

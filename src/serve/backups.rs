@@ -24,8 +24,14 @@ pub(crate) struct BackupStatus {
     /// The verified backup of the first destination.
     verified: Mutex<Option<Name>>,
     interval_seconds: u64,
-    /// Each destination, and when its age was right.
-    destinations: Mutex<Vec<(Destination, Instant)>>,
+    destinations: Mutex<Vec<Tracked>>,
+}
+
+#[derive(Debug, Clone)]
+struct Tracked {
+    destination: Destination,
+    /// When the age of the verified backup was measured.
+    since: Instant,
 }
 
 impl BackupStatus {
@@ -43,14 +49,17 @@ impl BackupStatus {
             interval_seconds: config.interval.as_secs(),
             destinations: Mutex::new(
                 destinations
-                    .map(|destination| (destination, Instant::now()))
+                    .map(|destination| Tracked {
+                        destination,
+                        since: Instant::now(),
+                    })
                     .collect(),
             ),
         }
     }
 
     pub(crate) fn first_url(&self) -> Option<String> {
-        Some(lock(&self.destinations).first()?.0.url.clone())
+        Some(lock(&self.destinations).first()?.destination.url.clone())
     }
 
     pub(crate) fn is_successor(&self) -> bool {
@@ -80,13 +89,13 @@ impl BackupStatus {
         if at == 0 {
             *lock(&self.verified) = name;
         }
-        if let Some((destination, since)) = lock(&self.destinations).get_mut(at) {
+        if let Some(Tracked { destination, since }) = lock(&self.destinations).get_mut(at) {
             (destination.verified, *since) = (verified, Instant::now());
         }
     }
 
     pub(crate) fn set_error(&self, at: usize, error: Option<String>) {
-        if let Some((destination, _)) = lock(&self.destinations).get_mut(at) {
+        if let Some(Tracked { destination, .. }) = lock(&self.destinations).get_mut(at) {
             destination.error = error;
         }
     }
@@ -104,14 +113,14 @@ impl BackupStatus {
 
     pub(crate) fn report(&self) -> Report {
         let mut all = lock(&self.destinations).clone();
-        for (destination, since) in &mut all {
+        for Tracked { destination, since } in &mut all {
             if let Some(verified) = &mut destination.verified {
                 verified.age_seconds += since.elapsed().as_secs();
             }
         }
         Report {
             interval_seconds: self.interval_seconds,
-            destinations: all.into_iter().map(|entry| entry.0).collect(),
+            destinations: all.into_iter().map(|entry| entry.destination).collect(),
         }
     }
 }

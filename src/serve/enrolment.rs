@@ -10,6 +10,7 @@ use rand::seq::IteratorRandom as _;
 use serde_json::{Value, json};
 
 use super::audit::Outcome;
+use super::limits::Sender;
 use super::local::Local;
 use super::majority;
 use crate::acl::{ApiCaller, Authorizer, Secret};
@@ -44,8 +45,12 @@ impl Server for Local {
             Command::Enrolment(change) => change.admitted(),
             _ => None,
         };
-        let entry =
-            node.and_then(|node| self.audit(["", node.as_str()], &Request::Write(command.clone())));
+        let entry = node.and_then(|node| {
+            self.audit(
+                Sender::new("", node.as_str()),
+                &Request::Write(command.clone()),
+            )
+        });
         let response = self.writes.write(&command, None).await;
         if let Some(mut entry) = entry {
             entry.finish(&response, Outcome::of(&response));
@@ -135,7 +140,8 @@ impl Local {
             let call = call::enrolment(Operation::Stage);
             asked.push(call.send_for(caller, &self.pool, server.address, STAGE_TIMEOUT));
         }
-        let (answers, members) = (join_all(asked).await, self.gossip.servers());
+        let answers = join_all(asked).await;
+        let members = self.gossip.servers();
         for (server, answer) in status.servers.iter_mut().zip(answers) {
             match answer {
                 Ok(json) => server.stage = serde_json::from_str(json.expose()).unwrap_or_default(),

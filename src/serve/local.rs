@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
 use super::audit::Outcome;
 use super::limits::{Limiter, LinkQueues, Pace, Sender, Turns};
-use super::reads::{Reads, Rejection, barrier};
+use super::reads::{Admitted, Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
 use super::transfers::Transfers;
@@ -258,10 +258,13 @@ impl Local {
         match request {
             Request::Write(command) => Box::pin(self.write(command, sender, &authorizer)).await,
             Request::Select(select) => {
-                let selected = self.reads.select((caller, authorizer), select).await;
+                let selected = self
+                    .reads
+                    .select(Admitted { caller, authorizer }, select)
+                    .await;
                 selected.unwrap_or_else(|rejection| rejection)
             }
-            Request::Read(read) => Box::pin(self.reads.read((caller, authorizer), read))
+            Request::Read(read) => Box::pin(self.reads.read(Admitted { caller, authorizer }, read))
                 .await
                 .unwrap_or_else(|rejection| rejection),
             Request::Resolve(accessor) => {
@@ -457,10 +460,12 @@ impl Local {
             _ => None,
         };
         let shortened = shortened.map(|(ops, at)| Box::new((Command::Txn(ops), at)));
-        let command = shortened.as_ref().map_or(command, |shortened| &shortened.0);
+        let command = shortened.as_deref().map_or(command, |(visible, _)| visible);
         let mut response = self.writes.write(command, Some(sender)).await;
-        if let (Some(shortened), Response::Written(applied)) = (&shortened, &mut response) {
-            shortened.1.restore(applied);
+        if let (Some((_, positions)), Response::Written(applied)) =
+            (shortened.as_deref(), &mut response)
+        {
+            positions.restore(applied);
         }
         response
     }
@@ -488,7 +493,8 @@ impl Local {
             return Response::NotLeader;
         };
         let state = self.raft.state();
-        let (status, now_ms) = (self.raft.status(), self.clock.now_ms());
+        let status = self.raft.status();
+        let now_ms = self.clock.now_ms();
         let saved = SavedSnapshot {
             index: state.last_index(),
             known_leader: status.leader.is_some(),

@@ -37,10 +37,10 @@ pub(super) async fn setting<T: PartialEq, F: Future<Output = Option<T>>>(
     let votes = status.voters().any(|voter| voter.id == status.id);
     let mut answers = Vec::from_iter(votes.then_some((own, status.id)));
     loop {
-        let last = answers.last().map(|answer| &answer.0);
+        let last = answers.last().map(|(setting, _)| setting);
         let same = answers
             .iter()
-            .filter(|answer| Some(&answer.0) == last)
+            .filter(|(setting, _)| Some(setting) == last)
             .count();
         if same * 2 > status.voters().count() {
             return answers.pop();

@@ -44,10 +44,16 @@ const LOOKUP_BYTES_MAX: usize = 8 << 20;
 pub(super) type Rejection = Response;
 
 /// A caller, and the rights with which the guard admitted it.
-type Admitted<'a> = (&'a ApiCaller, Arc<Authorizer>);
+pub(super) struct Admitted<'a> {
+    pub(super) caller: &'a ApiCaller,
+    pub(super) authorizer: Arc<Authorizer>,
+}
 
 /// An index, and the result unless the caller already has it.
-type Update = (u64, Option<Arc<Selected>>);
+struct Update {
+    index: u64,
+    data: Option<Arc<Selected>>,
+}
 
 /// The slots of recently looked-up services. The same services are asked for again and again, and
 /// rarely change.
@@ -91,11 +97,12 @@ impl Reads {
         admitted: Admitted<'_>,
         select: &Select,
     ) -> impl Future<Output = Result<Response, Rejection>> {
-        self.find(admitted, select).map_ok(|(index, data)| {
-            let data = data.map(|data| data.without_expired(|| self.guard.now_ms()));
-            let payload = data.map_or(Payload::Known, Payload::Local);
-            Response::Selected(self.reading(index, payload))
-        })
+        self.find(admitted, select)
+            .map_ok(|Update { index, data }| {
+                let data = data.map(|data| data.without_expired(|| self.guard.now_ms()));
+                let payload = data.map_or(Payload::Known, Payload::Local);
+                Response::Selected(self.reading(index, payload))
+            })
     }
 
     /// Answers a plain read. It wakes at every change of its index.
@@ -104,24 +111,24 @@ impl Reads {
         admitted: Admitted<'_>,
         read: &Read,
     ) -> Result<Response, Rejection> {
-        let (caller, mut select) = (
-            admitted.0,
-            Select {
-                selection: Selection::plain(read.query.clone()),
-                consistency: read.consistency,
-                min_index: read.min_index,
-                wait: read.wait,
-                known_index: None,
-            },
-        );
+        let caller = admitted.caller;
+        let mut select = Select {
+            selection: Selection::plain(read.query.clone()),
+            consistency: read.consistency,
+            min_index: read.min_index,
+            wait: read.wait,
+            known_index: None,
+        };
         let mut found = self.find(admitted, &select).await?;
-        if found.1.is_none() {
+        if found.data.is_none() {
             select.min_index = None;
             let authorizer = self.readmit(caller, &select.selection).map_err(failed)?;
-            found = self.find((caller, authorizer), &select).await?;
+            found = self.find(Admitted { caller, authorizer }, &select).await?;
         }
-        let (reading, data) = (self.reading(found.0, ()), found.1);
-        let data = data.map(|data| data.without_expired(|| self.guard.now_ms()));
+        let reading = self.reading(found.index, ());
+        let data = found
+            .data
+            .map(|data| data.without_expired(|| self.guard.now_ms()));
         let bytes = data.as_ref().map_or(0, |data| data.size());
         let copy = move || {
             data.and_then(|data| data.answer())
@@ -137,28 +144,33 @@ impl Reads {
 
     async fn find(&self, admitted: Admitted<'_>, select: &Select) -> Result<Update, Rejection> {
         self.admit(select.consistency).await?;
-        if admitted.1.under_deny().is_some() {
-            Box::pin(self.rehearse(admitted.0, &select.selection)).await;
+        if admitted.authorizer.under_deny().is_some() {
+            Box::pin(self.rehearse(admitted.caller, &select.selection)).await;
         }
         if let Some(min) = select.min_index {
             return Box::pin(self.block(admitted, select, min)).await;
         }
-        let (selection, authorizer) = (&select.selection, admitted.1);
+        let selection = &select.selection;
+        let authorizer = admitted.authorizer;
         if authorizer.is_enforced() && selection.executes().is_some() {
             // The query may have a token of its own. `next` checks afterwards that it still has.
-            let authorizer = self.readmit(admitted.0, selection).map_err(failed)?;
-            let found = Box::pin(self.next((admitted.0, authorizer), select, 0)).await;
+            let authorizer = self.readmit(admitted.caller, selection).map_err(failed)?;
+            let readmitted = Admitted {
+                caller: admitted.caller,
+                authorizer,
+            };
+            let found = Box::pin(self.next(readmitted, select, 0)).await;
             return found.map_err(failed);
         }
         let (index, data) = self
-            .current(admitted.0, selection, &authorizer)
+            .current(admitted.caller, selection, &authorizer)
             .await
             .map_err(failed)?;
         let index = index_for(selection, index, &authorizer);
-        Ok((
+        Ok(Update {
             index,
-            Some(data).filter(|_| select.known_index != Some(index)),
-        ))
+            data: Some(data).filter(|_| select.known_index != Some(index)),
+        })
     }
 
     /// Under the default policy `allow`, counts a read whose result `deny` would take away.
@@ -260,13 +272,19 @@ impl Reads {
         select: &Select,
         min: u64,
     ) -> Result<Update, NodeError> {
-        let (selection, deadline) = (&select.selection, Instant::now() + select.wait);
-        let (caller, mut authorizer) = admitted;
+        let selection = &select.selection;
+        let deadline = Instant::now() + select.wait;
+        let Admitted {
+            caller,
+            mut authorizer,
+        } = admitted;
         let mut slot = self.slot(selection, &authorizer);
         let rights = self.guard.config.enabled.then(|| rights(caller, selection));
         let watch = self.raft.watch(selection.dependencies().chain(rights));
-        let (mut neighbour, mut has_neighbour_changed) = (self.neighbour_changed(selection), false);
-        let (mut seen, mut is_over) = (None, false);
+        let mut neighbour = self.neighbour_changed(selection);
+        let mut has_neighbour_changed = false;
+        let mut seen = None;
+        let mut is_over = false;
         loop {
             let (index, data) = self.shared(caller, &slot, selection, &authorizer).await?;
             // Check after computing, so that no result is newer than the rights that it is sent by.
@@ -282,10 +300,13 @@ impl Reads {
             if index > min
                 && (!is_same || has_neighbour_changed || selection.wakes_at_every_write())
             {
-                return Ok((index, Some(data)));
+                return Ok(Update {
+                    index,
+                    data: Some(data),
+                });
             }
             if is_over {
-                return Ok((index, None));
+                return Ok(Update { index, data: None });
             }
             seen = Some(data);
             tokio::select! {
@@ -302,7 +323,8 @@ impl Reads {
         let Some(parent) = selection.parent_if_empty(&self.raft.shared_state()) else {
             return pending().boxed();
         };
-        let (watch, pause) = (self.raft.watch([parent]), sleep(NEIGHBOUR_PAUSE));
+        let watch = self.raft.watch([parent]);
+        let pause = sleep(NEIGHBOUR_PAUSE);
         Box::pin(async move {
             watch.changed().await;
             drop(watch);
@@ -318,7 +340,8 @@ impl Reads {
         authorizer: &Authorizer,
     ) -> Result<Versioned, NodeError> {
         if selection.is_single() {
-            let (state, filtering) = (self.raft.shared_state(), selection.filtering(authorizer));
+            let state = self.raft.shared_state();
+            let filtering = selection.filtering(authorizer);
             if selection.rows(&state, filtering, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
                 // A key that was found has its index with it, which saves a second lookup.
                 let data = selection.run(&state, filtering)?;
@@ -358,18 +381,17 @@ impl Reads {
         {
             return Ok(latest);
         }
-        let (filtering, workers) = (
-            selection.filtering(authorizer),
-            self.workers.for_caller(caller),
-        );
+        let filtering = selection.filtering(authorizer);
+        let workers = self.workers.for_caller(caller);
         if selection.rows(&state, filtering, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
             return refresh(slot, selection, &state, filtering, &workers);
         }
         drop(state);
         let compute = || {
             let raft = self.raft.clone();
-            let (slot, selection, filtering) =
-                (Arc::clone(slot), selection.clone(), filtering.cloned());
+            let slot = Arc::clone(slot);
+            let selection = selection.clone();
+            let filtering = filtering.cloned();
             let reading = self.reading(0, ());
             async move {
                 let bytes =
@@ -439,7 +461,8 @@ fn refresh(
     authorizer: Option<&Authorizer>,
     workers: &Workers,
 ) -> Result<Versioned, NodeError> {
-    let (index, is_versioned) = (selection.index(state), selection.is_versioned());
+    let index = selection.index(state);
+    let is_versioned = selection.is_versioned();
     let data = match slot.latest() {
         Some((at, old)) if at == index && is_versioned => old,
         latest => {

@@ -72,7 +72,8 @@ impl SessionTimers {
     /// Returns the ids of up to [`ENDING_MAX`] expired sessions. If no session has expired, returns
     /// `Err` with the next deadline, or `Err(None)` if no timer is running.
     fn next(&self) -> Result<Vec<SessionId>, Option<Instant>> {
-        let (deadlines, now) = (lock(&self.deadlines), Instant::now());
+        let deadlines = lock(&self.deadlines);
+        let now = Instant::now();
         let due = deadlines.in_order.iter().take_while(|(end, _)| *end <= now);
         let ids: Vec<_> = due.take(ENDING_MAX).map(|(_, id)| *id).collect();
         if ids.is_empty() {

@@ -60,7 +60,8 @@ impl Snapshots {
                     "{ARCHIVES_MAX} snapshots are being saved; try again later"
                 ))
             })?;
-        let (id, (sender, receiver)) = (rand::random(), mpsc::channel(1));
+        let id = rand::random();
+        let (sender, receiver) = mpsc::channel(1);
         lock(&self.downloads).insert(id, receiver);
         let this = Arc::clone(self);
         tokio::spawn(async move {

@@ -21,7 +21,13 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// A result is dropped if no chunk of it is requested for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
-type Stored = HashMap<u64, (Bytes, AbortOnDropHandle<()>)>;
+type Stored = HashMap<u64, Transfer>;
+
+#[derive(Debug)]
+struct Transfer {
+    bytes: Bytes,
+    _timer: AbortOnDropHandle<()>,
+}
 
 /// The large results that agents are fetching from this server, each with the timer that drops it.
 #[derive(Debug, Clone, Default)]
@@ -33,14 +39,15 @@ impl Transfers {
         let Some(at) = (bytes.len() > INLINE_BYTES_MAX).then(own).flatten() else {
             return Payload::Inline(bytes);
         };
-        let (id, len) = (rand::random(), bytes.len());
+        let id = rand::random();
+        let len = bytes.len();
         self.store(id, bytes);
         Payload::Stored { at, id, len }
     }
 
     /// The bytes from `offset` on; `None` if there is no such result. The last chunk drops it.
     pub(super) fn chunk(&self, id: u64, offset: usize) -> Option<Bytes> {
-        let (bytes, _timer) = lock(&self.0).remove(&id)?;
+        let Transfer { bytes, _timer } = lock(&self.0).remove(&id)?;
         let end = offset.saturating_add(CHUNK_BYTES).min(bytes.len());
         let chunk = (offset < end).then(|| bytes.slice(offset..end));
         if end < bytes.len() {
@@ -59,6 +66,12 @@ impl Transfers {
                     .and_then(|stored| lock(&stored).remove(&id)),
             );
         });
-        lock(&self.0).insert(id, (bytes, AbortOnDropHandle::new(timer)));
+        lock(&self.0).insert(
+            id,
+            Transfer {
+                bytes,
+                _timer: AbortOnDropHandle::new(timer),
+            },
+        );
     }
 }

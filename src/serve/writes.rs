@@ -76,8 +76,8 @@ impl Writes {
             let delays = self.raft.lock_delay_count();
             let most = quota / QUOTA_PER_LOCK_DELAY;
             let is_busy = |sender| {
-                let [here, anywhere] = self.callers.is_busy(sender, quota);
-                here || anywhere && delays > most * 2
+                let busy = self.callers.busy(sender, quota);
+                busy.at_node || busy.across_nodes && delays > most * 2
             };
             if delays > most && sender.is_some_and(is_busy) {
                 return failed(overloaded(&format!(
@@ -190,7 +190,8 @@ impl Writes {
             return Err(Response::NotLeader);
         }
         cluster_version::check(command, &self.raft, &self.gossip).map_err(failed)?;
-        let (mut turns, locks) = (Vec::new(), command.locks());
+        let mut turns = Vec::new();
+        let locks = command.locks();
         let is_free = self.raft.shared_state().needs_no_write_access(command);
         if locks.is_empty() && !is_free && !may_be_large(command) {
             return Ok(turns);
@@ -210,7 +211,8 @@ impl Writes {
             turns.push(turn.lock().await);
         }
         // Take the state before looking at the delays, which are recorded before it is published.
-        let (state, copy) = (self.raft.shared_state(), command.clone());
+        let state = self.raft.shared_state();
+        let copy = command.clone();
         if let Some(refused) = command.refusal_by_lock_delay(|key| self.raft.is_lock_delayed(key)) {
             return Err(Response::Written(refused));
         }

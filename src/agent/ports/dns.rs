@@ -62,7 +62,8 @@ pub(crate) fn serve(
 
 /// What the DNS server reads the catalog with.
 pub(crate) fn backend(parts: &Parts, reader: &Reader) -> Backend {
-    let (host, machine) = (Arc::clone(&parts.host), Arc::clone(&parts.machine));
+    let host = Arc::clone(&parts.host);
+    let machine = Arc::clone(&parts.machine);
     let cloud = &parts.config.cloud;
     Backend {
         preference: cloud.prefers_zone.then(|| ZonePreference {

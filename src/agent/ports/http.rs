@@ -180,7 +180,8 @@ pub(crate) fn serve(
         let network = if one.socket.is_some() { "unix" } else { "tcp" };
         let protocol = if one.is_tls { "https" } else { "http" };
         info!(target: "agent", address = one.shown, network, protocol, "Starting server");
-        let (api, stopping) = (api.clone(), tasks.stopping());
+        let api = api.clone();
+        let stopping = tasks.stopping();
         tasks.spawn_to_end("http", async move {
             api.serve(one.listener, stopping.cancelled_owned()).await;
             drop(one.socket);

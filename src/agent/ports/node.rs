@@ -101,7 +101,8 @@ impl AgentNode {
     /// Fails unless gossip reaches a majority of the voters, and each one that runs. Servers take the
     /// gossip keys of a majority, or else the leader's, which could otherwise undo a change.
     async fn reaches_servers(&self) -> Result<(), String> {
-        let (voters, alive) = (self.ask(call::peers()).await, self.parts.router.servers());
+        let voters = self.ask(call::peers()).await;
+        let alive = self.parts.router.servers();
         let mut missing = voters.map_err(|error| format!("cannot list the servers: {error}"))?;
         let all = missing.len();
         missing.retain(|voter| !alive.contains(voter));
@@ -124,7 +125,8 @@ impl AgentNode {
 
     /// Asks the servers again with the caller's token. They tell a client's probe only their code.
     async fn add_details(&self, servers: &mut [ServerWord]) {
-        let (caller, members) = (self.caller(), self.parts.gossip.servers());
+        let caller = self.caller();
+        let members = self.parts.gossip.servers();
         let asked = servers.iter_mut().filter(|server| {
             !caller.is_anonymous()
                 && server.said.is_ok()
@@ -237,8 +239,10 @@ impl Source for AgentNode {
                 && has_issued_keys
                 && let Err(why) = self.reaches_servers().await
             {
-                let (member, keys) = (Arc::new(parts.gossip.own()), Err(why));
-                let (members, skipped) = (vec![MemberKeys { member, keys }], Vec::new());
+                let member = Arc::new(parts.gossip.own());
+                let keys = Err(why);
+                let members = vec![MemberKeys { member, keys }];
+                let skipped = Vec::new();
                 return KeyringReport { members, skipped };
             }
             parts.gossip.keyring_skipping(change, fetching).await
@@ -367,7 +371,8 @@ impl Node for AgentNode {
             // catalog.
             let settings = self.parts.settings.now();
             self.parts.access.tokens.reload(&settings.acl.tokens);
-            let (services, definitions) = (&self.parts.services, &settings.definitions);
+            let services = &self.parts.services;
+            let definitions = &settings.definitions;
             services
                 .take_files(&definitions.services, &definitions.checks)
                 .await;

@@ -158,7 +158,8 @@ impl ServerPort {
     }
 
     fn gossip_keys_for_node(&self, caller: &Caller) -> Result<Response, Refusal> {
-        let (name, local) = (caller.remote.party.name.as_str(), self.router.local());
+        let name = caller.remote.party.name.as_str();
+        let local = self.router.local();
         if !local.is_some_and(|local| local.issuer().gives_keys_to(name)) {
             return Err(Refusal::new("this node was issued only a certificate"));
         }
@@ -176,7 +177,8 @@ impl ServerPort {
         certified: Certified,
         (target, mut user, mut envelope): (Option<Target>, crate::api::ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
-        let (from, wan) = (&caller.remote.party.datacenter, self.router.datacenters());
+        let from = &caller.remote.party.datacenter;
+        let wan = self.router.datacenters();
         let is_proven = certified == Certified::Server || self.tls.lets_plain_be_server();
         if let (Request::Wan(WanRequest::Hello(hello)), Some(wan)) = (&envelope.request, wan) {
             let greeting = wan.greet(hello, is_proven && hello.claim.name == *from);
@@ -319,7 +321,8 @@ impl Dispatch for ServerPort {
 
     fn servers(&self) -> Vec<(String, IpAddr)> {
         // A new server is only in gossip, and after a restart raft knows the others first.
-        let (members, peers) = (self.gossip.servers(), self.raft.status().peers);
+        let members = self.gossip.servers();
+        let peers = self.raft.status().peers;
         let in_gossip = alive_servers(&members)
             .map(|(member, role)| (member.says.name.to_string(), role.rpc_addr.ip()));
         let in_raft = peers

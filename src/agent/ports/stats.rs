@@ -162,7 +162,8 @@ fn gossip(counters: &Counters) -> Group {
 /// operator has to know which agents still encrypt with it.
 fn keys(shown: &ShownKeys) -> Group {
     let used = |seen: &KeyUse| {
-        let (from, seconds) = (seen.from.ip(), seen.last.elapsed().as_secs());
+        let from = seen.from.ip();
+        let seconds = seen.last.elapsed().as_secs();
         format!(
             "accepted, decrypted {}, last {seconds}s ago from {from}",
             seen.count
@@ -272,7 +273,8 @@ fn consensus(status: &Status) -> Group {
             )
         })
         .collect();
-    let (commit, applied) = (status.commit.unwrap_or(0), status.applied.unwrap_or(0));
+    let commit = status.commit.unwrap_or(0);
+    let applied = status.applied.unwrap_or(0);
     let (last_index, last_term) = status.last_log.unwrap_or((0, 0));
     let (snapshot_index, snapshot_term) = status.snapshot.unwrap_or((0, 0));
     group([

@@ -91,7 +91,8 @@ mod tests {
         assert!(tagged.contains(&"quorate.why:0|g|#code:ready,env:prod\n".to_owned()));
         let addr = server.local_addr().unwrap().to_string();
         send(&addr, &plain).await.unwrap();
-        let (mut got, mut buffer) = (String::new(), [0; 2_000]);
+        let mut got = String::new();
+        let mut buffer = [0; 2_000];
         while got.len() < plain.concat().len() {
             let len = server.recv(&mut buffer).await.unwrap();
             assert!(len <= DATAGRAM_BYTES && buffer[..len].ends_with(b"\n"));

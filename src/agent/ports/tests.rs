@@ -61,8 +61,10 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
     let agent = server().await;
     agent.wait_until_ready().await;
     let says = agent.node().own().says;
-    let (own, other) = (says.cluster.unwrap(), ClusterId::new(2));
-    let (name, none) = ("s2".parse().unwrap(), tokio::sync::watch::channel(None).1);
+    let own = says.cluster.unwrap();
+    let other = ClusterId::new(2);
+    let name = "s2".parse().unwrap();
+    let none = tokio::sync::watch::channel(None).1;
     let pool = Pool::new(Identity::new(
         says.node_id,
         name,
@@ -75,7 +77,8 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
             clusters: Some((cluster, other)),
         });
         let payload = encode_request_to(target, true, &ApiCaller::default(), request).unwrap();
-        let (addr, patience) = (says.server().unwrap().rpc_addr, Duration::from_secs(20));
+        let addr = says.server().unwrap().rpc_addr;
+        let patience = Duration::from_secs(20);
         let answer = pool.call(addr, payload, patience).await;
         answer.ok().map(|bytes| decode::<Response>(&bytes).unwrap())
     };
@@ -112,12 +115,11 @@ async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
     let write = Request::Write(set("a", "b", None));
     let payload = encode_request(true, &ApiCaller::default(), &write).unwrap();
     for (generation, is_served) in [(says.generation - 1, false), (says.generation, true)] {
-        let (name, none) = (says.name.clone(), tokio::sync::watch::channel(None).1);
+        let name = says.name.clone();
+        let none = tokio::sync::watch::channel(None).1;
         let identity = Identity::new(says.node_id, name, says.datacenter.clone(), none);
-        let (pool, to) = (
-            Pool::new(identity.in_life(generation)),
-            says.server().unwrap().rpc_addr,
-        );
+        let pool = Pool::new(identity.in_life(generation));
+        let to = says.server().unwrap().rpc_addr;
         let answer = pool
             .call(to, payload.clone(), Duration::from_secs(20))
             .await;
@@ -129,25 +131,27 @@ async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
 #[tokio::test]
 async fn blocking_reads_wake_only_for_data_that_they_show() {
     let agent = server().await;
-    let (node, source, caller) = (agent.node(), agent.source(), ApiCaller::default());
+    let node = agent.node();
+    let source = agent.source();
+    let caller = ApiCaller::default();
     let filter = |text: &str| Criteria {
         filter: text.to_owned(),
         ..Criteria::default()
     };
     let only_web = || filter("ServiceName == web");
-    let (failing, moved) = (
-        web(80, "v1", Health::Warning),
-        web(81, "v1", Health::Passing),
-    );
+    let failing = web(80, "v1", Health::Warning);
+    let moved = web(81, "v1", Health::Passing);
     let tagged = web(80, "v2", Health::Passing);
     let other = on_node("b", service("db", "db"), Vec::new());
     let checks = || query::checks(ChecksOf::State(None)).with(only_web());
     let own_session = query::sessions(SessionsOf::Id(SessionId::new(1))).into_selection();
-    let (new_session, awaited) = (session(2, "a", &[], false), session(1, "a", &[], false));
+    let new_session = session(2, "a", &[], false);
+    let awaited = session(1, "a", &[], false);
     let tags = || query::service_tags().with(only_web()).into_selection();
     let key = || query::key("k".into()).into_selection();
     let short_lived = Command::Txn(vec![key_op(KvVerb::Set, "k"), key_op(KvVerb::Delete, "k")]);
-    let (created, updated) = (set("k", "1", None), set("k", "2", None));
+    let created = set("k", "1", None);
+    let updated = set("k", "2", None);
     for (selection, invisible, visible) in [
         (key(), &short_lived, &created),
         (key(), &created, &updated),
@@ -188,12 +192,14 @@ async fn blocking_reads_wake_only_for_data_that_they_show() {
 #[tokio::test]
 async fn equal_blocking_reads_of_different_callers_share_one_computation() {
     let agent = server().await;
-    let (node, source) = (agent.node(), agent.source());
+    let node = agent.node();
+    let source = agent.source();
     for n in 0..300 {
         node.apply(set(&format!("k/{n}"), "v", None)).await.unwrap();
     }
     let callers = ["a", "b"].map(ApiCaller::with_token);
-    let (tree, key) = (query::tree("k/".into()), query::key("k/new".into()));
+    let tree = query::tree("k/".into());
+    let key = query::key("k/new".into());
     for (selection, value) in [(key.into_selection(), "1"), (tree.into_selection(), "2")] {
         let read = |caller, min_index| source.select(caller, select(&selection, min_index));
         let index = read(&callers[0], None).await.unwrap().index;
@@ -334,7 +340,8 @@ async fn dns_lookup_that_began_before_the_agent_had_a_token_fails_instead_of_fin
         ];
         let agent = Agent::with_flags(&[&ports[..], &["--dev", &acl]].concat()).await;
         agent.wait_until_ready().await;
-        let (source, operator) = (agent.source(), ApiCaller::with_token(root));
+        let source = agent.source();
+        let operator = ApiCaller::with_token(root);
         let mut min_index = None;
         loop {
             let found = source

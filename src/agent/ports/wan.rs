@@ -23,7 +23,8 @@ impl Parts {
     }
 
     async fn join_datacenter(&self, text: &str) -> Result<(), NodeError> {
-        let (table, address) = (self.table()?, join_address(text)?);
+        let table = self.table()?;
+        let address = join_address(text)?;
         let found = self.lookup.address(&address).await;
         let found = found.map_err(|why| {
             NodeError::Failed(format!("failed to resolve {text}: {}", why.reason))

@@ -53,9 +53,11 @@ async fn follow(api: Api, watch: WatchDefinition, token: String) {
         return;
     };
     let kind = &watch.watched.kind;
-    let (mut seen, mut failures) = (Seen::default(), 0);
+    let mut seen = Seen::default();
+    let mut failures = 0;
     loop {
-        let (asked, began) = (seen.index(), Instant::now());
+        let asked = seen.index();
+        let began = Instant::now();
         let (index, answer) = match api.ask_for(&token, &question, asked).await {
             Ok(answered) => answered,
             Err(why) => {

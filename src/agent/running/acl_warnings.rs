@@ -138,7 +138,7 @@ async fn compare_policies(parts: &Parts) -> Option<()> {
     };
     let others = found.different.iter();
     let others: Vec<_> = others
-        .map(|(name, it)| format!("{name} {}", words(*it)))
+        .map(|server| format!("{} {}", server.name, words(server.policy)))
         .collect();
     let warning = (!others.is_empty()).then(|| {
         Warning::new(

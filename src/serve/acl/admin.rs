@@ -102,7 +102,8 @@ impl AclAdmin {
             Box::pin(self.replica.catch_up()).await;
             state = self.raft.shared_state();
         }
-        let (acls, now) = (state.acls(), self.now());
+        let acls = state.acls();
+        let now = self.now();
         let change = match edit {
             Edit::Put {
                 object,
@@ -329,7 +330,8 @@ impl AclAdmin {
         let expired = state.acls().expired(self.guard.clock.earliest_ms());
         let expired: Vec<String> = expired.take(EXPIRED_MAX).collect();
         if !expired.is_empty() {
-            let (count, accessors) = (expired.len(), crate::types::short_list(&expired));
+            let count = expired.len();
+            let accessors = crate::types::short_list(&expired);
             self.write(Change::Delete(Kind::Token, expired)).await?;
             info!(target: "agent.acl", count, accessors, "deleted expired tokens");
         }

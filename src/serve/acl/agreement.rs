@@ -34,7 +34,20 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 type Policy = Option<DefaultPolicy>;
 
 /// The live servers that have answered, with their generations.
-type Answers = HashMap<NodeId, (u64, Policy)>;
+type Answers = HashMap<NodeId, Answer>;
+
+#[derive(Debug, Clone, Copy)]
+struct Answer {
+    generation: u64,
+    policy: Policy,
+}
+
+/// The default policy of another server.
+#[derive(Debug)]
+pub(crate) struct ServerPolicy {
+    pub(crate) name: String,
+    pub(crate) policy: Policy,
+}
 
 /// Records that the cluster denies by default. Does blocking I/O.
 pub(crate) fn remember_deny(dir: &DataDir) -> Result<(), DataDirError> {
@@ -61,7 +74,7 @@ pub(super) struct Own {
 pub(crate) struct Comparison {
     pub(crate) own: Policy,
     /// The servers with another policy, by name.
-    pub(crate) different: Vec<(String, Policy)>,
+    pub(crate) different: Vec<ServerPolicy>,
     /// Whether this server would open a cluster that denies by default, without having been told to.
     pub(crate) must_stop: bool,
     /// Whether this server enforces nothing, while its cluster and at least half of the servers deny.
@@ -84,7 +97,7 @@ impl Agreement {
 
     /// Whether another server has said that it enforces ACLs; `None` if it has not answered.
     pub(super) fn enforces(&self, server: NodeId) -> Option<bool> {
-        Some(lock(&self.others).get(&server)?.1.is_some())
+        Some(lock(&self.others).get(&server)?.policy.is_some())
     }
 
     /// Asks the live servers for their policies. One that agrees is asked only once per start.
@@ -95,7 +108,8 @@ impl Agreement {
         gossip: &Gossip,
         pool: &Pool,
     ) -> Comparison {
-        let (members, own_id) = (gossip.servers(), gossip.own().node_id);
+        let members = gossip.servers();
+        let own_id = gossip.own().node_id;
         let before = lock(&self.others).clone();
         let others: Vec<_> = other_servers(&members, own_id)
             .map(|member| &*member.says)
@@ -104,9 +118,9 @@ impl Agreement {
         for says in &others {
             let known = before
                 .get(&says.node_id)
-                .filter(|answer| answer.0 == says.generation);
+                .filter(|answer| answer.generation == says.generation);
             asking.push(async move {
-                let known = known.map(|answer| answer.1);
+                let known = known.map(|answer| answer.policy);
                 if known == Some(own.enforced) {
                     return known;
                 }
@@ -114,14 +128,27 @@ impl Agreement {
             });
         }
         let answers = others.iter().zip(join_all(asking).await);
-        let (mut known, mut different) = (HashMap::new(), Vec::new());
+        let mut known = HashMap::new();
+        let mut different = Vec::new();
         for (says, policy) in answers.filter_map(|(says, policy)| Some((says, policy?))) {
-            known.insert(says.node_id, (says.generation, policy));
-            different.extend((policy != own.enforced).then(|| (says.name.to_string(), policy)));
+            known.insert(
+                says.node_id,
+                Answer {
+                    generation: says.generation,
+                    policy,
+                },
+            );
+            different.extend((policy != own.enforced).then(|| ServerPolicy {
+                name: says.name.to_string(),
+                policy,
+            }));
         }
-        different.sort_by(|a, b| a.0.cmp(&b.0));
+        different.sort_by(|a, b| a.name.cmp(&b.name));
         let deny = Some(DefaultPolicy::Deny);
-        let denying = different.iter().filter(|server| server.1 == deny).count();
+        let denying = different
+            .iter()
+            .filter(|server| server.policy == deny)
+            .count();
         let is_denied = denying > 0;
         let must_not_lead =
             own.enforced.is_none() && own.recorded == deny && denying * 2 > known.len();

@@ -48,7 +48,8 @@ impl Replica {
             (_, Some(object)) => self.enforce_put(object).await.map(|()| None),
             _ => Ok(None),
         };
-        let (primary, own) = (self.primary().unwrap_or_default(), &self.guard.datacenter);
+        let primary = self.primary().unwrap_or_default();
+        let own = &self.guard.datacenter;
         let deleted = enforced.map_err(|why| {
             failed(NodeError::Failed(format!(
                 "the change was made in the primary datacenter {primary}, but is not in force in \

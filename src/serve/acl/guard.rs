@@ -148,7 +148,8 @@ impl Guard {
 
     /// Compares the default policy with those of the other servers; `None` without a leader.
     pub(crate) async fn compare(&self, gossip: &Gossip, pool: &Pool) -> Option<Comparison> {
-        let (leader, state) = (self.raft.contact().leader?, self.raft.shared_state());
+        let leader = self.raft.contact().leader?;
+        let state = self.raft.shared_state();
         let own = Own {
             enforced: self.enforced(&state),
             recorded: state.acls().default_policy(),
@@ -215,7 +216,8 @@ impl Guard {
     fn grant_of_pass(&self, pass: &Pass, state: &State) -> Result<Grant, NodeError> {
         let mut grant = self.grant(&ApiCaller::default(), state)?;
         if let Some(rules) = pass.rules_in(&self.realm()) {
-            let (origin, rules) = ("the enrolment".to_owned(), rules.into());
+            let origin = "the enrolment".to_owned();
+            let rules = rules.into();
             grant.sources.push(Source { origin, rules });
         } else if grant.sources.is_empty() && grant.default == Some(DefaultPolicy::Deny) {
             // An empty result would make DNS deny that the name exists.
@@ -679,7 +681,8 @@ mod tests {
 
     #[test]
     fn cached_rights_outlive_changes_of_other_tokens_only() {
-        let (mut cache, caller) = (Cache::default(), ApiCaller::with_token("secret"));
+        let mut cache = Cache::default();
+        let caller = ApiCaller::with_token("secret");
         let mut grant = Grant::new(Holder::Unresolved, Some(DefaultPolicy::Deny));
         let authorizer = Arc::new(Authorizer::new(&grant));
         let cached = Cached {

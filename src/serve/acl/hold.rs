@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::replica::Replica;
+use super::replica::{Hold, Replica};
 use crate::acl::ApiCaller;
 use crate::api::NodeError;
 use crate::host::lock;
@@ -28,10 +28,12 @@ impl Replica {
         let mut dispute = plan.dispute(&inherited);
         // What was once equal on both sides, the primary has changed on purpose. An independent
         // datacenter may have changed it itself.
-        if let (Some(_), Some((of, before))) = (source, &lock(&self.progress).dispute)
-            && *of == cluster
+        if let (Some(_), Some(before)) = (source, &lock(&self.progress).hold)
+            && before.cluster == cluster
         {
-            dispute.lost.retain(|object| before.lost.contains(object));
+            dispute
+                .lost
+                .retain(|object| before.dispute.lost.contains(object));
         }
         if dispute.count() == 0 {
             let index = self.status().index;
@@ -39,7 +41,7 @@ impl Replica {
             return Ok(false);
         }
         let revocations = plan.into_revocations(source, &dispute);
-        lock(&self.progress).dispute = Some((cluster, dispute));
+        lock(&self.progress).hold = Some(Hold { cluster, dispute });
         self.store(revocations).await?;
         Ok(true)
     }
@@ -75,7 +77,7 @@ impl Replica {
     /// The warning of a leader that is held.
     pub(super) fn hold_warning(&self, primary: &str) -> Option<Warning> {
         let progress = lock(&self.progress);
-        let (cluster, dispute) = progress.dispute.as_ref()?;
+        let Hold { cluster, dispute } = progress.hold.as_ref()?;
         let Dispute { lost, revived, .. } = dispute;
         let effects = [
             ("delete or overwrite", lost),
@@ -85,7 +87,7 @@ impl Replica {
             ),
         ];
         let name = |(kind, id): &Key| format!("{} {id}", kind.as_str());
-        let effects = effects.iter().filter(|effect| !effect.1.is_empty());
+        let effects = effects.iter().filter(|(_, keys)| !keys.is_empty());
         let effects: Vec<String> = effects
             .map(|(effect, keys)| format!("{effect} {}", short_list(keys.iter().map(name))))
             .collect();

@@ -23,7 +23,13 @@ const PENDING_MAX: usize = 256;
 const META_BYTES_MAX: usize = 4_096;
 
 /// By the method's name, with its modify index. A verifier caches the issuer's keys.
-type Verifiers = HashMap<String, (u64, Arc<Verifier>)>;
+type Verifiers = HashMap<String, Cached>;
+
+#[derive(Debug)]
+struct Cached {
+    modify_index: u64,
+    verifier: Arc<Verifier>,
+}
 
 /// The logins at the leader.
 #[derive(Debug)]
@@ -102,17 +108,20 @@ impl Logins {
         method: &AuthMethod,
     ) -> Result<Arc<Verifier>, String> {
         let mut verifiers = lock(&self.verifiers);
-        verifiers.retain(|name, (index, _)| {
+        verifiers.retain(|name, cached| {
             acls.get(Kind::AuthMethod, name)
-                .is_some_and(|method| method.modify_index == *index)
+                .is_some_and(|method| method.modify_index == cached.modify_index)
         });
-        if let Some((_, verifier)) = verifiers.get(&object.id) {
+        if let Some(Cached { verifier, .. }) = verifiers.get(&object.id) {
             return Ok(Arc::clone(verifier));
         }
         let verifier = Arc::new(verifier_of(method)?);
         verifiers.insert(
             object.id.clone(),
-            (object.modify_index, Arc::clone(&verifier)),
+            Cached {
+                modify_index: object.modify_index,
+                verifier: Arc::clone(&verifier),
+            },
         );
         Ok(verifier)
     }

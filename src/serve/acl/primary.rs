@@ -30,15 +30,14 @@ impl Replica {
         question: &Question,
     ) -> Result<Response, Rejection> {
         barrier(&self.raft, Freshness::Lease).await?;
-        let (cluster, state) = (
-            cluster.ok_or(Response::NotLeader)?,
-            self.raft.shared_state(),
-        );
+        let cluster = cluster.ok_or(Response::NotLeader)?;
+        let state = self.raft.shared_state();
         match question {
             Question::Differences(asked) => {
                 self.check(&asked.pull)
                     .map_err(|why| failed(NodeError::Failed(why)))?;
-                let (scope, asked) = (self.allowed(&asked.pull), asked.clone());
+                let scope = self.allowed(&asked.pull);
+                let asked = asked.clone();
                 let bytes = bytes_of(&state, scope, &asked.pull);
                 let work = move || Ok(Box::new(state.piece(cluster, scope, &asked)));
                 let piece = self.workers.run(bytes, work).await.map_err(failed)?;
@@ -64,7 +63,8 @@ impl Replica {
         let watch = self.raft.watch([any_object.into()]);
         let deadline = Instant::now() + pull.wait;
         loop {
-            let (state, scope) = (self.raft.shared_state(), self.allowed(pull));
+            let state = self.raft.shared_state();
+            let scope = self.allowed(pull);
             let bytes = bytes_of(&state, scope, pull);
             let asked = pull.clone();
             let work = move || Ok(state.offer(cluster, scope, &asked));

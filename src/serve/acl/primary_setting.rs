@@ -18,8 +18,10 @@ use crate::state::acl::{Batch, Change, Primary};
 impl AclAdmin {
     /// Lets the voters decide, if this leader's setting is not the recorded one.
     pub(super) async fn settle_primary(&self) -> Result<(), Rejection> {
-        let (state, own) = (self.raft.shared_state(), self.guard.primary_setting());
-        let (acls, recorded) = (state.acls(), state.acls().primary());
+        let state = self.raft.shared_state();
+        let own = self.guard.primary_setting();
+        let acls = state.acls();
+        let recorded = state.acls().primary();
         if recorded == Some(&own) {
             return Ok(());
         }
@@ -52,7 +54,8 @@ impl AclAdmin {
     }
 
     async fn setting_of_majority(&self) -> Option<Primary> {
-        let (status, own) = (self.raft.status(), self.guard.primary_setting());
+        let status = self.raft.status();
+        let own = self.guard.primary_setting();
         let found = majority::setting(&status, own, |voter| self.setting_of(voter)).await;
         found.map(|(setting, _voter)| setting)
     }

@@ -73,8 +73,31 @@ pub(super) enum Need {
     Accept(ClusterId),
 }
 
-/// The sender is dropped when the round has ended.
-type Job = (Need, oneshot::Sender<()>);
+/// A request for a round of replication.
+#[derive(Debug)]
+struct Job {
+    need: Need,
+    /// Dropped when the round has ended, which wakes the receiver.
+    _done: oneshot::Sender<()>,
+}
+
+impl Job {
+    /// Creates a job that nobody waits for.
+    fn detached(need: Need) -> Self {
+        let (sender, _) = oneshot::channel();
+        Self {
+            need,
+            _done: sender,
+        }
+    }
+}
+
+/// Why replication is held.
+#[derive(Debug)]
+pub(super) struct Hold {
+    pub(super) cluster: ClusterId,
+    pub(super) dispute: Dispute,
+}
 
 /// What the last rounds have shown.
 #[derive(Debug, Default)]
@@ -83,7 +106,7 @@ pub(super) struct Progress {
     /// Since when the rounds have had the error in `status`, or another.
     pub(super) failing_since: Option<Instant>,
     /// While replication is held, the new cluster and the objects that need consent.
-    pub(super) dispute: Option<(ClusterId, Dispute)>,
+    pub(super) hold: Option<Hold>,
 }
 
 /// Replication at one server.
@@ -192,10 +215,7 @@ impl Replica {
     /// Like [`Self::fetch`], for a caller that cannot wait and will come again.
     pub(crate) fn fetch_soon(&self, caller: &ApiCaller) {
         for secret in self.unknown(caller, None) {
-            drop(
-                self.jobs
-                    .try_send((Need::Token(secret), oneshot::channel().0)),
-            );
+            drop(self.jobs.try_send(Job::detached(Need::Token(secret))));
         }
     }
 
@@ -206,13 +226,22 @@ impl Replica {
 
     /// Starts a round, because the copy may have been replaced.
     pub(super) fn catch_up_soon(&self) {
-        drop(self.jobs.try_send((Need::Everything, oneshot::channel().0)));
+        drop(self.jobs.try_send(Job::detached(Need::Everything)));
     }
 
     /// Returns whether a round has begun and ended in time, with whatever result.
     pub(super) async fn wait_for(&self, need: Need) -> bool {
         let (sender, ended) = oneshot::channel();
-        let round = async { self.jobs.send((need, sender)).await.is_ok() && ended.await.is_err() };
+        let round = async {
+            self.jobs
+                .send(Job {
+                    need,
+                    _done: sender,
+                })
+                .await
+                .is_ok()
+                && ended.await.is_err()
+        };
         timeout(PATIENCE, round).await.unwrap_or(false)
     }
 
@@ -229,7 +258,7 @@ impl Replica {
         } else {
             RestoreStep::Commit
         };
-        lock(&self.progress).dispute = None;
+        lock(&self.progress).hold = None;
         let response = self
             .writes
             .write(&Command::Restore { id, step }, None)
@@ -296,9 +325,9 @@ impl Replica {
         ReplicationStatus {
             primary: self.primary().map(String::from),
             held: progress
-                .dispute
+                .hold
                 .as_ref()
-                .map(|held| (held.0, held.1.count())),
+                .map(|hold| (hold.cluster, hold.dispute.count())),
             ..progress.status.clone()
         }
     }
@@ -339,7 +368,8 @@ impl Replica {
     }
 
     fn setting_warning(&self) -> Option<Warning> {
-        let (state, own) = (self.raft.shared_state(), self.guard.primary_setting());
+        let state = self.raft.shared_state();
+        let own = self.guard.primary_setting();
         let in_force = match state.acls().primary() {
             _ if !self.guard.config.enabled => return None,
             Some(recorded) if *recorded != own => recorded.describe(&self.guard.datacenter),
@@ -399,8 +429,9 @@ impl Replica {
                     return;
                 },
             }
-            let (mut secrets, mut accepted) = (Vec::new(), None);
-            for (need, _) in &jobs {
+            let mut secrets = Vec::new();
+            let mut accepted = None;
+            for Job { need, .. } in &jobs {
                 match need {
                     Need::Token(secret) => secrets.push(secret.clone()),
                     Need::Accept(cluster) => accepted = Some(*cluster),
@@ -464,7 +495,8 @@ impl Replica {
         if !self.is_upgraded() {
             return self.pull(pull).await;
         }
-        let (state, own) = (self.raft.shared_state(), pull.clone());
+        let state = self.raft.shared_state();
+        let own = pull.clone();
         let bytes = bytes_of(&state, pull.scope, pull);
         let work = move || Ok(state.acls().draft(own));
         let mut draft = self.workers.run(bytes, work).await?;
@@ -488,7 +520,7 @@ impl Replica {
         if self
             .status()
             .held
-            .is_some_and(|held| held.0 == offer.cluster)
+            .is_some_and(|(cluster, _)| cluster == offer.cluster)
         {
             return Ok(Some(false));
         }
@@ -508,7 +540,8 @@ impl Replica {
             *lock(&self.progress) = Progress::default();
             return None;
         }
-        let (began, token) = (Instant::now(), self.token());
+        let began = Instant::now();
+        let token = self.token();
         let scope = match (&token, self.guard.config.replicates_tokens) {
             (None, _) => Scope::Named,
             (Some(_), false) => Scope::Policies,
@@ -553,7 +586,8 @@ impl Replica {
                 return Ok(offer);
             }
         }
-        let (state, mut secrets) = (self.raft.shared_state(), secrets.to_vec());
+        let state = self.raft.shared_state();
+        let mut secrets = secrets.to_vec();
         // An independent datacenter keeps its secrets to itself.
         if state.acls().is_copy() || is_accepted {
             secrets.extend(state.acls().global_secrets());
@@ -575,7 +609,9 @@ impl Replica {
         loop {
             let asked = Instant::now();
             let offer = self.whole_offer(pull, secrets, accepted.is_some()).await?;
-            let (cluster, scope, index) = (offer.cluster, offer.scope, offer.index);
+            let cluster = offer.cluster;
+            let scope = offer.scope;
+            let index = offer.index;
             let known = Some(offer.fingerprint);
             let _turn = self.turn.lock().await;
             let plan = self.plan(offer, true).await?;
@@ -597,13 +633,14 @@ impl Replica {
         index: u64,
         plan: Plan,
     ) -> Result<(), NodeError> {
-        let (is_new_source, count) = (plan.is_new_source, plan.lost.len());
+        let is_new_source = plan.is_new_source;
+        let count = plan.lost.len();
         self.store(plan).await?;
         if is_new_source {
             info!(target: "agent.acl", %cluster, count, "ACLs are now copied from the primary");
         }
         let mut progress = lock(&self.progress);
-        progress.dispute = None;
+        progress.hold = None;
         progress.status.index = index;
         progress.status.last_success_ms = Some(self.guard.now_ms());
         Ok(())

@@ -156,21 +156,19 @@ fn rule(text: &str) -> Rule {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_route_needs_exactly_its_permission() {
-    let (cluster, mut tried) = (Cluster::start().await, BTreeSet::new());
+    let cluster = Cluster::start().await;
+    let mut tried = BTreeSet::new();
     for line in include_str!("routes.txt").lines().skip(1) {
         let line = line
             .replace("$session", &cluster.session)
             .replace("$anonymous", ANONYMOUS_ID);
-        let (mut columns, mut words) = (
-            line.split(" | ").skip(1),
-            line.split(" | ").next().unwrap().split(' '),
-        );
-        let (method, path, body) = (
-            words.next().unwrap(),
-            words.next().unwrap(),
-            words.next().unwrap_or(""),
-        );
-        let (needs, marker) = (columns.next().unwrap_or(""), columns.next());
+        let mut columns = line.split(" | ").skip(1);
+        let mut words = line.split(" | ").next().unwrap().split(' ');
+        let method = words.next().unwrap();
+        let path = words.next().unwrap();
+        let body = words.next().unwrap_or("");
+        let needs = columns.next().unwrap_or("");
+        let marker = columns.next();
         tried.insert((method.to_owned(), route_of(path.split('?').next().unwrap())));
         for (token, is_allowed) in cluster.callers(needs).await {
             let response = cluster.send(&token, method, path, body).await;
@@ -221,11 +219,9 @@ fn requests(session: &str) -> Vec<Case> {
         wait: Duration::ZERO,
         known_index: None,
     };
-    let (key, prefix, peer) = (
-        "dir/key".to_owned(),
-        String::new(),
-        PeerName::Id("x".to_owned()),
-    );
+    let key = "dir/key".to_owned();
+    let prefix = String::new();
+    let peer = PeerName::Id("x".to_owned());
     let node = NodeRecord {
         id: NodeId::new(7),
         name: "old".parse().unwrap(),
@@ -395,7 +391,8 @@ async fn every_request_of_the_server_port_needs_exactly_its_permission() {
             );
         }
     }
-    let (root, nobody) = (ApiCaller::with_token(ROOT), ApiCaller::default());
+    let root = ApiCaller::with_token(ROOT);
+    let nobody = ApiCaller::default();
     assert!(
         cluster
             .call(&root, Request::Why)

@@ -28,10 +28,8 @@ impl Local {
             Some(_anonymous) if Pass::is_shown_by(caller) => ENROLLED_ELSEWHERE,
             accessor => accessor.unwrap_or_default(),
         };
-        [
-            accessor,
-            caller.origin.as_deref().unwrap_or(&self.guard().node),
-        ]
+        let node = caller.origin.as_deref().unwrap_or(&self.guard().node);
+        Sender::new(accessor, node)
     }
 
     /// A request counts at the server that answers it, not at one that passes it on.
@@ -52,7 +50,7 @@ impl Local {
             return Ok(());
         };
         self.limiter
-            .admit((class, &Work::of(request, &state)), state.limits(), sender)
+            .admit(class, &Work::of(request, &state), state.limits(), sender)
             .map_err(failed)
     }
 
@@ -109,7 +107,7 @@ impl Local {
 
     pub(crate) fn count(
         &self,
-        [token, node]: Sender<'_>,
+        sender: Sender<'_>,
         request: &Request,
         response: &Response,
         outcome: Outcome,
@@ -134,7 +132,9 @@ impl Local {
             },
             ..Caller::default()
         };
-        self.writes.callers.count(token, node, &counts);
+        self.writes
+            .callers
+            .count(sender.accessor, sender.node, &counts);
     }
 }
 

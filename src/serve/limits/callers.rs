@@ -19,6 +19,15 @@ const CALLERS_MAX: usize = 2_048;
 /// A caller with this many refusals is busy, although it writes nothing.
 const BUSY_REFUSALS: usize = 100;
 
+/// Whether a token has written a lot, or has often been refused.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Busy {
+    /// Counts only the requests through the sender's node.
+    pub(crate) at_node: bool,
+    /// Counts the requests through all nodes together.
+    pub(crate) across_nodes: bool,
+}
+
 /// The callers of one server.
 #[derive(Debug)]
 pub(crate) struct Callers {
@@ -91,18 +100,21 @@ impl Callers {
 
     /// Whether a token has written or been refused a lot in both periods: through the sender's node, and
     /// through all nodes. A token that unrelated programs share counts only with the node.
-    pub(crate) fn is_busy(&self, [accessor, node]: Sender<'_>, quota: usize) -> [bool; 2] {
-        let (all, periods) = (
-            if is_shared(accessor) { node } else { "" },
-            lock(&self.periods),
-        );
-        [node, all].map(|node| {
-            let (key, mut sum) = (self.hasher.hash_one((accessor, node)), Caller::default());
+    pub(crate) fn busy(&self, Sender { accessor, node }: Sender<'_>, quota: usize) -> Busy {
+        let all = if is_shared(accessor) { node } else { "" };
+        let periods = lock(&self.periods);
+        let is_busy = |node: &str| {
+            let key = self.hasher.hash_one((accessor, node));
+            let mut sum = Caller::default();
             for period in [&periods.current, &periods.previous] {
                 period.get(&key).inspect(|caller| sum.add(caller));
             }
             sum.bytes_written >= heavy_bytes(quota) || sum.refused >= BUSY_REFUSALS
-        })
+        };
+        Busy {
+            at_node: is_busy(node),
+            across_nodes: is_busy(all),
+        }
     }
 
     /// Both periods. A caller may occur twice.
@@ -160,13 +172,16 @@ mod tests {
 
     #[tokio::test]
     async fn token_is_busy_by_its_writes_through_all_agents() {
-        let (callers, mut write) = (Callers::default(), Caller::default());
+        let callers = Callers::default();
+        let mut write = Caller::default();
         write.bytes_written = heavy_bytes(0) / 2;
         for (accessor, node) in [("a", "web1"), ("a", "web2"), ("", "web1"), ("", "web2")] {
             callers.count(accessor, node, &write);
         }
-        let are_busy = ["a", "b", ""].map(|accessor| callers.is_busy([accessor, "web1"], 0));
-        assert_eq!(are_busy, [[false, true], [false; 2], [false; 2]]);
+        let are_busy =
+            ["a", "b", ""].map(|accessor| callers.busy(Sender::new(accessor, "web1"), 0));
+        assert_eq!(are_busy.map(|busy| busy.at_node), [false; 3]);
+        assert_eq!(are_busy.map(|busy| busy.across_nodes), [true, false, false]);
         assert_eq!(callers.all().len(), 4);
     }
 }

@@ -24,9 +24,11 @@ pub(super) struct Filling {
     trends: ByPart<Trend>,
     /// The polls since the state became nearly full, or since a part last changed.
     quiet_polls: usize,
-    /// Those of the last report, and what had been freed by then. A leader that ends takes its counts
-    /// with it.
-    additions: (Vec<Addition>, ByPart<usize>),
+    /// The growth per token at the last report. It is kept here because a leader's counts are lost
+    /// when that leader stops.
+    additions: Vec<Addition>,
+    /// The bytes that had been freed in each part until that report.
+    freed_at_report: ByPart<usize>,
 }
 
 /// A part at its last notable change.
@@ -75,7 +77,7 @@ impl Filling {
                 .map(|share| share.part);
             let prefixes = (largest == Some(Part::Keys)).then_some(report.prefixes);
             let prefixes = prefixes.unwrap_or_default();
-            let warning = causes.find_map(|share| filled_by(share, &self.additions.0, &prefixes));
+            let warning = causes.find_map(|share| filled_by(share, &self.additions, &prefixes));
             warnings.set(WarningCode::StateFilledBy, warning);
         }
     }
@@ -84,7 +86,8 @@ impl Filling {
     fn observe(&mut self, shares: &mut [Share], freed: &ByPart<usize>, quota: usize) {
         self.polls += 1;
         for share in &*shares {
-            let (trend, freed) = (&mut self.trends[share.part], freed[share.part]);
+            let trend = &mut self.trends[share.part];
+            let freed = freed[share.part];
             let step = (trend.bytes / 16).max(heavy_bytes(quota) / 2);
             let has_grown = share.bytes > trend.bytes + step;
             if has_grown {
@@ -99,13 +102,14 @@ impl Filling {
     }
 
     fn remember(&mut self, mut additions: Vec<Addition>, freed: ByPart<usize>) {
-        let (known, freed_then) = std::mem::take(&mut self.additions);
+        let known = std::mem::take(&mut self.additions);
         additions.extend(known.into_iter().map(|addition| {
-            let since = freed[addition.part].saturating_sub(freed_then[addition.part]);
+            let since = freed[addition.part].saturating_sub(self.freed_at_report[addition.part]);
             let bytes = addition.bytes.saturating_sub(since);
             Addition { bytes, ..addition }
         }));
-        self.additions = (largest(additions, REMEMBERED_MAX, usize::max), freed);
+        self.additions = largest(additions, REMEMBERED_MAX, usize::max);
+        self.freed_at_report = freed;
     }
 }
 
@@ -120,7 +124,8 @@ fn nearly_full(full: Share, local: &Local) -> Warning {
         1 << 20
     };
     let limit = full.limit / unit * unit;
-    let (part, limit) = (full.part.as_str(), bytes::format(limit));
+    let part = full.part.as_str();
+    let limit = bytes::format(limit);
     let how_much = if full.bytes >= full.limit / 50 * 49 {
         "all"
     } else {
@@ -149,7 +154,8 @@ fn filled_by(share: &Share, additions: &[Addition], prefixes: &[Prefix]) -> Opti
         named.clear();
     }
     let additions = named.into_iter().map(|addition| {
-        let (percent, part) = (tenths(addition) * 10, share.part.as_str());
+        let percent = tenths(addition) * 10;
+        let part = share.part.as_str();
         let added = format!("has added at least {percent} % of the {part}");
         match (addition.accessor.as_str(), &addition.node) {
             (token, node) if is_shared(token) => format!("the node {node} {added}"),
@@ -218,7 +224,8 @@ mod tests {
             part: Part::Keys,
             bytes: 900,
         };
-        let (mut filling, keys) = (Filling::default(), share(Part::Keys, 1_000));
+        let mut filling = Filling::default();
+        let keys = share(Part::Keys, 1_000);
         for (reported, freed, is_named) in [
             (vec![addition], 0, true),
             (vec![], 100, true),
@@ -226,7 +233,7 @@ mod tests {
         ] {
             filling.remember(reported, ByPart::new(|_| freed));
             assert_eq!(
-                filled_by(&keys, &filling.additions.0, &[]).is_some(),
+                filled_by(&keys, &filling.additions, &[]).is_some(),
                 is_named
             );
         }

@@ -106,12 +106,21 @@ impl Row {
     }
 }
 
+/// The keys of the two rows that count a sender.
+struct RowKeys {
+    of_token: u64,
+    of_node: u64,
+}
+
 impl Additions {
     /// The keys of the token's row and of its row for this node. They are equal for a token that
     /// unrelated programs share.
-    fn keys(&self, [accessor, node]: Sender<'_>) -> [u64; 2] {
+    fn keys(&self, Sender { accessor, node }: Sender<'_>) -> RowKeys {
         let all = if is_shared(accessor) { node } else { "" };
-        [all, node].map(|node| self.hasher.hash_one((accessor, node)))
+        RowKeys {
+            of_token: self.hasher.hash_one((accessor, all)),
+            of_node: self.hasher.hash_one((accessor, node)),
+        }
     }
 
     /// Counts a write that has been applied.
@@ -119,13 +128,14 @@ impl Additions {
         if growth.bytes == ByPart::default() {
             return;
         }
-        let ([accessor, node], mut rows) = (sender, lock(&self.rows));
+        let Sender { accessor, node } = sender;
+        let mut rows = lock(&self.rows);
         if rows.len() >= ROWS_MAX - 1 {
             let mut all: Vec<_> = std::mem::take(&mut *rows).into_iter().collect();
             all.sort_by_key(|(_, row)| Reverse(row.left(&growth.freed).sum() + row.recent.sum()));
             rows.extend(all.into_iter().take(ROWS_MAX / 2));
         }
-        let [of_token, of_node] = self.keys(sender);
+        let RowKeys { of_token, of_node } = self.keys(sender);
         let mut is_top = growth.bytes.map(|bytes| bytes > 0);
         if of_node != of_token {
             let row = rows.entry(of_node).or_insert_with(|| Row::new(""));
@@ -134,7 +144,7 @@ impl Additions {
             is_top = ByPart::new(|part| {
                 let top = rows.get(&of_token).map(|row| &*row.node[part]);
                 let top = top.filter(|top| is_top[part] && *top != node);
-                let key = top.map(|top| self.keys([accessor, top])[1]);
+                let key = top.map(|top| self.keys(Sender::new(accessor, top)).of_node);
                 let top = key.and_then(|key| rows.get_mut(&key));
                 is_top[part] && top.is_none_or(|top| top.recent_in(part) < own[part])
             });
@@ -151,7 +161,8 @@ impl Additions {
     /// Keeps a loop heavy while the quota refuses it, although it adds nothing then.
     pub(crate) fn note_refusal(&self, sender: Sender<'_>) {
         let mut rows = lock(&self.rows);
-        for key in self.keys(sender) {
+        let RowKeys { of_token, of_node } = self.keys(sender);
+        for key in [of_token, of_node] {
             if let Some(row) = rows.get_mut(&key) {
                 row.period_began = Instant::now();
             }
@@ -161,7 +172,8 @@ impl Additions {
     /// Judges a token at a node in each part.
     pub(crate) fn standing(&self, sender: Sender<'_>, quota: usize) -> Standing {
         let mut rows = lock(&self.rows);
-        let [(anywhere, _), (here, recent)] = self.keys(sender).map(|key| {
+        let RowKeys { of_token, of_node } = self.keys(sender);
+        let [(anywhere, _), (here, recent)] = [of_token, of_node].map(|key| {
             let row = rows.get_mut(&key);
             row.map_or_else(Default::default, |row| (row.is_heavy(quota), row.recent))
         });
@@ -229,16 +241,16 @@ mod tests {
     fn only_data_that_nobody_can_have_deleted_counts() {
         let additions = Additions::default();
         for (sender, bytes, freed) in [
-            (["producer", "web1"], 900, 0),
-            (["consumer", "web1"], -900, 900),
-            (["fleet", "web1"], 100, 900),
-            (["fleet", "web2"], 200, 900),
-            (["fleet", "web3"], 10, 900),
+            (Sender::new("producer", "web1"), 900, 0),
+            (Sender::new("consumer", "web1"), -900, 900),
+            (Sender::new("fleet", "web1"), 100, 900),
+            (Sender::new("fleet", "web2"), 200, 900),
+            (Sender::new("fleet", "web3"), 10, 900),
         ] {
             additions.count(sender, &growth(Part::Keys, bytes, freed));
         }
         for n in 0..ROWS_MAX * 2 {
-            additions.count(["", &n.to_string()], &growth(Part::Keys, 1, 900));
+            additions.count(Sender::new("", &n.to_string()), &growth(Part::Keys, 1, 900));
         }
         assert!(lock(&additions.rows).len() <= ROWS_MAX);
         let all = additions.all(&growth(Part::Keys, 0, 910).freed);
@@ -251,8 +263,8 @@ mod tests {
     #[test]
     fn each_part_names_the_node_that_has_added_the_most_to_it() {
         let additions = Additions::default();
-        additions.count(["a", "web1"], &growth(Part::Keys, 900, 0));
-        additions.count(["a", "web2"], &growth(Part::Sessions, 9, 0));
+        additions.count(Sender::new("a", "web1"), &growth(Part::Keys, 900, 0));
+        additions.count(Sender::new("a", "web2"), &growth(Part::Sessions, 9, 0));
         let all = additions.all(&ByPart::default());
         assert!(
             all.iter()
@@ -263,19 +275,27 @@ mod tests {
 
     #[test]
     fn node_that_has_added_little_is_told_apart_from_the_loop_with_its_token() {
-        let (additions, much) = (Additions::default(), heavy_bytes(0).cast_signed());
-        additions.count(["a", "web1"], &growth(Part::Catalog, much, 0));
-        additions.count(["a", "web2"], &growth(Part::Catalog, much / 2, 0));
-        let judged = |node| additions.standing(["a", node], 0).writer[Part::Catalog];
+        let additions = Additions::default();
+        let much = heavy_bytes(0).cast_signed();
+        additions.count(Sender::new("a", "web1"), &growth(Part::Catalog, much, 0));
+        additions.count(
+            Sender::new("a", "web2"),
+            &growth(Part::Catalog, much / 2, 0),
+        );
+        let judged = |node| additions.standing(Sender::new("a", node), 0).writer[Part::Catalog];
         assert_eq!(judged("web1"), Writer::Heavy);
         assert_eq!(["web2", "web3"].map(judged), [Writer::HeavyElsewhere; 2]);
-        additions.count(["a", "web2"], &growth(Part::Catalog, much / 2, 0));
+        additions.count(
+            Sender::new("a", "web2"),
+            &growth(Part::Catalog, much / 2, 0),
+        );
         assert_eq!(judged("web2"), Writer::Heavy);
     }
 
     #[tokio::test(start_paused = true)]
     async fn token_is_heavy_where_it_has_added_much_and_while_it_is_refused() {
-        let (additions, sender) = (Additions::default(), ["a", "web1"]);
+        let additions = Additions::default();
+        let sender = Sender::new("a", "web1");
         let heavy = || {
             let writer = additions.standing(sender, 0).writer;
             let parts = Part::ALL.into_iter();
@@ -289,7 +309,7 @@ mod tests {
             ("web2", Part::Keys, half, 1),
             ("web1", Part::Sessions, half * 2, 6),
         ] {
-            additions.count(["a", node], &growth(part, bytes, 0));
+            additions.count(Sender::new("a", node), &growth(part, bytes, 0));
             assert_eq!(heavy(), parts);
         }
         for _ in 0..4 {

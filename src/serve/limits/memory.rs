@@ -84,9 +84,11 @@ mod tests {
 
     #[test]
     fn small_server_counts_if_that_stops_nobody_and_then_until_it_is_gone() {
-        let (memory, name) = (800, "0".to_owned());
+        let memory = 800;
+        let name = "0".to_owned();
         let small = SmallServer { memory, name };
-        let (none, counted) = (None, Some(&small));
+        let none = None;
+        let counted = Some(&small);
         for (memories, now, bytes, wanted) in [
             ([800, 4_000, 4_000], none, 100, Some(800)),
             ([800, 4_000, 4_000], none, 101, None),

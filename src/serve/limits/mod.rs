@@ -18,8 +18,20 @@ pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
 pub(crate) use watch::watch;
 
-/// The accessor of a request's token, and the node whose agent has sent it.
-pub(super) type Sender<'a> = [&'a str; 2];
+/// Identifies who has sent a request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sender<'a> {
+    /// The accessor of the request's token.
+    pub(super) accessor: &'a str,
+    /// The node whose agent has sent the request.
+    pub(super) node: &'a str,
+}
+
+impl<'a> Sender<'a> {
+    pub(super) const fn new(accessor: &'a str, node: &'a str) -> Self {
+        Self { accessor, node }
+    }
+}
 
 /// Stands for the accessor of a token that only the enrolled node's own datacenter knows.
 const ENROLLED_ELSEWHERE: &str = "enrolled";

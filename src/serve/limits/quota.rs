@@ -39,8 +39,10 @@ pub(crate) struct Quota {
 #[derive(Debug, Default)]
 struct Ceiling {
     bytes: usize,
-    /// The quota, and the index of the last restore, for which this was found.
-    basis: (usize, u64),
+    /// The quota for which `bytes` was computed.
+    quota: usize,
+    /// The index of the last restore when `bytes` was computed.
+    restore_index: u64,
 }
 
 /// The commands that were admitted, and are not applied yet.
@@ -61,11 +63,14 @@ impl InFlight {
 }
 
 /// Counts a command as in flight until it is dropped.
-pub(crate) struct Pending(Arc<Mutex<InFlight>>, InFlight);
+pub(crate) struct Pending {
+    all: Arc<Mutex<InFlight>>,
+    own: InFlight,
+}
 
 impl Drop for Pending {
     fn drop(&mut self) {
-        lock(&self.0).change(&self.1, usize::saturating_sub);
+        lock(&self.all).change(&self.own, usize::saturating_sub);
     }
 }
 
@@ -83,7 +88,8 @@ impl Quota {
 
     /// The quota in bytes.
     pub(crate) fn of(&self, state: &State) -> usize {
-        let (limits, usual) = (state.limits(), self.memory.load(Ordering::Relaxed));
+        let limits = state.limits();
+        let usual = self.memory.load(Ordering::Relaxed);
         let small = limits
             .small_server
             .as_ref()
@@ -103,7 +109,8 @@ impl Quota {
         if !command.counts_towards_quota() {
             return Ok(None);
         }
-        let (size, quota) = (memory_of(command), self.of(&state));
+        let size = memory_of(command);
+        let quota = self.of(&state);
         let room = Writer::Heavy.limit(Part::Keys, quota, 0);
         if let Some(pending) = self.admit_unmeasured(size, room.saturating_sub(state.bytes())) {
             return Ok(Some(pending));
@@ -121,7 +128,10 @@ impl Quota {
                 ..InFlight::default()
             };
             all.change(&own, usize::saturating_add);
-            Pending(Arc::clone(&self.in_flight), own)
+            Pending {
+                all: Arc::clone(&self.in_flight),
+                own,
+            }
         })
     }
 
@@ -132,12 +142,15 @@ impl Quota {
         command: &Command,
         sender: Standing,
     ) -> Result<Pending, NodeError> {
-        let (quota, command) = (self.of(&state), command.clone());
-        let (ceiling, in_flight) = (self.ceiling(&state, quota), Arc::clone(&self.in_flight));
+        let quota = self.of(&state);
+        let command = command.clone();
+        let ceiling = self.ceiling(&state, quota);
+        let in_flight = Arc::clone(&self.in_flight);
         let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
         let judge = move || {
             let after = state.after(&command);
-            let (before, sizes) = (state.sizes(), after.sizes());
+            let before = state.sizes();
+            let sizes = after.sizes();
             let added = ByPart::new(|part| sizes[part].saturating_sub(before[part]));
             let grown = Part::ALL.into_iter().filter(|part| added[*part] > 0);
             let writers = grown.clone().map(|part| sender.writer[part]);
@@ -162,17 +175,25 @@ impl Quota {
             };
             all.change(&own, usize::saturating_add);
             drop(all);
-            Ok(Pending(in_flight, own))
+            Ok(Pending {
+                all: in_flight,
+                own,
+            })
         };
         self.workers.run(work, judge).await
     }
 
     /// A state that was above its quota from the start has the reserve on top of that size.
     fn ceiling(&self, state: &State, quota: usize) -> usize {
-        let (mut found, basis) = (lock(&self.ceiling), (quota, state.restore_index()));
-        if found.basis != basis || state.bytes() < quota {
+        let mut found = lock(&self.ceiling);
+        let restore_index = state.restore_index();
+        if found.quota != quota || found.restore_index != restore_index || state.bytes() < quota {
             let bytes = state.bytes().max(quota) + quota / RESERVE_DIVISOR;
-            *found = Ceiling { bytes, basis };
+            *found = Ceiling {
+                bytes,
+                quota,
+                restore_index,
+            };
         }
         found.bytes
     }
@@ -180,7 +201,8 @@ impl Quota {
     /// Keeps the reserve on top of the primary's ACL objects, which a secondary copies whatever its
     /// quota. `state` has just grown by `bytes` of those.
     pub(crate) fn note_copy(&self, state: &State, bytes: isize) {
-        let (mut found, quota) = (lock(&self.ceiling), self.of(state));
+        let mut found = lock(&self.ceiling);
+        let quota = self.of(state);
         let [least, most] =
             [quota, state.bytes().max(quota)].map(|size| size + quota / RESERVE_DIVISOR);
         found.bytes = found.bytes.saturating_add_signed(bytes).clamp(least, most);
@@ -213,7 +235,8 @@ fn exceeded(full: Share, added: usize, quota: usize, state: &State) -> NodeError
     let sizes = state.sizes();
     let largest = Part::ALL.into_iter().max_by_key(|part| sizes[*part]);
     let beside = largest.filter(|part| *part != full.part).map(|part| {
-        let (part, size) = (part.as_str(), bytes::format(sizes[part]));
+        let size = bytes::format(sizes[part]);
+        let part = part.as_str();
         format!(", beside {size} of {part}")
     });
     let beside = beside.unwrap_or_default();
@@ -263,7 +286,8 @@ mod tests {
         let mut state = after(&[set("a", &"x".repeat(2 << 20), None), node(0, 200_000)]);
         assert!(!admits(&quota, &state, &node(1, 0), Writer::Heavy).await);
         assert!(!admits(&quota, &state, &set("b", "", None), Writer::Modest).await);
-        let (new, heavy) = (node(1, 0), Standing::new(Writer::Heavy));
+        let new = node(1, 0);
+        let heavy = Standing::new(Writer::Heavy);
         let refused = quota.admit(state.clone().into(), &new, |_| heavy).await;
         let text = refused.err().unwrap().to_string();
         assert!(text.contains("beside 2.0 MiB of keys"), "{text}");
@@ -278,7 +302,8 @@ mod tests {
         let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
         let of_size = |bytes| after(&[set("a", &"x".repeat(bytes), None)]);
         let reserve = |state: &State| quota.ceiling(state, 1 << 20).checked_sub(state.bytes());
-        let (small, large) = (of_size(0), of_size(2 << 20));
+        let small = of_size(0);
+        let large = of_size(2 << 20);
         assert!(reserve(&small).is_some());
         assert_eq!(reserve(&large), None);
         quota.note_copy(&large, 2 << 20);
@@ -317,7 +342,8 @@ mod tests {
             let quota = Quota::new((10 << 20) * MEMORY_PER_QUOTA, Workers::default());
             let sender = Standing::new(Writer::Modest);
             // All writes of the loop are in flight at once.
-            let (before, mut admitted) = (Arc::new(state.clone()), Vec::new());
+            let before = Arc::new(state.clone());
+            let mut admitted = Vec::new();
             for n in 0..200 {
                 let command = set(
                     &format!("{leader}/{n}"),
@@ -328,14 +354,16 @@ mod tests {
                 admitted.push(pending.inspect(|_| state = state.after(&command)));
             }
             drop(admitted);
-            let (other, key) = (Standing::new(Writer::Modest), set("other", "x", None));
+            let other = Standing::new(Writer::Modest);
+            let key = set("other", "x", None);
             let admitting = quota.admit(state.clone().into(), &key, |_| other);
             assert!(admitting.await.is_ok());
         }
         assert!(state.bytes() > (8 << 20) + (512 << 10));
 
         let quota = Quota::new((10 << 20) * MEMORY_PER_QUOTA, Workers::default());
-        let (mut sender, key) = (Standing::new(Writer::Modest), set("more", "x", None));
+        let mut sender = Standing::new(Writer::Modest);
+        let key = set("more", "x", None);
         sender.recent[Part::Keys] = 64 << 10;
         assert!(quota.admit(state.into(), &key, |_| sender).await.is_err());
     }

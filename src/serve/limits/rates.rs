@@ -151,7 +151,13 @@ enum Bucket {
     Caller(Subject, String, Class),
     /// What one token sends of a caller's rate through one node, for one purpose, and perhaps for one
     /// service.
-    Share(Box<Self>, [String; 2], Purpose, Option<String>),
+    Share {
+        parent: Box<Self>,
+        accessor: String,
+        node: String,
+        purpose: Purpose,
+        service: Option<String>,
+    },
 }
 
 /// The rates at one agent.
@@ -194,15 +200,19 @@ impl Limiter {
     /// that a caller's own limit refuses cost other callers nothing.
     pub(crate) fn admit(
         &self,
-        (class, work): (Class, &Work),
+        class: Class,
+        work: &Work,
         limits: &Limits,
-        [token, node]: Sender<'_>,
+        sender: Sender<'_>,
     ) -> Result<(), NodeError> {
         let what = class.as_str();
         let is_limited = !limits.rates.is_empty() && work.purpose != Purpose::Removal;
-        for (subject, name) in [(Subject::Token, token), (Subject::Node, node)]
-            .into_iter()
-            .filter(|pair| is_limited && !pair.1.is_empty())
+        for (subject, name) in [
+            (Subject::Token, sender.accessor),
+            (Subject::Node, sender.node),
+        ]
+        .into_iter()
+        .filter(|(_, name)| is_limited && !name.is_empty())
         {
             let rates = limits.rates_of(subject, name).unwrap_or_default();
             let Some(rate) = (if class == Class::Read {
@@ -217,7 +227,7 @@ impl Limiter {
                 _ => name.to_owned(),
             };
             let bucket = Bucket::Caller(subject, owner, class);
-            if !self.take_shared(bucket, [token, node], work, rate) {
+            if !self.take_shared(bucket, sender, work, rate) {
                 series::RATE_LIMIT_EXCEEDED.count();
                 let who = if subject == Subject::Token {
                     "token"
@@ -260,8 +270,13 @@ impl Limiter {
     ) -> bool {
         let interval = Duration::from_secs(1) / rate.get();
         let is_modest = |service| {
-            let sender = sender.map(str::to_owned);
-            let share = Bucket::Share(bucket.clone().into(), sender, work.purpose, service);
+            let share = Bucket::Share {
+                parent: bucket.clone().into(),
+                accessor: sender.accessor.to_owned(),
+                node: sender.node.to_owned(),
+                purpose: work.purpose,
+                service,
+            };
             self.is_modest(share, interval)
         };
         let for_service = work.service.is_some() && is_modest(work.service.clone());
@@ -276,7 +291,8 @@ impl Limiter {
 
     /// Whether a share is within its part of a rate. Refused requests count, so a loop never is.
     fn is_modest(&self, share: Bucket, interval: Duration) -> bool {
-        let (step, burst) = (interval * MODEST_DIVISOR, CALLER_BURST * MODEST_DIVISOR);
+        let step = interval * MODEST_DIVISOR;
+        let burst = CALLER_BURST * MODEST_DIVISOR;
         self.with_bucket(share, |until, now| {
             let next = now.max(*until) + step;
             *until = next.min(now + burst);
@@ -301,7 +317,8 @@ impl Limiter {
         bucket: Bucket,
         count: impl FnOnce(&mut Instant, Instant) -> bool,
     ) -> bool {
-        let (mut all, now) = (lock(&self.used_until), Instant::now());
+        let mut all = lock(&self.used_until);
+        let now = Instant::now();
         if all.len() == all.capacity() {
             // Such a bucket is as good as a new one, so the table holds only recent callers.
             all.retain(|_, until| *until > now);
@@ -325,11 +342,11 @@ mod tests {
     }
 
     fn admitted(limiter: &Limiter, limits: &Limits, token: &str, class: Class) -> usize {
-        let caller = [token, "web1"];
+        let caller = Sender::new(token, "web1");
         (0..1_000)
             .filter(|_| {
                 limiter
-                    .admit((class, &work(Purpose::Keys, None)), limits, caller)
+                    .admit(class, &work(Purpose::Keys, None), limits, caller)
                     .is_ok()
             })
             .count()
@@ -337,7 +354,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn loops_under_a_node_rate_leave_room_for_other_tokens_health_and_services() {
-        let (reads, writes) = (NonZeroU32::new(20), None);
+        let reads = NonZeroU32::new(20);
+        let writes = None;
         let rate = ((Subject::Node, "web1".to_owned()), Rates { reads, writes });
         let limits = Limits {
             rates: std::sync::Arc::new([rate].into()),
@@ -345,8 +363,8 @@ mod tests {
         };
         let limiter = Limiter::default();
         let admits = |token, work: Work| {
-            let caller = [token, "web1"];
-            limiter.admit((Class::Read, &work), &limits, caller).is_ok()
+            let caller = Sender::new(token, "web1");
+            limiter.admit(Class::Read, &work, &limits, caller).is_ok()
         };
         let mut total = 0;
         for ms in (0..50_000).step_by(10) {
@@ -368,7 +386,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn loop_under_a_token_rate_leaves_room_for_other_nodes_and_for_removals() {
-        let (reads, writes) = (None, NonZeroU32::new(20));
+        let reads = None;
+        let writes = NonZeroU32::new(20);
         let rate = ((Subject::Token, "a".to_owned()), Rates { reads, writes });
         let limits = Limits {
             rates: std::sync::Arc::new([rate].into()),
@@ -376,8 +395,10 @@ mod tests {
         };
         let limiter = Limiter::default();
         let admits = |node, purpose| {
-            let work = (Class::Write, &work(purpose, None));
-            limiter.admit(work, &limits, ["a", node]).is_ok()
+            let work = work(purpose, None);
+            limiter
+                .admit(Class::Write, &work, &limits, Sender::new("a", node))
+                .is_ok()
         };
         while admits("web1", Purpose::Health) {}
         assert!(admits("web2", Purpose::Health));
@@ -387,7 +408,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_token_has_its_own_rate_and_its_refusals_cost_others_nothing() {
         let writes = |name: &str, rate| {
-            let (reads, writes) = (None, NonZeroU32::new(rate));
+            let reads = None;
+            let writes = NonZeroU32::new(rate);
             ((Subject::Token, name.to_owned()), Rates { reads, writes })
         };
         let limits = Limits {

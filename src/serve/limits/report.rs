@@ -63,7 +63,8 @@ impl Local {
             (report.memory, report.smallest_server) = (smallest.memory, smallest.name);
         }
         let servers = self.other_servers();
-        let (own, peers) = (self.gossip.own().node_id, self.raft.status().peers);
+        let own = self.gossip.own().node_id;
+        let peers = self.raft.status().peers;
         let is_asked = |id| id == own || servers.iter().any(|server| server.node_id == id);
         let failed = peers
             .into_iter()
@@ -81,8 +82,10 @@ impl Local {
             report.additions.extend(theirs.additions);
         }
         let state = self.state();
-        let (quota, limits) = (self.writes.quota.of(&state), state.limits().clone());
-        let (bytes, parts) = (state.bytes(), state.shares(quota, Writer::Heavy).into());
+        let quota = self.writes.quota.of(&state);
+        let limits = state.limits().clone();
+        let bytes = state.bytes();
+        let parts = state.shares(quota, Writer::Heavy).into();
         let work = ROW_BYTES * state.key_count();
         let prefixes = self
             .workers()
@@ -135,7 +138,8 @@ impl Local {
 
     /// The callers include those that no table has, such as the servers of other datacenters.
     fn knows(&self, subject: Subject, name: &str) -> bool {
-        let (state, callers) = (self.state(), self.writes.callers.all());
+        let state = self.state();
+        let callers = self.writes.callers.all();
         let is_stored = match subject {
             Subject::Token => {
                 let is_built_in = is_shared(name) && !name.is_empty();

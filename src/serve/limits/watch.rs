@@ -20,8 +20,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn watch(local: Local, warnings: Warnings) {
-    let (mut tick, mut servers) = (every(POLL_INTERVAL), BTreeMap::new());
-    let (mut replay, mut filling) = (Replay::default(), Filling::default());
+    let mut tick = every(POLL_INTERVAL);
+    let mut servers = BTreeMap::new();
+    let mut replay = Replay::default();
+    let mut filling = Filling::default();
     loop {
         // A loop may fill the state in the second in which a new server is not known yet.
         let before = replay.state_bytes(&local);
@@ -58,8 +60,13 @@ impl Replay {
     }
 }
 
-/// What each other server has reported, and in which generation of its process.
-type Reports = BTreeMap<NodeId, (u64, Report)>;
+/// What another server has reported, and in which generation of its process.
+struct Answer {
+    generation: u64,
+    report: Report,
+}
+
+type Reports = BTreeMap<NodeId, Answer>;
 
 /// Asks each server of the raft configuration once per start.
 async fn ask_servers(local: &Local, known: &mut Reports) {
@@ -67,12 +74,18 @@ async fn ask_servers(local: &Local, known: &mut Reports) {
     let is_peer = |id: &_| peers.iter().any(|server| server.peer.node_id == *id);
     known.retain(|id, _| is_peer(id));
     for server in local.other_servers() {
-        let asked = known.get(&server.node_id).map(|answer| answer.0);
+        let asked = known.get(&server.node_id).map(|answer| answer.generation);
         if is_peer(&server.node_id)
             && asked != Some(server.generation)
             && let Some(report) = local.report_of(&server).await
         {
-            known.insert(server.node_id, (server.generation, report));
+            known.insert(
+                server.node_id,
+                Answer {
+                    generation: server.generation,
+                    report,
+                },
+            );
         }
     }
 }
@@ -80,10 +93,11 @@ async fn ask_servers(local: &Local, known: &mut Reports) {
 /// Finds the memory that the quota follows. The leader writes a small server to the log, so that
 /// the next leader follows it too, although the state may be full by then.
 async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
-    let (quota, own) = (&local.writes.quota, local.gossip.own().node_id);
+    let quota = &local.writes.quota;
+    let own = local.gossip.own().node_id;
     let peers = local.raft.status().peers;
     let memory_of = |id| match known.get(&id) {
-        Some((_, report)) => Some(report.memory),
+        Some(answer) => Some(answer.report.memory),
         None => (id == own).then_some(quota.own_memory),
     };
     let servers = peers.iter().map(|server| memory::Server {
@@ -98,7 +112,8 @@ async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
     let now = local.state().limits().small_server.as_deref().cloned();
     let wanted = memory::to_follow(&servers, now.as_ref(), bytes);
     let answered = servers.into_iter().filter_map(|server| {
-        let (memory, name) = (server.memory?, server.name);
+        let memory = server.memory?;
+        let name = server.name;
         Some(SmallServer { memory, name })
     });
     *lock(&quota.smallest) = answered.chain(now.clone()).min();
@@ -133,8 +148,8 @@ fn audit_trouble(local: &Local, others: &Reports) -> Option<Warning> {
     }
     let name = &others
         .values()
-        .find(|answer| !answer.1.is_audited)?
-        .1
+        .find(|answer| !answer.report.is_audited)?
+        .report
         .smallest_server;
     Some(Warning::new(
         format!("{name} writes no audit log, so no write is recorded while it leads"),

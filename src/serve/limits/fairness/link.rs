@@ -103,7 +103,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn caller_waits_for_its_own_requests_and_their_likely_responses() {
-        let (queues, write) = (LinkQueues::default(), Request::Write(set("a", "", None)));
+        let queues = LinkQueues::default();
+        let write = Request::Write(set("a", "", None));
         let [greedy, modest] = ["web1", "web2"].map(|node| {
             let mut caller = ApiCaller::default().in_datacenter("dc2");
             caller.origin = Some(node.into());
@@ -122,12 +123,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn chunks_of_large_results_count_too() {
-        let (at, part) = (
-            ([127, 0, 0, 1], 8300).into(),
-            Part::Result { id: 1, offset: 0 },
-        );
+        let at = ([127, 0, 0, 1], 8300).into();
+        let part = Part::Result { id: 1, offset: 0 };
         let chunk = Request::Wan(WanRequest::Relay(Box::new((at, part))));
-        let (queues, caller) = (LinkQueues::default(), ApiCaller::default());
+        let queues = LinkQueues::default();
+        let caller = ApiCaller::default();
         let first = queues.enter(&caller, &chunk, 1).await.unwrap().unwrap();
         assert!(queues.enter(&caller, &chunk, 1).await.is_err());
         first.answered(BYTES_MAX / 4);

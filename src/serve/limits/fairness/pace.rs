@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
+use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of_sender};
 use crate::api::{NodeError, overloaded};
 use crate::host::lock;
 use crate::serve::limits::Sender;
@@ -42,7 +42,8 @@ impl Pace {
 
     /// When a read of this sender may begin; `None` if at once.
     pub(crate) fn begin_at(&self, sender: Sender<'_>) -> Result<Option<Instant>, NodeError> {
-        let (own, now) = (queue_of(sender), Instant::now());
+        let own = queue_of_sender(sender);
+        let now = Instant::now();
         let is_alone = self.readers.note(own, now) >= ALONE_AFTER;
         let Some(mut done_at) = self.done_at.get(own).filter(|_| !is_alone).map(lock) else {
             return Ok(None);
@@ -63,12 +64,13 @@ mod tests {
     use super::*;
     use crate::api::ErrorKind;
 
-    const GREEDY: Sender<'_> = ["a", "web1"];
-    const MODEST: Sender<'_> = ["b", "web1"];
+    const GREEDY: Sender<'_> = Sender::new("a", "web1");
+    const MODEST: Sender<'_> = Sender::new("b", "web1");
 
     #[tokio::test(start_paused = true)]
     async fn greedy_reader_is_paced_only_while_another_caller_reads() {
-        let (pace, start) = (Pace::with_cores(2), Instant::now());
+        let pace = Pace::with_cores(2);
+        let start = Instant::now();
         let last_of = |reads| (0..reads).map(|_| pace.begin_at(GREEDY)).last().unwrap();
         assert_eq!(last_of(100_000), Ok(None));
 

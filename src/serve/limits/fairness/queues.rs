@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::host::lock;
+use crate::serve::limits::Sender;
 
 /// Callers are hashed to this many queues, so nothing grows with their number or needs removing.
 pub(super) const QUEUES: usize = 1_024;
@@ -16,6 +17,10 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
 pub(super) fn queue_of(caller: impl Hash) -> usize {
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(caller);
     usize::try_from(hash >> 32).unwrap_or_default() % QUEUES
+}
+
+pub(super) fn queue_of_sender(sender: Sender<'_>) -> usize {
+    queue_of([sender.accessor, sender.node])
 }
 
 /// Tells whether a caller has the server to itself.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of};
+use super::queues::{Arrivals, QUEUES, WAIT_MAX, queue_of_sender};
 use crate::api::{NodeError, overloaded};
 use crate::host::lock;
 use crate::serve::limits::Sender;
@@ -57,7 +57,7 @@ impl Turns {
     /// Waits until the sender may begin a write, whose work counts until the result is dropped.
     /// `work` is called only if another caller has written lately.
     pub(crate) async fn turn(&self, sender: Sender<'_>, work: impl FnOnce() -> usize) -> Turn<'_> {
-        let own = queue_of(sender);
+        let own = queue_of_sender(sender);
         let alone_for = self.writers.note(own, Instant::now());
         if alone_for >= ALONE_AFTER {
             return Ok(None);
@@ -71,7 +71,7 @@ impl Turns {
 
     /// Waits until the sender has no other counted write in progress, even if it is alone.
     pub(crate) async fn whole_turn(&self, sender: Sender<'_>) -> Turn<'_> {
-        let own = queue_of(sender);
+        let own = queue_of_sender(sender);
         self.writers.note(own, Instant::now());
         self.wait(own, WORK_MAX).await
     }
@@ -91,7 +91,8 @@ impl Turns {
     }
 
     fn next_round(&self) -> Instant {
-        let (now, mut round) = (Instant::now(), lock(&self.round));
+        let now = Instant::now();
+        let mut round = lock(&self.round);
         if *round <= now {
             *round = now.max(*round + ROUND);
         }
@@ -108,8 +109,8 @@ mod tests {
     use super::*;
     use crate::api::ErrorKind;
 
-    const GREEDY: Sender<'_> = ["a", "web1"];
-    const MODEST: Sender<'_> = ["b", "web1"];
+    const GREEDY: Sender<'_> = Sender::new("a", "web1");
+    const MODEST: Sender<'_> = Sender::new("b", "web1");
 
     /// Whether a write may begin at once.
     fn may_begin(turns: &Turns, sender: Sender<'_>, work: usize) -> bool {
@@ -134,7 +135,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn writes_that_have_waited_begin_together() {
-        let (turns, start) = (Turns::default(), Instant::now());
+        let turns = Turns::default();
+        let start = Instant::now();
         assert!(may_begin(&turns, MODEST, 1));
         let write = async |n| {
             let _turn = turns.turn(GREEDY, || 1).await.unwrap();
