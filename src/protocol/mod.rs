@@ -111,7 +111,7 @@ pub(crate) enum Request {
     Time,
     /// Asks the primary datacenter for its policies, roles and global tokens.
     PullAcls(Pull),
-    /// Asks about the copy of those in a secondary datacenter. Handled only by its leader.
+    /// Asks about a secondary datacenter's copy of the ACL objects. Handled only by its leader.
     Replication(Replication),
     /// Asks for the gossip keys. Only a server with a certificate gets them, and since version 0.5
     /// a node whose enrolment has included them.
@@ -257,8 +257,8 @@ impl Request {
         }
     }
 
-    /// Whether this waits for a change, and its sender retries it. No router does then, because a
-    /// server without a leader would keep the request for the whole wait.
+    /// Returns whether this request waits for a change and is retried by its sender. Routers do not
+    /// retry it, because a server without a leader would keep the request for the whole wait.
     pub(crate) const fn is_poll(&self) -> bool {
         match self {
             Self::Select(select) => select.min_index.is_some(),

@@ -20,7 +20,7 @@ use crate::telemetry::{AuditLog, rfc3339};
 
 /// A longer name is cut, so that one line takes a bounded part of the queue.
 const NAME_CHARS_MAX: usize = 512;
-/// How many objects the line of a request has that was not run.
+/// Maximum number of objects in the line for a request that was not run.
 const REFUSED_OBJECTS_MAX: usize = 8;
 /// How much of an id is logged if its holder could use it without a token.
 const ID_CHARS: usize = 8;
@@ -72,7 +72,8 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Without an outcome, the server that handles the request writes the line.
+    /// Records the outcome. `None` means that another server handles the request and writes the
+    /// line.
     pub(super) fn finish(&mut self, response: &Response, outcome: Option<Outcome>) {
         if let Response::Acl(Some(object)) = response {
             (self.objects, self.needs_no_rights) = (names_of(object), false);

@@ -75,7 +75,8 @@ impl BackupStatus {
         self.is_successor() && raft.shared_state().restore_index() == 0
     }
 
-    /// Notes that the store lists a backup. One that was out of reach stays so until it has been read.
+    /// Notes that the store lists a backup. A backup that was out of reach keeps that status until
+    /// it has been read.
     pub(crate) fn note_backup(&self) {
         let mut finding = lock(&self.finding);
         if *finding != Finding::OutOfReach {

@@ -448,7 +448,8 @@ impl Local {
         response
     }
 
-    /// Writes a command, but a transaction without its reads of hidden keys.
+    /// Writes a command. From a transaction, first removes the reads of keys that the caller may
+    /// not see.
     async fn write_visible(
         &self,
         command: &Command,

@@ -1,4 +1,29 @@
-//! Answers the requests that reach a server. [`local::Local`] passes each one to its handler.
+//! Answers the requests that reach a server, from that server's own raft node and state.
+//!
+//! A request enters at [`local::Local::answer`] and takes this path:
+//!
+//! 1. `acl/guard.rs` checks the caller's rights. In a secondary datacenter, `acl/replica.rs` first
+//!    fetches unknown tokens from the primary.
+//! 2. `limits/account.rs` applies the rate limits (`limits/rates.rs`), and makes a caller that sends
+//!    many requests wait for its turn (`limits/fairness/`).
+//! 3. `local.rs` passes the request to its handler, which the table below lists.
+//! 4. `limits/callers.rs` counts the request. If there is an audit log, `audit.rs` writes a line for
+//!    a change, a snapshot, or a request that the guard or a rate limit has refused.
+//!
+//! | Request | Handler |
+//! |---|---|
+//! | Read | `reads.rs`; `transfers.rs` holds a large result until it is fetched |
+//! | Write | `writes.rs`, which checks `limits/quota.rs` and appends to the raft log |
+//! | ACL edit or login | `acl/admin.rs` |
+//! | ACL pull from a secondary | `acl/primary.rs` |
+//! | Session renewal | `session_timers.rs` |
+//! | Snapshot download | `snapshots.rs` |
+//! | Status of backups | `backups.rs` |
+//! | Removal of a server, or transfer of leadership | `voters.rs` |
+//! | Enrolment | `enrolment.rs` |
+//!
+//! If another server has to handle the request, the response is `NotLeader`. Finding that server is
+//! the job of `agent::route`.
 
 pub(crate) mod acl;
 mod audit;

@@ -214,7 +214,8 @@ impl Reads {
         }
     }
 
-    /// The slot of all callers that see the same of a selection.
+    /// Returns the slot shared by all callers whose rights give them the same result for a
+    /// selection.
     fn slot(&self, selection: &Selection, authorizer: &Authorizer) -> Arc<Slot> {
         let filtering = selection.filtering(authorizer);
         let accessor = authorizer.accessor().filter(|_| selection.is_txn());
@@ -287,7 +288,7 @@ impl Reads {
         let mut is_over = false;
         loop {
             let (index, data) = self.shared(caller, &slot, selection, &authorizer).await?;
-            // Check after computing, so that no result is newer than the rights that it is sent by.
+            // Check the rights after computing, so that they are at least as new as the result.
             let before = std::mem::replace(&mut authorizer, self.readmit(caller, selection)?);
             if before.fingerprint() != authorizer.fingerprint() {
                 slot = self.slot(selection, &authorizer);

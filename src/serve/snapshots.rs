@@ -65,7 +65,7 @@ impl Snapshots {
         lock(&self.downloads).insert(id, receiver);
         let this = Arc::clone(self);
         tokio::spawn(async move {
-            hand_out(chunked(CHUNK_BYTES, pack).fuse(), sender, slot).await;
+            send_chunks(chunked(CHUNK_BYTES, pack).fuse(), sender, slot).await;
             lock(&this.downloads).remove(&id);
         });
         Ok(id)
@@ -85,7 +85,7 @@ impl Snapshots {
 
 /// Sends a snapshot archive to `sender` chunk by chunk, then sends empty chunks to mark the end.
 /// Returns when the receiver is dropped or has not read for `IDLE_MAX`.
-async fn hand_out(
+async fn send_chunks(
     mut archive: impl Stream<Item = io::Result<Bytes>> + Unpin,
     sender: mpsc::Sender<Result<Bytes, NodeError>>,
     _slot: OwnedSemaphorePermit,

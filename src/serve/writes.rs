@@ -98,7 +98,8 @@ impl Writes {
         }
     }
 
-    /// The form of a command that has a better effect, if there is one and all servers can apply it.
+    /// Returns the newer, improved variant of a command, if there is one and all servers can apply
+    /// it.
     fn in_newer_form(&self, command: &Command) -> Option<Box<Command>> {
         let Command::FireEvent(event) = command else {
             return None;
@@ -107,7 +108,8 @@ impl Writes {
         (self.cluster_version() >= upgrade::V0_5).then(newer)
     }
 
-    /// Like [`Self::write`], for what an operator cannot do without.
+    /// Like [`Self::write`], but skips the quota. It is for writes that an operator cannot do
+    /// without.
     pub(super) async fn write_beyond_quota(&self, command: &Command) -> Response {
         self.commit(command, None).await
     }

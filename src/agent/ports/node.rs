@@ -123,7 +123,8 @@ impl AgentNode {
         Ok(())
     }
 
-    /// Asks the servers again with the caller's token. They tell a client's probe only their code.
+    /// Asks the servers again with the caller's token, because they answer a client's probe with
+    /// only a reason code.
     async fn add_details(&self, servers: &mut [ServerWord]) {
         let caller = self.caller();
         let members = self.parts.gossip.servers();

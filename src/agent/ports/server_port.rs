@@ -106,8 +106,8 @@ impl ServerPort {
                 reply(ready(Ok(self.backup_view()?)))
             }
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
-            // TCP delivers what a killed process had sent across a cut, possibly long afterwards. That
-            // write would undo those of the agent's next run.
+            // After a partition heals, TCP may deliver a write that a killed process sent long ago.
+            // That write would undo those of the restarted agent.
             Request::Write(_) if self.has_restarted(caller) => {
                 info!(target: "agent.server", member = %party.name, "refused a write of an earlier run");
                 return Err(Refusal::new("a later process has this node's id"));
@@ -123,7 +123,8 @@ impl ServerPort {
         })
     }
 
-    /// The node whose agent has sent a request. Only a server can pass another node's on.
+    /// Returns the node whose agent has sent a request. Only a server may forward a request in
+    /// another node's name.
     fn origin(&self, caller: &Caller, forwarded: Option<EcoString>) -> EcoString {
         let party = &caller.remote.party;
         let is_own = party.datacenter == self.datacenter;

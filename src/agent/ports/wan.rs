@@ -44,7 +44,7 @@ impl Parts {
         joined
     }
 
-    /// Without a server that knows of other datacenters, a client lists its own.
+    /// Lists the datacenters. If no server knows of other datacenters, a client lists only its own.
     async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
         let members = self.gossip.servers();
         let is_asked = self.raft.is_some()

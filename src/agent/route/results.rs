@@ -16,8 +16,8 @@ use crate::types::bytes::format;
 const KEYS_GROWTH: usize = 3;
 /// The same for other results, whose many small fields take far more room in memory and in JSON.
 const OTHER_GROWTH: usize = 32;
-/// Every agent takes a result of this size.
-const ALWAYS_TAKEN: usize = 8 << 20;
+/// A result of up to this size is accepted, however little memory the agent has.
+const ALWAYS_ACCEPTED_BYTES: usize = 8 << 20;
 
 /// Refuses a result that would use up this agent's memory, which may be far less than a server's.
 fn check_size(select: &Select, len: usize, memory: usize) -> Result<(), NodeError> {
@@ -26,7 +26,7 @@ fn check_size(select: &Select, len: usize, memory: usize) -> Result<(), NodeErro
     } else {
         OTHER_GROWTH
     };
-    if len <= ALWAYS_TAKEN.max(memory / growth) {
+    if len <= ALWAYS_ACCEPTED_BYTES.max(memory / growth) {
         return Ok(());
     }
     let [len, memory] = [len, memory].map(format);

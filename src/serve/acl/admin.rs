@@ -244,7 +244,7 @@ impl AclAdmin {
         let token = self.write(Change::Bootstrap(token, last)).await?;
         info!(target: "agent.acl", "ACL bootstrap completed");
         if let Some(path) = reset_file {
-            // A leftover is harmless, because its index has passed.
+            // A leftover file is harmless, because the index in it is no longer current.
             drop(tokio::fs::remove_file(path).await);
         }
         self.create_initial_management(false).await?;

@@ -11,7 +11,8 @@ use crate::state::State;
 use crate::state::acl::{Change, Key};
 
 impl Replica {
-    /// Has the primary perform an edit, and succeeds only if that is in force here.
+    /// Sends an edit to the primary. Succeeds only once the edit is in force in this datacenter
+    /// too.
     pub(super) async fn edit_at_primary(
         &self,
         caller: &ApiCaller,
@@ -59,8 +60,9 @@ impl Replica {
         Ok(object.or(deleted))
     }
 
-    /// Removes from the copy what the primary no longer has. Returns it, unless the round did that.
-    /// A round does not if it fails, is held, or lists no policies.
+    /// Removes an object that the primary has deleted from the local copy. Returns the object,
+    /// unless the replication round has already removed it. A round leaves it in place if the round
+    /// fails, is held, or lists no policies.
     async fn enforce_deletion(&self, (kind, id): Key) -> Result<Option<Object>, String> {
         let has_ended = self.wait_for(Need::Everything).await;
         let left = self.raft.shared_state().acls().get(kind, &id).cloned();

@@ -37,8 +37,8 @@ use crate::types::NodeId;
 /// A token counts as thirty rules more.
 const CACHED_RULES_MAX: usize = 500_000;
 
-/// A shorter `acl.token_ttl` counts as this for a secondary's copy, which takes a round trip between
-/// datacenters to confirm.
+/// The minimum for `acl.token_ttl` when applied to a secondary's copy, because confirming the copy
+/// takes a round trip between datacenters.
 const COPY_TTL_MIN: Duration = Duration::from_secs(3);
 
 /// Authorizers by secret.
@@ -262,7 +262,8 @@ impl Guard {
         self.primary_in_force()?.copy_ttl()
     }
 
-    /// This server's settings count only while the state has no record. `None` without ACLs.
+    /// Returns the primary that the state records, or else the one in this server's settings.
+    /// Returns `None` without ACLs.
     fn primary_in_force(&self) -> Option<Primary> {
         let state = self.config.enabled.then(|| self.raft.shared_state())?;
         let recorded = state.acls().primary().cloned();

@@ -26,8 +26,9 @@ impl Replica {
         let inherited = self.inherited(cluster, &plan.digests()).await?;
         let source = self.raft.shared_state().acls().source();
         let mut dispute = plan.dispute(&inherited);
-        // What was once equal on both sides, the primary has changed on purpose. An independent
-        // datacenter may have changed it itself.
+        // If an object was once equal on both sides, the primary has changed it on purpose, so it
+        // is not disputed. This does not apply to an independent datacenter, which may have changed
+        // the object itself.
         if let (Some(_), Some(before)) = (source, &lock(&self.progress).hold)
             && before.cluster == cluster
         {
@@ -46,7 +47,8 @@ impl Replica {
         Ok(true)
     }
 
-    /// Those of the digests that the primary had copied before it became one.
+    /// Returns the digests of those objects that the primary had copied while it was still a
+    /// secondary.
     async fn inherited(
         &self,
         cluster: ClusterId,

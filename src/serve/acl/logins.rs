@@ -22,7 +22,7 @@ const PENDING_MAX: usize = 256;
 /// Maximum size of a login's `Meta`, which is stored in the token's description.
 const META_BYTES_MAX: usize = 4_096;
 
-/// By the method's name, with its modify index. A verifier caches the issuer's keys.
+/// The verifier of each auth method, by the method's name. A verifier caches the issuer's keys.
 type Verifiers = HashMap<String, Cached>;
 
 #[derive(Debug)]

@@ -117,7 +117,7 @@ impl Replica {
     }
 }
 
-/// What finding the objects of a pull counts as.
+/// Estimates the work of finding a pull's objects, in bytes.
 pub(super) fn bytes_of(state: &State, scope: Scope, pull: &Pull) -> usize {
     let listed = (scope > Scope::Named).then(|| state.acls().len());
     ROW_BYTES * (pull.secrets.len() + listed.unwrap_or(0))

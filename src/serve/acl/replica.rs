@@ -103,7 +103,7 @@ pub(super) struct Hold {
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub(super) status: ReplicationStatus,
-    /// Since when the rounds have had the error in `status`, or another.
+    /// When the rounds began to fail. The first error may differ from the one in `status`.
     pub(super) failing_since: Option<Instant>,
     /// While replication is held, the new cluster and the objects that need consent.
     pub(super) hold: Option<Hold>,
@@ -157,7 +157,8 @@ impl Replica {
             .filter(|_| state.acls().is_copy() && self.guard.enforced(state).is_some())
     }
 
-    /// Whether the objects are a copy, but neither the state nor this server's settings say of what.
+    /// Returns whether the ACL objects are a copy whose primary is named neither in the state nor
+    /// in this server's settings.
     pub(super) fn lacks_primary(&self) -> bool {
         self.primary().is_none() && self.raft.shared_state().acls().source().is_some()
     }

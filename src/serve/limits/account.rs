@@ -1,5 +1,5 @@
-//! Does for each request what depends on its sender: limits its rate, makes it wait for its
-//! turn, counts it, and audits it.
+//! Applies the steps that depend on a request's sender: rate limits, fair queueing, counting and
+//! auditing.
 
 use super::fairness::Turn;
 use super::rates::{Class, Work};
@@ -112,7 +112,7 @@ impl Local {
         response: &Response,
         outcome: Outcome,
     ) {
-        // Whoever restores a backup has not written what is in it.
+        // The contents of a restored backup do not count as the caller's writes.
         let is_restore = matches!(request, Request::Write(Command::Restore { .. }));
         let is_write = outcome == Outcome::Ok && request.is_change() && !is_restore;
         let counts = Caller {

@@ -14,7 +14,8 @@ use crate::host::lock;
 
 /// The table covers the current period and the one before it.
 const PERIOD: Duration = Duration::from_mins(5);
-/// How many callers a period holds, at about 200 bytes each. Then the lighter half goes.
+/// Maximum number of callers per period, at about 200 bytes each. A full table evicts the less
+/// active half.
 const CALLERS_MAX: usize = 2_048;
 /// A caller with this many refusals is busy, although it writes nothing.
 const BUSY_REFUSALS: usize = 100;
@@ -117,7 +118,7 @@ impl Callers {
         }
     }
 
-    /// Both periods. A caller may occur twice.
+    /// Returns the callers of the current and the previous period. A caller may occur twice.
     pub(super) fn all(&self) -> Vec<Caller> {
         let mut periods = lock(&self.periods);
         periods.advance();
@@ -173,8 +174,10 @@ mod tests {
     #[tokio::test]
     async fn token_is_busy_by_its_writes_through_all_agents() {
         let callers = Callers::default();
-        let mut write = Caller::default();
-        write.bytes_written = heavy_bytes(0) / 2;
+        let write = Caller {
+            bytes_written: heavy_bytes(0) / 2,
+            ..Caller::default()
+        };
         for (accessor, node) in [("a", "web1"), ("a", "web2"), ("", "web1"), ("", "web2")] {
             callers.count(accessor, node, &write);
         }

@@ -31,7 +31,7 @@ pub(super) struct Filling {
     freed_at_report: ByPart<usize>,
 }
 
-/// A part at its last notable change.
+/// The size and the freed bytes of one part of the state, at its last notable change.
 #[derive(Default, Clone, Copy, PartialEq, Eq)]
 struct Trend {
     bytes: usize,
@@ -82,7 +82,7 @@ impl Filling {
         }
     }
 
-    /// Notes the changes, and sorts the part that has grown last to the front.
+    /// Updates the trends, and sorts `shares` so that the most recently grown part comes first.
     fn observe(&mut self, shares: &mut [Share], freed: &ByPart<usize>, quota: usize) {
         self.polls += 1;
         for share in &*shares {
@@ -140,7 +140,8 @@ fn nearly_full(full: Share, local: &Local) -> Warning {
     )
 }
 
-/// Names only what accounts for much of the part, because anything less may well be innocent.
+/// Builds the warning that names who has filled a part. It names only tokens and prefixes that
+/// account for much of the part, because smaller ones may not be the cause.
 fn filled_by(share: &Share, additions: &[Addition], prefixes: &[Prefix]) -> Option<Warning> {
     let tenths = |addition: &Addition| (addition.bytes * 10 / share.bytes.max(1)).min(10);
     let of_part = additions
@@ -164,7 +165,7 @@ fn filled_by(share: &Share, additions: &[Addition], prefixes: &[Prefix]) -> Opti
             }
         }
     });
-    // Keys without a common folder leave an innocent prefix as the largest.
+    // If the keys that fill the state share no folder, the largest prefix is not the cause.
     let has_filled = |prefix: &&Prefix| share.part == Part::Keys && prefix.bytes > share.bytes / 2;
     let prefix = prefixes.first().filter(has_filled);
     let folder = prefix.map(|prefix| {

@@ -16,12 +16,15 @@ use crate::api::limits::Addition;
 use crate::host::lock;
 use crate::state::quota::{ByPart, Growth, Part, Writer};
 
-/// A token's recent growth is halved after this time, and forgotten after twice as long a pause.
+/// A token's recent growth is halved after this time, and forgotten if the token is idle for twice
+/// as long.
 const PERIOD: Duration = Duration::from_mins(5);
-/// How many rows the table holds, at about 500 bytes each. Then the lighter half goes.
+/// Maximum number of rows, at about 500 bytes each. A full table evicts the half that has added the
+/// least.
 const ROWS_MAX: usize = 2_048;
 
-/// How many bytes a token has to add to a part in order to be heavy there.
+/// Returns how many bytes a token must add to a part of the state to count as a heavy writer in
+/// that part.
 pub(super) fn heavy_bytes(quota: usize) -> usize {
     (quota / 1_024).max(256 << 10)
 }
@@ -30,7 +33,7 @@ pub(super) fn heavy_bytes(quota: usize) -> usize {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Standing {
     pub(super) writer: ByPart<Writer>,
-    /// What it has lately added through that node.
+    /// The bytes that the token has recently added through that node.
     pub(super) recent: ByPart<usize>,
 }
 
@@ -56,9 +59,9 @@ struct Row {
     accessor: String,
     /// The node through which it has lately added the most to each part.
     node: ByPart<String>,
-    /// Once this many bytes have been freed in a part, nothing of this token need be left there.
-    gone_at: ByPart<usize>,
-    /// What it has added lately, less what it has deleted itself.
+    /// Once this many bytes have been freed in a part, all of the token's data there may be gone.
+    gone_at_freed: ByPart<usize>,
+    /// The bytes that the token has recently added, minus those that it has deleted itself.
     recent: ByPart<usize>,
     period_began: Instant,
 }
@@ -68,7 +71,7 @@ impl Row {
         Self {
             accessor: accessor.to_owned(),
             node: ByPart::default(),
-            gone_at: ByPart::default(),
+            gone_at_freed: ByPart::default(),
             recent: ByPart::default(),
             period_began: Instant::now(),
         }
@@ -102,7 +105,7 @@ impl Row {
     }
 
     fn left(&self, freed: &ByPart<usize>) -> ByPart<usize> {
-        ByPart::new(|part| self.gone_at[part].saturating_sub(freed[part]))
+        ByPart::new(|part| self.gone_at_freed[part].saturating_sub(freed[part]))
     }
 }
 
@@ -155,10 +158,12 @@ impl Additions {
             node.clone_into(&mut row.node[part]);
         }
         let added = |part| usize::try_from(growth.bytes[part]).unwrap_or(0);
-        row.gone_at = ByPart::new(|part| row.gone_at[part].max(growth.freed[part]) + added(part));
+        row.gone_at_freed =
+            ByPart::new(|part| row.gone_at_freed[part].max(growth.freed[part]) + added(part));
     }
 
-    /// Keeps a loop heavy while the quota refuses it, although it adds nothing then.
+    /// Keeps a sender classed as heavy while the quota refuses its writes, although refused writes
+    /// add nothing.
     pub(crate) fn note_refusal(&self, sender: Sender<'_>) {
         let mut rows = lock(&self.rows);
         let RowKeys { of_token, of_node } = self.keys(sender);
@@ -169,7 +174,8 @@ impl Additions {
         }
     }
 
-    /// Judges a token at a node in each part.
+    /// Returns, for each part of the state, whether the sender is a heavy writer and how much it
+    /// has recently added.
     pub(crate) fn standing(&self, sender: Sender<'_>, quota: usize) -> Standing {
         let mut rows = lock(&self.rows);
         let RowKeys { of_token, of_node } = self.keys(sender);

@@ -32,15 +32,16 @@ pub(super) fn usual(servers: &[Server]) -> Option<usize> {
     all.filter(|memory| !is_much_less(*memory, median)).min()
 }
 
-/// The small server that the quota should follow for a state of `bytes`, if it follows `now` so far.
-pub(super) fn to_follow(
+/// Returns the server whose small memory should lower the default quota, if any. `now` is the
+/// server that lowers it at present, and `bytes` is the size of the state.
+pub(super) fn server_limiting_quota(
     servers: &[Server],
     now: Option<&SmallServer>,
     bytes: usize,
 ) -> Option<SmallServer> {
     let usual = usual(servers).unwrap_or(0);
     let counted = |server: &Server| {
-        // It counts while it is down too, because it has to be able to start again.
+        // A server limits the quota even while it is down, because it must be able to start again.
         if let Some(now) = now.filter(|small| small.name == server.name)
             && server.memory.is_none_or(|memory| {
                 !is_much_less(memory, now.memory) && !is_much_less(now.memory, memory)
@@ -51,10 +52,10 @@ pub(super) fn to_follow(
         let memory = server
             .memory
             .filter(|memory| is_much_less(*memory, usual))?;
-        let stops_nobody = bytes <= memory / MEMORY_PER_QUOTA / 2
+        let blocks_no_writes = bytes <= memory / MEMORY_PER_QUOTA / 2
             || now.is_some_and(|small| !is_much_less(memory, small.memory));
         let name = server.name.clone();
-        stops_nobody.then_some(SmallServer { memory, name })
+        blocks_no_writes.then_some(SmallServer { memory, name })
     };
     servers.iter().filter_map(counted).min()
 }
@@ -101,7 +102,7 @@ mod tests {
             ([400, 4_000, 4_000], counted, 200, None),
             ([4_000, 790, 4_000], counted, 200, Some(790)),
         ] {
-            let found = to_follow(&voters(&memories), now, bytes);
+            let found = server_limiting_quota(&voters(&memories), now, bytes);
             assert_eq!(
                 found.map(|server| server.memory),
                 wanted,

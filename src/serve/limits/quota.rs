@@ -13,12 +13,13 @@ use crate::state::quota::{ByPart, Part, Share, Writer};
 use crate::state::{Command, State, memory_of};
 use crate::types::bytes;
 
-/// Urgent writes may take the state this part of the quota further.
+/// Urgent writes may exceed the quota by a reserve, which is the quota divided by this.
 const RESERVE_DIVISOR: usize = 16;
 /// With its indexes, no command adds more to the state than this many times its own size.
 const GROWTH_MAX: usize = 8;
-/// Beyond the limit for heavy writers, one sender may take this part of the room that is left. A new
-/// leader takes a loop for a modest sender, so a fixed amount for each would add up to all of it.
+/// Beyond the limit for heavy writers, one sender may use the remaining room divided by this. Each
+/// new leader at first sees a runaway program as a modest sender, so a fixed allowance per leader
+/// would eventually use up all the room.
 const SHARE_DIVISOR: usize = 8;
 
 /// The quota at one server.
@@ -26,7 +27,7 @@ const SHARE_DIVISOR: usize = 8;
 pub(crate) struct Quota {
     /// The bytes that this server may use.
     pub(super) own_memory: usize,
-    /// The same for most servers.
+    /// The bytes of memory that most servers may use.
     pub(super) memory: AtomicUsize,
     /// The smallest server, which may be down.
     pub(super) smallest: Mutex<Option<SmallServer>>,
@@ -35,7 +36,7 @@ pub(crate) struct Quota {
     workers: Workers,
 }
 
-/// Up to how many bytes urgent writes may take the state.
+/// The size to which urgent writes may grow the state.
 #[derive(Debug, Default)]
 struct Ceiling {
     bytes: usize,
@@ -48,14 +49,14 @@ struct Ceiling {
 /// The commands that were admitted, and are not applied yet.
 #[derive(Debug, Default)]
 struct InFlight {
-    /// Their sizes, or near the limit what they add.
+    /// The total size of the commands. Near the limit, their measured growth counts instead.
     bytes: usize,
     /// What they add beyond the limit for heavy writers.
     beyond: ByPart<usize>,
 }
 
 impl InFlight {
-    /// Changes each number by that of `own`.
+    /// Adds or subtracts the counts of one command, `own`, using the operation `by`.
     fn change(&mut self, own: &Self, by: fn(usize, usize) -> usize) {
         self.bytes = by(self.bytes, own.bytes);
         self.beyond = ByPart::new(|part| by(self.beyond[part], own.beyond[part]));
@@ -115,7 +116,7 @@ impl Quota {
         if let Some(pending) = self.admit_unmeasured(size, room.saturating_sub(state.bytes())) {
             return Ok(Some(pending));
         }
-        let tried = Box::pin(self.try_out(state, command, standing(quota)));
+        let tried = Box::pin(self.admit_by_dry_run(state, command, standing(quota)));
         tried.await.map(Some)
     }
 
@@ -136,7 +137,7 @@ impl Quota {
     }
 
     /// Near the limit, applies the command to a copy of the state to see what it adds.
-    async fn try_out(
+    async fn admit_by_dry_run(
         &self,
         state: Arc<State>,
         command: &Command,
@@ -183,7 +184,8 @@ impl Quota {
         self.workers.run(work, judge).await
     }
 
-    /// A state that was above its quota from the start has the reserve on top of that size.
+    /// Returns the size to which urgent writes may grow the state. If the state was above its quota
+    /// from the start, the reserve is added to that initial size.
     fn ceiling(&self, state: &State, quota: usize) -> usize {
         let mut found = lock(&self.ceiling);
         let restore_index = state.restore_index();

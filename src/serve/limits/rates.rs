@@ -19,13 +19,13 @@ use crate::state::limits::{Limits, Subject};
 use crate::state::{Command, Query, State};
 use crate::telemetry::series;
 
-/// A token or node may send the requests of this time at once.
+/// A token or node may send in one burst as many requests as its rate allows in this time.
 const CALLER_BURST: Duration = Duration::from_secs(1);
-/// The same for `limits.request_limits`, as in Consul.
+/// The burst time for `limits.request_limits`, as in Consul.
 const SERVER_BURST: Duration = Duration::from_secs(10);
 
-/// A token that sends at most this part of a rate through one node, and for one [`Purpose`], is
-/// served before greedy ones.
+/// A sender is modest if it uses at most the rate divided by this, counted per token, node and
+/// [`Purpose`]. Modest senders are served before greedy ones.
 const MODEST_DIVISOR: u32 = 4;
 
 /// What a request counts as.
@@ -223,7 +223,7 @@ impl Limiter {
                 continue;
             };
             let owner = match subject {
-                Subject::Token if is_shared(name) => format!("{name} {node}"),
+                Subject::Token if is_shared(name) => format!("{name} {}", sender.node),
                 _ => name.to_owned(),
             };
             let bucket = Bucket::Caller(subject, owner, class);
@@ -259,8 +259,9 @@ impl Limiter {
         Ok(())
     }
 
-    /// A loop keeps a rate used up for all that share it. So a modest sender may borrow from the next
-    /// second, and the loop waits for that much longer.
+    /// Counts a request against a shared rate, and returns whether it is admitted. A runaway
+    /// program would use up the rate for everyone. So a modest sender may borrow from the next
+    /// second, and the runaway program waits that much longer.
     fn take_shared(
         &self,
         bucket: Bucket,
@@ -289,7 +290,8 @@ impl Limiter {
         self.take(bucket, interval, CALLER_BURST + borrowed)
     }
 
-    /// Whether a share is within its part of a rate. Refused requests count, so a loop never is.
+    /// Returns whether a share stays within its fraction of a rate. Refused requests count too, so
+    /// a program that retries in a loop is never modest.
     fn is_modest(&self, share: Bucket, interval: Duration) -> bool {
         let step = interval * MODEST_DIVISOR;
         let burst = CALLER_BURST * MODEST_DIVISOR;
@@ -320,7 +322,7 @@ impl Limiter {
         let mut all = lock(&self.used_until);
         let now = Instant::now();
         if all.len() == all.capacity() {
-            // Such a bucket is as good as a new one, so the table holds only recent callers.
+            // A bucket whose time has passed equals a new one, so only recent callers are kept.
             all.retain(|_, until| *until > now);
         }
         count(all.entry(bucket).or_insert(now), now)

@@ -24,7 +24,8 @@ use crate::types::{Announcement, bytes};
 const SHOWN: usize = 10;
 /// How many callers each server contributes. A caller that none ranks so high is not heavy.
 const CALLERS_PER_SERVER: usize = 64;
-/// The smallest quota that an operator can set, in bytes. A smaller one lacks its unit.
+/// The smallest quota that an operator can set, in bytes. A smaller value means that the unit was
+/// forgotten.
 const QUOTA_MIN: usize = 1 << 20;
 
 impl Local {
@@ -136,7 +137,8 @@ impl Local {
         }
     }
 
-    /// The callers include those that no table has, such as the servers of other datacenters.
+    /// Returns whether a token or node is known. Recent callers count too, because some are not in
+    /// the state, such as the servers of other datacenters.
     fn knows(&self, subject: Subject, name: &str) -> bool {
         let state = self.state();
         let callers = self.writes.callers.all();

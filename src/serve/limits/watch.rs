@@ -31,7 +31,7 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
         ask_servers(&local, &mut servers).await;
         follow_memory(&local, &servers, replay.state_bytes(&local).min(before)).await;
         warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
-        warnings.set(WarningCode::QuotaAboveMemory, above_memory(&local));
+        warnings.set(WarningCode::QuotaAboveMemory, quota_above_memory(&local));
         filling.poll(&local, &warnings).await;
     }
 }
@@ -110,7 +110,7 @@ async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
     quota.memory.store(usual, Ordering::Relaxed);
 
     let now = local.state().limits().small_server.as_deref().cloned();
-    let wanted = memory::to_follow(&servers, now.as_ref(), bytes);
+    let wanted = memory::server_limiting_quota(&servers, now.as_ref(), bytes);
     let answered = servers.into_iter().filter_map(|server| {
         let memory = server.memory?;
         let name = server.name;
@@ -124,8 +124,9 @@ async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
     }
 }
 
-/// A server may have joined since the quota was set, or be too small for the default to follow it.
-fn above_memory(local: &Local) -> Option<Warning> {
+/// Warns if the quota is too large for the smallest server. That server may have joined after the
+/// quota was set, or be too small to lower the default quota.
+fn quota_above_memory(local: &Local) -> Option<Warning> {
     let SmallServer { memory, name } = lock(&local.writes.quota.smallest).clone()?;
     let state = local.state();
     let quota = local.writes.quota.of(&state);

@@ -17,7 +17,7 @@ use crate::state::Command;
 
 /// A link of 4 Mbit/s carries this many bytes in half a second.
 const BYTES_MAX: usize = 256 << 10;
-/// What a caller's first responses count as.
+/// The assumed size of a response until the caller has received one.
 const FIRST_RESPONSE_BYTES: usize = 4 << 10;
 
 /// The queues of one server.
@@ -27,9 +27,9 @@ pub(crate) struct LinkQueues(Vec<LinkQueue>);
 #[derive(Debug)]
 struct LinkQueue {
     room: Semaphore,
-    /// The size of a response is not known in advance, so each counts like the latest.
+    /// The size of the latest response, used as the estimate for the next one.
     response_bytes: AtomicUsize,
-    /// The same for the chunks in which large results follow.
+    /// The size of the latest chunk of a large result, used as the estimate for the next one.
     chunk_bytes: AtomicUsize,
 }
 

@@ -1,4 +1,5 @@
-//! Makes a greedy caller wait, without any setting, so that the others need not.
+//! Delays a caller that sends many requests, so that other callers are not delayed. This needs no
+//! configuration.
 
 mod link;
 mod pace;

@@ -15,7 +15,7 @@ use crate::serve::limits::Sender;
 
 /// The time between a caller's reads on a server with one core. A small read takes a tenth of it.
 const INTERVAL: Duration = Duration::from_micros(250);
-/// A caller may send the reads of this long at once.
+/// A caller may send in one burst as many reads as its rate allows in this time.
 const BURST: Duration = Duration::from_millis(16);
 /// How long the limit lasts after another caller's last read.
 const ALONE_AFTER: Duration = Duration::from_millis(30);
