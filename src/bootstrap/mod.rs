@@ -105,6 +105,7 @@ mod answer;
 mod bound;
 mod decide;
 mod ledger;
+pub(crate) mod machines;
 mod message;
 mod proposal;
 mod succession;

@@ -25,8 +25,8 @@ pub struct View {
     /// left. The caller must not take this copy while gossip is midway through merging another
     /// agent's member list (rule 0 of `src/docs/one-cluster.md`).
     pub peers: BTreeMap<NodeId, Peer>,
-    /// Addresses from `retry_join` that this server has not reached, including those it has not
-    /// tried yet. Excludes this server's own addresses. See rule 5 of `src/docs/one-cluster.md`.
+    /// One address for each machine from `retry_join` that this server has not reached, including
+    /// those it has not tried yet. See rule 5 of `src/docs/one-cluster.md`.
     pub unreached: BTreeSet<Address>,
     /// The `retry_join` entries for which no address lookup has fully succeeded yet. Each could
     /// still lead to an unknown server, so it counts like one more address in `unreached` (rule 5

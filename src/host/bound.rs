@@ -34,6 +34,10 @@ struct Bound {
     reason = "a default would hide the host's own"
 )]
 impl Host for Bound {
+    fn addresses(&self) -> Vec<IpAddr> {
+        self.host.addresses()
+    }
+
     fn cores(&self) -> usize {
         self.host.cores()
     }

@@ -108,6 +108,11 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
         descriptor_share()
     }
 
+    /// The IP addresses of the host's interfaces; by default none are known.
+    fn addresses(&self) -> Vec<IpAddr> {
+        Vec::new()
+    }
+
     /// How many cores the agent may use; by default those of this process.
     fn cores(&self) -> usize {
         std::thread::available_parallelism().map_or(1, usize::from)

@@ -24,6 +24,11 @@ const RECEIVE_BUFFER_BYTES: usize = 2 * 1024 * 1024;
 pub struct Real;
 
 impl Host for Real {
+    fn addresses(&self) -> Vec<IpAddr> {
+        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+        interfaces.iter().map(if_addrs::Interface::ip).collect()
+    }
+
     fn listen(&self, addr: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let socket = tcp_socket(addr)?;
         // Let a restarted agent bind its port again immediately. Binding still fails if another

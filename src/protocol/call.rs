@@ -13,6 +13,7 @@ use crate::acl::{Grant, Object};
 use crate::api::wan::{FailedOver, Failover};
 use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select};
 use crate::bootstrap;
+use crate::bootstrap::machines::Addresses;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
     SavedSnapshot,
@@ -146,6 +147,9 @@ calls! {
     }
     predecessors() -> bootstrap::Offer {
         Request::Predecessors, Response::Predecessors(offer) => offer
+    }
+    own_addresses(asked: Addresses) -> Addresses {
+        Request::OwnAddresses(asked), Response::OwnAddresses(own) => own
     }
     time() -> Time {
         Request::Time, Response::Time(time) => time

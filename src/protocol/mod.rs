@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::acl::{Grant, Object};
 use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
 use crate::bootstrap;
+use crate::bootstrap::machines::Addresses;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
     SavedSnapshot,
@@ -129,6 +130,8 @@ pub(crate) enum Request {
     Backups,
     /// Asks another server for its machine, its settings for backups, and what it has seen in the store.
     BackupView,
+    /// Asks another server which of these join addresses belong to its machine.
+    OwnAddresses(Addresses),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -239,6 +242,7 @@ impl Request {
             | Self::Limits(_)
             | Self::Backups
             | Self::BackupView
+            | Self::OwnAddresses(_)
             | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -328,6 +332,7 @@ impl Request {
             | Self::Why
             | Self::Predecessors
             | Self::BackupView
+            | Self::OwnAddresses(_)
             | Self::Time => true,
             Self::Write(_)
             | Self::Read(_)
@@ -445,6 +450,8 @@ pub(crate) enum Response {
     Backups(crate::api::backups::Report),
     /// The response to `BackupView`.
     BackupView(Box<crate::api::backups::BackupView>),
+    /// The response to `OwnAddresses`.
+    OwnAddresses(Addresses),
 }
 
 /// The result of a `Select`.

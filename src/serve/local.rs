@@ -309,6 +309,7 @@ impl Local {
             | Request::Predecessors
             | Request::Time
             | Request::BackupView
+            | Request::OwnAddresses(_)
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

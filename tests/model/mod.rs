@@ -2,5 +2,6 @@
 
 mod bootstrap;
 mod join;
+mod machines;
 mod peers;
 mod restore;

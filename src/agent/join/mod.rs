@@ -33,6 +33,7 @@ use crate::agent::common::{End, publish};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::ServerReason;
+use crate::bootstrap::machines::Addresses;
 use crate::config::{AgentConfig, Config};
 use crate::datadir::DataDir;
 use crate::enrol::Joiner;
@@ -91,6 +92,8 @@ struct Detail {
     auto_query: Option<String>,
     /// The hosts and ports that the source listed, before names were resolved.
     hosts: Option<HostList>,
+    /// The machines that the source described.
+    machines: Option<BTreeSet<Addresses>>,
     /// Addresses that accepted no connection.
     silent: Option<Vec<SocketAddr>>,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
@@ -265,7 +268,11 @@ impl JoinDriver {
     }
 
     fn perform(&mut self, actions: Actions) {
-        publish(&self.evidence, self.sources.evidence(&self.engine));
+        let evidence = Evidence {
+            machines: self.tracker.machines(),
+            ..self.sources.evidence(&self.engine)
+        };
+        publish(&self.evidence, evidence);
         for action in actions {
             match action {
                 Action::Resolve { source, token } => {

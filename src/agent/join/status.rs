@@ -5,13 +5,14 @@
 //! The state machine `join::Engine` knows what each source is doing. This module adds error
 //! messages and timestamps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::Sources;
+use crate::bootstrap::machines::Addresses;
 use crate::join::{Activity, Engine, Notice, SourceId};
 use crate::types::Reason;
 use crate::why::{Doing, Listing, Refused, Source};
@@ -97,6 +98,7 @@ struct History {
     /// The last error in full.
     error: String,
     refused: Vec<Refused>,
+    machines: BTreeSet<Addresses>,
     silent: Vec<SocketAddr>,
     foreign: Vec<SocketAddr>,
     /// The last successful lookup and when it finished.
@@ -125,6 +127,9 @@ impl StatusTracker {
             history.listing = Some((listing, Instant::now()));
             history.auto_query = detail.auto_query;
         }
+        if let Some(machines) = detail.machines {
+            history.machines = machines;
+        }
         if let Some(silent) = detail.silent {
             history.silent = silent;
         }
@@ -150,6 +155,15 @@ impl StatusTracker {
         if let Some(source) = source {
             self.0.entry(source).or_default().next_at = Some(Instant::now() + pause);
         }
+    }
+
+    /// The machines that the last lookups have described.
+    pub(super) fn machines(&self) -> BTreeSet<Addresses> {
+        self.0
+            .values()
+            .flat_map(|history| &history.machines)
+            .cloned()
+            .collect()
     }
 
     /// The addresses that accepted no connection at the last attempt.

@@ -67,6 +67,7 @@ pub(super) async fn resolve(
                 listing: Some(listing(&listed)),
                 error: listed.why_empty.filter(|_| listed.addresses.is_empty()),
                 hosts: Some(listed.hosts),
+                machines: Some(listed.machines),
                 auto_query: listed.auto_query,
                 was_throttled: listed.was_throttled,
                 ..Detail::default()

@@ -185,6 +185,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
             raft_view: raft_view.clone(),
             membership: Arc::clone(&base.membership),
             evidence: seen,
+            host: Arc::clone(&base.host),
             gate: seen_gate,
             end: end.clone(),
         };
@@ -223,7 +224,8 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         joiner,
         dir: base.dir.clone(),
         membership: base.membership,
-        lookup: Lookup::new(io.clone(), gossip.local_addr().port()),
+        lookup: Lookup::new(io.clone(), gossip.local_addr().port())
+            .advertising(config.advertise_addr),
         gossip,
         router,
         raft,

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use crate::bootstrap::machines::{Addresses, Census, Claims};
 use crate::types::{Address, Member};
 
 /// Records which addresses the join sources resolved to, and which of those addresses responded.
@@ -16,6 +17,8 @@ pub(crate) struct Evidence {
     pub(crate) listed: BTreeSet<SocketAddr>,
     /// Addresses at which an agent responded, including this agent itself.
     pub(crate) reached: BTreeSet<SocketAddr>,
+    /// The machines that the sources have described, each with all its addresses.
+    pub(crate) machines: BTreeSet<Addresses>,
     /// The names of the join sources that are not fully resolved yet.
     pub(crate) open_sources: BTreeSet<String>,
     /// Whether this agent has looked up every join source and tried to join the resulting addresses
@@ -24,18 +27,36 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
-    /// Returns the addresses that a join source listed but that belong to no known agent.
-    pub(crate) fn unreached(&self, members: &[Member]) -> BTreeSet<Address> {
-        let is_member = |addr: &SocketAddr| {
-            members
-                .iter()
-                .any(|member| member.says.gossip_addr == *addr)
+    /// The listed addresses at which no agent has answered, and that no member advertises.
+    pub(crate) fn unanswered(&self, members: &[Member]) -> Addresses {
+        &self.listed - &self.known(members)
+    }
+
+    /// One listed address for each machine whose agent is unknown.
+    pub(crate) fn silent_machines(&self, members: &[Member], claims: &Claims) -> BTreeSet<Address> {
+        let census = Census {
+            listed: &self.listed,
+            known: &self.known(members),
+            machines: &self.machines,
+            claims,
         };
-        let silent = self
-            .listed
-            .difference(&self.reached)
-            .filter(|addr| !is_member(addr));
-        silent.copied().map(Address::from).collect()
+        census
+            .silent_machines()
+            .into_iter()
+            .map(Address::from)
+            .collect()
+    }
+
+    /// A client counts only if it is listed itself. Otherwise the client on a Kubernetes node would
+    /// answer for a server in one of the node's pods.
+    fn known(&self, members: &[Member]) -> Addresses {
+        members
+            .iter()
+            .map(|member| &member.says)
+            .filter(|says| says.server().is_some() || self.listed.contains(&says.gossip_addr))
+            .map(|says| says.gossip_addr)
+            .chain(self.reached.iter().copied())
+            .collect()
     }
 }
 
@@ -50,8 +71,11 @@ mod tests {
             listed: BTreeSet::from([a, b]),
             ..Evidence::default()
         };
-        assert_eq!(evidence.unreached(&[]).len(), 2);
+        assert_eq!(evidence.silent_machines(&[], &Claims::default()).len(), 2);
         evidence.reached.insert(a);
-        assert_eq!(evidence.unreached(&[]), BTreeSet::from([b.into()]));
+        assert_eq!(
+            evidence.silent_machines(&[], &Claims::default()),
+            BTreeSet::from([b.into()])
+        );
     }
 }

@@ -105,6 +105,14 @@ impl ServerPort {
                 self.admit_server(caller)?;
                 reply(ready(Ok(self.backup_view()?)))
             }
+            Request::OwnAddresses(asked) => {
+                self.admit_server(caller)?;
+                reply(async move {
+                    Ok(Response::OwnAddresses(
+                        self.bootstrap.own_addresses(&asked).await,
+                    ))
+                })
+            }
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             // After a partition heals, TCP may deliver a write that a killed process sent long ago.
             // That write would undo those of the restarted agent.

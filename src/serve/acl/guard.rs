@@ -552,6 +552,7 @@ impl Guard {
             | Request::Predecessors
             | Request::Time
             | Request::BackupView
+| Request::OwnAddresses(_)
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

@@ -2,6 +2,7 @@
 //! a plain address.
 
 pub(super) mod announce;
+mod machines;
 mod rate_limit;
 pub(crate) mod wan;
 
@@ -19,6 +20,7 @@ use quorate_providers::{
 };
 use tokio::time::timeout;
 
+use crate::bootstrap::machines::Addresses;
 use crate::join::Cost;
 use crate::types::{Address, chain};
 use crate::why::Gap;
@@ -46,6 +48,8 @@ pub(crate) struct Lookup {
     logged: Arc<Mutex<BTreeSet<String>>>,
     /// The port to use when an address has none. As in Consul, it is this agent's own gossip port.
     default_port: u16,
+    /// The address that this agent advertises, whose family its peers share.
+    own_ip: Option<IpAddr>,
 }
 
 /// One parsed entry of `retry_join` or `start_join`.
@@ -64,6 +68,8 @@ pub(crate) enum Source {
 pub(crate) struct Listed {
     /// The addresses, sorted and deduplicated.
     pub(crate) addresses: Vec<SocketAddr>,
+    /// The machines that the source describes, each with all its addresses, listed or not.
+    pub(crate) machines: BTreeSet<Addresses>,
     /// Whether every part of the lookup succeeded.
     pub(crate) is_complete: bool,
     /// The lookup's partial failures, such as one DNS name that did not resolve.
@@ -141,7 +147,27 @@ impl Lookup {
             rate_limiter: RateLimiter::default(),
             logged: Arc::default(),
             default_port,
+            own_ip: None,
         }
+    }
+
+    pub(crate) fn advertising(self, own_ip: IpAddr) -> Self {
+        Self {
+            own_ip: Some(own_ip),
+            ..self
+        }
+    }
+
+    /// Resolves a host name. Many name servers fail only on the family that their network does not
+    /// use. That is no gap if the name has addresses in this agent's family.
+    async fn look_up(&self, name: &str) -> Result<Answer, ResolveError> {
+        let mut answer = quorate_providers::lookup(name, &self.io).await?;
+        let is_own_family =
+            |ip: IpAddr| self.own_ip.is_some_and(|own| own.is_ipv4() == ip.is_ipv4());
+        if ips(&answer).any(is_own_family) {
+            answer.gaps.clear();
+        }
+        Ok(answer)
     }
 
     /// Logs the settings that a provider detected automatically, so that an operator can check them
@@ -216,7 +242,8 @@ impl Lookup {
                 ..Listed::default()
             });
         }
-        let answer = quorate_providers::lookup(address.host(), &self.io)
+        let answer = self
+            .look_up(address.host())
             .await
             .map_err(|error| explain(&error))?;
         let with_port = |contact: Contact| Contact {
@@ -225,12 +252,14 @@ impl Lookup {
         };
         let contacts = answer.contacts.into_iter().map(with_port).collect();
         let answer = Answer { contacts, ..answer };
-        Ok(self.contacts(answer, &Notes::default()).await)
+        let mut listed = self.contacts(answer, &Notes::default()).await;
+        listed.machines = machines::of_name(&listed.addresses).into_iter().collect();
+        Ok(listed)
     }
 
     /// Resolves one host name that a provider returned. `port` is passed through.
     async fn name(&self, name: String, port: u16) -> (u16, Result<Answer, Gap>) {
-        let lookup = timeout(NAME_DEADLINE, quorate_providers::lookup(&name, &self.io));
+        let lookup = timeout(NAME_DEADLINE, self.look_up(&name));
         let found = match lookup.await {
             Ok(found) => found.map_err(|error| missing(&name, &error)),
             Err(_) => Err(Gap {
@@ -258,6 +287,7 @@ impl Lookup {
             .collect();
         let mut fresh_for = answer.fresh_for;
         let mut addresses = BTreeSet::new();
+        let mut machines = machines::of_instances(&answer, self.default_port);
         let mut names = Vec::new();
         for contact in answer.contacts {
             let port = contact.port.unwrap_or(self.default_port);
@@ -280,10 +310,13 @@ impl Lookup {
             };
             is_complete &= found.is_complete();
             fresh_for = fresh_for.into_iter().chain(found.fresh_for).min();
-            addresses.extend(ips(&found).map(|ip| SocketAddr::new(ip, port)));
+            let found: Vec<_> = ips(&found).map(|ip| SocketAddr::new(ip, port)).collect();
+            machines.extend(machines::of_name(&found));
+            addresses.extend(found);
         }
         Listed {
             addresses: addresses.into_iter().collect(),
+            machines,
             is_complete,
             gaps,
             fresh_for,
@@ -388,6 +421,14 @@ mod tests {
             let listed = lookup.source(&source, 1).await.unwrap();
             let found = (listed.addresses.len(), listed.is_complete);
             assert_eq!(found, (count, is_complete), "{source}");
+        }
+        let half = Source::Address("half.test".parse().unwrap());
+        for (own, is_complete) in [("10.0.0.1", true), ("fd00::1", false)] {
+            let lookup = lookup.clone().advertising(own.parse().unwrap());
+            assert_eq!(
+                lookup.source(&half, 1).await.unwrap().is_complete,
+                is_complete
+            );
         }
     }
 

@@ -11,6 +11,7 @@ use crate::agent::peers::Peers;
 use crate::bootstrap::{self, Server};
 use crate::datadir::DataDirError;
 use crate::gossip::Gossip;
+use crate::host::Host;
 use crate::raft::view::RaftView;
 use crate::raft::{Raft, RaftError};
 use crate::rpc::Pool;
@@ -31,6 +32,7 @@ pub(crate) struct BootstrapSettings {
 pub(crate) struct Dependencies {
     pub(crate) raft: Raft,
     pub(crate) gossip: Gossip,
+    pub(crate) host: Arc<dyn Host>,
     pub(crate) pool: Pool,
     pub(crate) peers: Arc<Peers>,
     pub(crate) raft_view: watch::Receiver<RaftView>,

@@ -26,6 +26,7 @@ use tracing::{debug, info, warn};
 
 use crate::agent::common::{End, publish};
 use crate::agent::membership::conflicts;
+use crate::bootstrap::machines::Claims;
 use crate::bootstrap::{
     self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Says, Seat, Speech,
 };
@@ -64,6 +65,7 @@ pub(crate) struct BootstrapDriver {
     speech: watch::Receiver<Option<Speech>>,
     write_failure: watch::Receiver<ledger::WriteFailure>,
     fates: std::sync::Mutex<Fates>,
+    claims: std::sync::Mutex<Claims>,
     /// Whether the first round of join attempts has finished or timed out.
     sources_tried: watch::Sender<bool>,
     said: watch::Sender<Said>,
@@ -88,6 +90,7 @@ impl BootstrapDriver {
             sync_times: ledger_store.sync_times(),
             ledger_store: Arc::new(Mutex::new(ledger_store)),
             fates: std::sync::Mutex::default(),
+            claims: std::sync::Mutex::default(),
             sources_tried: watch::Sender::new(false),
             said: watch::Sender::new(Said::plain(Reason::Starting)),
             progress: watch::Sender::new(None),
@@ -159,6 +162,7 @@ impl BootstrapDriver {
         tokio::join!(
             protocol,
             first_join_round,
+            self.collect_claims(),
             self.clear_marker_on_first_write()
         );
     }

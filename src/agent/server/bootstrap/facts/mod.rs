@@ -1,6 +1,8 @@
 //! Gathers what this server needs to choose its next bootstrap step. The data comes from gossip,
 //! from querying other servers, and from `retry_join` lookups.
 
+mod claims;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -99,7 +101,7 @@ impl BootstrapDriver {
                 raft: self.raft_state(),
             },
             peers: others.map(|peer| (peer.server.node_id, peer)).collect(),
-            unreached: evidence.unreached(&members),
+            unreached: evidence.silent_machines(&members, &lock(&self.claims)),
             open_sources: evidence.open_sources.clone(),
             called,
             fates: fates
