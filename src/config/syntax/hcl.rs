@@ -127,6 +127,10 @@ impl Parser<'_> {
             if self.cursor.eat("]") {
                 return Ok(Tree::List(items));
             }
+            // Templates that leave out an element write spare commas, and Consul accepts them.
+            if self.cursor.eat(",") {
+                continue;
+            }
             if self.cursor.peek().is_none() {
                 return fail_at(opened, "the list that begins here is not closed");
             }

@@ -155,7 +155,7 @@ fn hcl_error_has_line_and_column() {
         ),
         ("a = [1,\n 2", "1:5 the list that begins here is not closed"),
         ("a = [1 2]", "1:8 expected `,` or `]`, found '2'"),
-        ("a = [,]", "1:6 expected a value, found ','"),
+        ("a = [,", "1:5 the list that begins here is not closed"),
         ("é = \"x\n\"", &format!("1:5 {NO_QUOTE}")),
         ("a = \"x", &format!("1:5 {NO_QUOTE}")),
         (

@@ -128,3 +128,11 @@ fn expect_one_bootstraps_alone_only_in_dev_mode() {
         );
     }
 }
+
+#[test]
+fn spare_commas_in_a_join_list_are_skipped() {
+    for (list, wanted) in [(r#"[ , "a",, "b", ]"#, &["a", "b"][..]), ("[,]", &[])] {
+        let loaded = load(&[DATA, &format!("--hcl=retry_join = {list}")]).unwrap();
+        assert_eq!(loaded.config.retry_join.iter().collect::<Vec<_>>(), wanted);
+    }
+}
