@@ -105,11 +105,19 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
     let raft =
         Raft::start_with_clock(settings, raft_id, storage, Arc::new(transport), wall).await?;
     check_log(base, &ledger_store, &raft).await?;
+    // A development agent with a join address is meant for that cluster, which may start later.
+    let has_sources = config
+        .retry_join
+        .iter()
+        .chain(config.start_join.iter())
+        .next()
+        .is_some();
+    let waits_for_peers = config.dev && !config.bootstrap && has_sources;
     let role = ServerRole {
         raft_id,
         rpc_addr,
-        expect: config.bootstrap_expect,
-        bootstrap: config.founds_alone(),
+        expect: waits_for_peers.then_some(1).or(config.bootstrap_expect),
+        bootstrap: config.founds_alone() && !waits_for_peers,
     };
     let bootstrap_settings = bootstrap_settings(config, base, &role);
     Ok(Server {
