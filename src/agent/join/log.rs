@@ -7,7 +7,7 @@ use tracing::{debug, error, info, warn};
 use super::{Sources, StatusTracker};
 use crate::gossip::JoinReport;
 use crate::join::{Ended, Notice, Waker};
-use crate::types::chain;
+use crate::types::{Reason, chain};
 
 /// Logged once at the start.
 pub(super) fn start(sources: &Sources) {
@@ -18,7 +18,8 @@ pub(super) fn start(sources: &Sources) {
 }
 
 /// Logs a progress notice from the join state machine. The first failure of a `retry_join` entry is
-/// logged as a warning. Failed retries are logged at debug level.
+/// logged as a warning. Failed retries are logged at debug level, and so is an entry that names only
+/// this agent, because servers usually share one list.
 pub(super) fn notice(sources: &Sources, tracker: &StatusTracker, notice: Notice) {
     let name = |source| sources.name(source);
     // Omit an empty error from the log line. The error is empty if a `retry_join` entry found only
@@ -40,7 +41,7 @@ pub(super) fn notice(sources: &Sources, tracker: &StatusTracker, notice: Notice)
             source,
             attempt: 1,
             reason,
-        } => {
+        } if reason != Reason::OnlySelf => {
             warn!(target: "agent", cluster = "LAN", source = %name(source), reason = %reason,
                 error = detail(source), "Join cluster failed, will retry");
         }

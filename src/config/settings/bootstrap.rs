@@ -140,6 +140,4 @@ fn warn_of_size(it: &mut Reader<'_>, expect: u32) {
              not achieve optimum fault tolerance. See {SIZES_PAGE}"
         ));
     }
-    it.report
-        .warn(format!("bootstrap_expect > 0: expecting {expect} servers"));
 }

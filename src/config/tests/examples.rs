@@ -31,14 +31,14 @@ fn rows() -> [(&'static str, usize, Value); 14] {
     [
         (
             "package.hcl",
-            1,
+            0,
             json!({"datacenter": "my-dc-1", "data_dir": "/opt/consul", "server": true,
                 "bootstrap_expect": 3, "client_addr": "127.0.0.1", "advertise_addr": "10.0.0.7",
                 "ui_config": {"enabled": false}, "retry_join": ["10.0.4.67"]}),
         ),
         (
             "ansible-server.json",
-            1,
+            0,
             json!({"addresses": {"http": "0.0.0.0", "dns": "127.0.0.1"}, "bootstrap": false,
                 "advertise_addr": "10.0.0.7", "tagged_addresses": {"wan": "192.0.2.7"},
                 "autopilot": {"cleanup_dead_servers": false}, "performance": {"raft_multiplier": 1},
@@ -47,13 +47,13 @@ fn rows() -> [(&'static str, usize, Value); 14] {
         ),
         (
             "chart-server.json",
-            3,
+            2,
             json!({"client_addr": "0.0.0.0", "autopilot": {"min_quorum": 2}, "log_level": "INFO",
                 "retry_join": ["consul-server.default.svc:8301"], "skip_leave_on_interrupt": true}),
         ),
         (
             "user-data.hcl",
-            2,
+            1,
             json!({"advertise_addr": "10.0.0.7", "bootstrap_expect": 3, "datacenter": "eu-west-1",
                 "leave_on_terminate": true, "node_name": "i-0123456789abcdef0",
                 "ui_config": {"enabled": true}}),
@@ -116,7 +116,7 @@ fn rows() -> [(&'static str, usize, Value); 14] {
         ),
         (
             "two-datacenters.hcl",
-            1,
+            0,
             json!({"datacenter": "paris", "raft_snapshot_threshold": 8192,
                 "raft_trailing_logs": 20480, "server_rejoin_age_max": "48h",
                 "tagged_addresses": {"wan": "192.0.2.7", "wan_ipv4": "192.0.2.7"}}),

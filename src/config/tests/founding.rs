@@ -87,21 +87,14 @@ fn bootstrap_warnings_match_consul() {
         (&["--bootstrap-expect=1", "--bootstrap"], &[ONE, ALONE]),
         (
             &["--bootstrap-expect=2"],
-            &[
-                "bootstrap_expect = 2: A cluster with 2 servers will provide no failure tolerance.",
-                "bootstrap_expect > 0: expecting 2 servers",
-            ],
+            &["bootstrap_expect = 2: A cluster with 2 servers will provide no failure tolerance."],
         ),
-        (
-            &["--bootstrap-expect=3"],
-            &["bootstrap_expect > 0: expecting 3 servers"],
-        ),
+        (&["--bootstrap-expect=3"], &[]),
         (
             &["--bootstrap-expect=4"],
             &[
                 "bootstrap_expect is even number: A cluster with an even number of servers does \
                  not achieve optimum fault tolerance.",
-                "bootstrap_expect > 0: expecting 4 servers",
             ],
         ),
     ];

@@ -391,7 +391,7 @@ fn validation_is_machine_independent_and_needs_path() {
         ("bad.hcl", "data_dir = \"/data\" bootstrap = true"),
     ]);
     let check = |name: &str| load_files(&[files.path(name)], None, super::check_query);
-    assert_eq!(check("good.hcl").unwrap().len(), 2);
+    assert_eq!(check("good.hcl").unwrap().len(), 1);
     assert!(check("bad.hcl").is_err());
     let text = |errors: ConfigErrors| errors.to_string();
     assert_eq!(

@@ -157,11 +157,8 @@ async fn isolated_servers_report_only_self() {
         assert_eq!(said["Sources"][0]["Code"], "only-self");
     }
     // There was no error: the agent only found itself.
-    let line = first.logged("Join cluster failed, will retry").await;
-    assert!(
-        line.contains("reason=") && !line.contains("error="),
-        "{line}"
-    );
+    first.logged("reason=only-self").await;
+    assert!(!first.log_text().contains("Join cluster failed"));
 }
 
 #[tokio::test]
