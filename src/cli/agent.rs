@@ -5,8 +5,8 @@ use quorate_providers::Query;
 use tracing::warn;
 
 use super::{Failure, World};
-use crate::agent::{Reloader, as_client};
-use crate::config::{self, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode};
+use crate::agent::{Reloader, as_client, await_interfaces};
+use crate::config::{self, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode, Unchecked};
 use crate::datadir::DataDir;
 use crate::host::{is_disk_full, raise_descriptor_limit};
 use crate::telemetry::{self, Format, Level, Outputs};
@@ -20,8 +20,17 @@ pub(super) async fn run(
     world: &mut World,
 ) -> Result<u8, Failure> {
     telemetry::AS_CONSUL.store(as_consul, std::sync::atomic::Ordering::Relaxed);
-    let loaded =
-        config::load_agent(matches, check_query).map_err(|errors| config_failure(&errors))?;
+    let settings = Unchecked::from_matches(matches).map_err(|errors| config_failure(&errors))?;
+    let waiting = await_interfaces(&settings, |line| world.out.problem(format!("==> {line}")));
+    if !waiting
+        .await
+        .map_err(|error| Failure::new(format!("==> {}", chain(&error))))?
+    {
+        return Ok(1);
+    }
+    let loaded = settings
+        .check(check_query)
+        .map_err(|errors| config_failure(&errors))?;
     let (config, mut warnings) = (loaded.config, loaded.warnings);
     if let Some(dir) = &config.data_dir {
         DataDir::check(dir).map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;

@@ -135,12 +135,7 @@ pub(crate) fn load_agent(
     matches: &ArgMatches,
     check_query: QueryCheck,
 ) -> Result<LoadedAgent, ConfigErrors> {
-    load_given(
-        CommandLine::from_matches(matches),
-        check_query,
-        &Machine::here(),
-    )
-    .map(|(loaded, _merged)| loaded)
+    Unchecked::from_matches(matches)?.check(check_query)
 }
 
 /// Validates configuration files and directories, and returns the warnings. `format` is
@@ -197,35 +192,101 @@ fn load_given(
     check_query: QueryCheck,
     machine: &Machine,
 ) -> Result<(LoadedAgent, Merged), ConfigErrors> {
-    // A stray positional argument stops flag parsing, so any flags after it were not read. Report
-    // the stray argument and stop. Validating without those flags could give misleading errors.
-    if let Some(error) = given.extra_error() {
-        return Err(ConfigErrors::one(error));
+    Unchecked::read(given)?.check_on(machine, check_query)
+}
+
+/// The settings of all flags and files, before they are checked against a machine.
+pub(crate) struct Unchecked {
+    merged: Merged,
+    report: Report,
+    dev: bool,
+    paths: Vec<PathBuf>,
+}
+
+impl Unchecked {
+    pub(crate) fn from_matches(matches: &ArgMatches) -> Result<Self, ConfigErrors> {
+        Self::read(CommandLine::from_matches(matches))
     }
-    let mut report = Report::default();
-    let dev = is_dev(given.dev.as_deref(), &mut report);
-    let mut layers = Layers::new(&mut report);
-    add_defaults(dev, &mut layers);
-    let paths = given.paths.clone();
-    add_sources(given, &mut layers);
-    let (layers, report) = layers.finish();
-    let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
-    files::warn_of_skipped(&merged, report);
-    let found = report.errors.len();
-    let checked = settings::read(&merged, machine, check_query, dev, report);
-    report.drop_consequences(found);
-    let Report {
-        errors, warnings, ..
-    } = std::mem::take(report);
-    if let Some(errors) = ConfigErrors::from_list(errors) {
-        return Err(errors);
+
+    fn read(given: CommandLine) -> Result<Self, ConfigErrors> {
+        // A stray positional argument stops flag parsing, so any flags after it were not read. Report
+        // the stray argument and stop. Validating without those flags could give misleading errors.
+        if let Some(error) = given.extra_error() {
+            return Err(ConfigErrors::one(error));
+        }
+        let mut report = Report::default();
+        let dev = is_dev(given.dev.as_deref(), &mut report);
+        let mut layers = Layers::new(&mut report);
+        add_defaults(dev, &mut layers);
+        let paths = given.paths.clone();
+        add_sources(given, &mut layers);
+        let (layers, _report) = layers.finish();
+        let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
+        files::warn_of_skipped(&merged, &mut report);
+        Ok(Self {
+            merged,
+            report,
+            dev,
+            paths,
+        })
     }
-    let defect = || ConfigErrors::one(ConfigError::Merge { key: String::new() });
-    let mut config = checked.ok_or_else(defect)?;
-    if config.auto_reload_config {
-        config.config_paths = paths;
+
+    /// Describes a setting that names an interface which has no address now. Returns `None` if the
+    /// files have errors, so that nobody waits to be told of those.
+    pub(crate) fn missing_interface(&self) -> Option<String> {
+        const OWN_ADDRESSES: [&str; 8] = [
+            "bind_addr",
+            "advertise_addr",
+            "advertise_addr_wan",
+            "serf_lan",
+            "client_addr",
+            "addresses.http",
+            "addresses.https",
+            "addresses.dns",
+        ];
+        if !self.report.errors.is_empty() {
+            return None;
+        }
+        let machine = Machine::here();
+        OWN_ADDRESSES.into_iter().find_map(|key| {
+            let text = self.merged.find(key)?.as_str()?;
+            template::lacks_named_interface(text, &machine.interfaces)
+                .then(|| format!("{key} = {text} {}", machine.no_match_reason()))
+        })
     }
-    Ok((LoadedAgent { config, warnings }, merged))
+
+    pub(crate) fn check(self, check_query: QueryCheck) -> Result<LoadedAgent, ConfigErrors> {
+        let (loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
+        Ok(loaded)
+    }
+
+    fn check_on(
+        self,
+        machine: &Machine,
+        check_query: QueryCheck,
+    ) -> Result<(LoadedAgent, Merged), ConfigErrors> {
+        let Self {
+            merged,
+            mut report,
+            dev,
+            paths,
+        } = self;
+        let found = report.errors.len();
+        let checked = settings::read(&merged, machine, check_query, dev, &mut report);
+        report.drop_consequences(found);
+        let Report {
+            errors, warnings, ..
+        } = report;
+        if let Some(errors) = ConfigErrors::from_list(errors) {
+            return Err(errors);
+        }
+        let defect = || ConfigErrors::one(ConfigError::Merge { key: String::new() });
+        let mut config = checked.ok_or_else(defect)?;
+        if config.auto_reload_config {
+            config.config_paths = paths;
+        }
+        Ok((LoadedAgent { config, warnings }, merged))
+    }
 }
 
 fn is_dev(text: Option<&str>, report: &mut Report) -> bool {

@@ -14,7 +14,7 @@ use super::Agent;
 use super::systemd::Manager;
 use crate::agent::common::{AgentError, End};
 use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
-use crate::config::{AgentConfig, Config};
+use crate::config::{AgentConfig, Config, Unchecked};
 use crate::datadir::DataDirError;
 use crate::host::{Real, is_caused_by};
 
@@ -51,6 +51,36 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
             None => return Ok(1),
         }
     }
+}
+
+/// Waits until the interfaces that the settings name have addresses, as a VPN has some time after
+/// the boot. Tells `report` and the service manager what is missing. Returns `false` after a signal.
+pub(crate) async fn await_interfaces(
+    settings: &Unchecked,
+    mut report: impl FnMut(&str),
+) -> Result<bool, AgentError> {
+    const POLL_INTERVAL: Duration = Duration::from_millis(250);
+    if settings.missing_interface().is_none() {
+        return Ok(true);
+    }
+    let mut signals = Signals::new()?;
+    let manager = Manager::of_process();
+    let mut reported = String::new();
+    while let Some(missing) = settings.missing_interface() {
+        let line = format!("Waiting for an interface: {missing}");
+        if line != reported {
+            report(&line);
+            manager.waiting(&line);
+            reported = line;
+        }
+        if tokio::time::timeout(POLL_INTERVAL, signals.any())
+            .await
+            .is_ok()
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Returns `None` if a signal ends a start with `secret_command`, which may take a minute. Other

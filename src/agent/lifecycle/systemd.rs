@@ -74,6 +74,11 @@ impl Manager {
         }
     }
 
+    /// Tells the service manager what the start is waiting for.
+    pub(crate) fn waiting(&self, why: &str) {
+        self.notify(format!("STATUS={}", one_line(why)));
+    }
+
     /// Notifies the service manager that the agent's API is listening.
     pub(crate) fn started(&self) {
         self.notify("READY=1".to_owned());

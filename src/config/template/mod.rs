@@ -45,6 +45,25 @@ pub(super) fn expand(text: &str, interfaces: &[Interface]) -> Result<String, Str
     Ok(expanded)
 }
 
+/// Whether a template asks for an interface by its name or network, and gets no address. Inside `if`,
+/// `with` or `range`, the author has allowed for that.
+pub(super) fn lacks_named_interface(text: &str, interfaces: &[Interface]) -> bool {
+    let names_interface = |command: &Vec<Term>| match command.as_slice() {
+        [Term::Word(function), Term::Text(selector), ..] if function == "include" => {
+            matches!(selector.to_lowercase().as_str(), "name" | "network")
+        }
+        [Term::Word(function), ..] => function.starts_with("GetInterfaceIP"),
+        _ => false,
+    };
+    parse::parse(text).unwrap_or_default().iter().any(|node| {
+        let Node::Show(pipeline) = node else {
+            return false;
+        };
+        let value = Expander { interfaces }.pipeline(pipeline, None);
+        pipeline.iter().any(names_interface) && value.is_ok_and(|value| !value.is_true())
+    })
+}
+
 /// What `.` refers to in each run of a block's body.
 fn dots(keyword: Keyword, value: Value, dot: Option<&Value>) -> Result<Vec<Option<Value>>, String> {
     Ok(match (keyword, value) {

@@ -177,3 +177,29 @@ fn conditions_choose_an_address() {
         assert!(error.contains(words), "{error}");
     }
 }
+
+#[test]
+fn only_an_interface_that_is_named_without_a_condition_is_awaited() {
+    let interfaces = crate::config::machine::Machine::any().interfaces;
+    for (text, is_awaited) in [
+        (r#"{{ GetInterfaceIP "vpn0" }}"#, true),
+        (r#"127.0.0.1 {{ GetInterfaceIP "docker0" }}"#, true),
+        (
+            r#"{{ GetAllInterfaces | include "network" "100.64.0.0/10" | attr "address" }}"#,
+            true,
+        ),
+        (r#"{{ GetInterfaceIP "eth0" }}"#, false),
+        (
+            r#"{{ with GetInterfaceIP "docker0" }}{{ . }}{{ end }}"#,
+            false,
+        ),
+        ("{{ GetInterfaceIP", false),
+    ] {
+        assert_eq!(
+            super::lacks_named_interface(text, &interfaces),
+            is_awaited,
+            "{text}"
+        );
+    }
+    assert!(!super::lacks_named_interface("{{ GetPublicIP }}", &[]));
+}
