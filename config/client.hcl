@@ -3,7 +3,8 @@
 
 data_dir = "/var/lib/quorate"
 
-retry_join = ["provider=aws tag_key=role tag_value=quorate-server"]
+# The tag has the cluster's name, here "prod". Agents that share a tag join one cluster.
+retry_join = ["provider=aws tag_key=role tag_value=prod-server"]
 
 # If the servers have a secret file: a join token from `quorate secure-join token create`.
 #secure_join { token_file = "/etc/quorate/join.token" }

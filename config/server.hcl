@@ -7,7 +7,8 @@ server           = true
 bootstrap_expect = 3
 
 # Addresses, names, or a query to a cloud. A server that finds itself in its own list ignores it.
-retry_join = ["provider=aws tag_key=role tag_value=quorate-server"]
+# The tag has the cluster's name, here "prod". Agents that share a tag join one cluster.
+retry_join = ["provider=aws tag_key=role tag_value=prod-server"]
 
 # Required if a machine has several private addresses, or none.
 #advertise_addr = "10.0.0.5"

@@ -88,6 +88,10 @@ async fn form(dir: &Path) -> Result<(), Failure> {
                 cloud.url()
             ),
         );
+        log(
+            None,
+            "a second cluster in this account needs its own tag, such as tag_value=staging-server",
+        );
     }
 
     let started = Instant::now();

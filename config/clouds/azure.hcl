@@ -6,7 +6,8 @@
 data_dir         = "/var/lib/quorate"
 server           = true
 bootstrap_expect = 3
-retry_join       = ["provider=azure subscription_id=00000000-0000-0000-0000-000000000000 tag_name=role tag_value=server"]
+# The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
+retry_join       = ["provider=azure subscription_id=00000000-0000-0000-0000-000000000000 tag_name=role tag_value=prod-server"]
 
 # Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
 # Permission for this: `Microsoft.Compute/virtualMachines/read` and `Microsoft.Compute/virtualMachineScaleSets/virtualMachines/read`, for servers.

@@ -6,7 +6,8 @@
 data_dir         = "/var/lib/quorate"
 server           = true
 bootstrap_expect = 3
-retry_join       = ["provider=gce label_key=role label_value=server"]
+# The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
+retry_join       = ["provider=gce label_key=role label_value=prod-server"]
 
 # Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
 # Permission for this: `compute.instances.get`, for servers.

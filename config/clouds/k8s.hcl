@@ -6,7 +6,8 @@
 data_dir         = "/var/lib/quorate"
 server           = true
 bootstrap_expect = 3
-retry_join       = ["provider=k8s namespace=own label_selector=\"role=server\""]
+# The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
+retry_join       = ["provider=k8s namespace=own label_selector=\"role=prod-server\""]
 
 # Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
 # Permission for this: `get` on `pods`, and before Kubernetes 1.35 on `nodes`, for all agents.

@@ -6,4 +6,5 @@
 data_dir         = "/var/lib/quorate"
 server           = true
 bootstrap_expect = 3
-retry_join       = ["provider=os auth_url=https://identity.example.org/v3 region=RegionOne tag_key=role tag_value=server"]
+# The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
+retry_join       = ["provider=os auth_url=https://identity.example.org/v3 region=RegionOne tag_key=role tag_value=prod-server"]

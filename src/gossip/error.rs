@@ -82,7 +82,9 @@ pub enum GossipError {
         what: &'static str,
     },
     /// The two agents have different keys.
-    #[error("gossip key mismatch with {addr} (mine {mine}); set the same `encrypt` on both")]
+    #[error(
+        "gossip key mismatch with {addr} (mine {mine}); if both are of one cluster, set the same `encrypt` on both"
+    )]
     KeyMismatch {
         /// The address.
         addr: SocketAddr,

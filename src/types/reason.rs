@@ -144,13 +144,17 @@ reasons! {
          join at, not 8300 or 8500.";
     KeyMismatch, Refused, "gossip-key-mismatch",
         "the others use another gossip key",
-        "With a secret file or enrolment, agents fetch the key by themselves, so let this one reach \
+        "If the others are another cluster, give each cluster its own tag or list in `retry_join`, \
+         because sharing credentials would merge them. If they are this cluster: \
+         with a secret file or enrolment, agents fetch the key by themselves, so let this one reach \
          port 8300 of the servers; a revoked node gets no key. Otherwise set the same `encrypt` on \
          every agent. A reload changes the key, but an agent that had none must be restarted. \
          The fingerprint identifies this agent's key.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
-        "With a secret file, give all servers the same one, and clients its `ca_digest`. Otherwise \
+        "If the others are another cluster, give each cluster its own tag or list in `retry_join`, \
+         because sharing credentials would merge them. If they are this cluster: \
+         with a secret file, give all servers the same one, and clients its `ca_digest`. Otherwise \
          give every agent a certificate from the same CA (for `server.<datacenter>.consul` on \
          servers) and the same settings in the `tls` block. `quorate tls` creates the files, and \
          a reload applies them. An enrolled node may have been revoked; see `quorate secure-join \

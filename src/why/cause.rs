@@ -461,10 +461,12 @@ fn other_secret_file(said: &Said, _: &Facts, signs: &Signs) -> Explained {
     (signs.has_secret_file && said.reason == Reason::TlsMismatch).then(|| {
         let (name, others) = (&signs.name, short_list(&said.missing));
         let advice = format!(
-            "{name} takes its certificate from a secret file, so it needs no `tls` block. Compare \
-             `quorate secure-join show ca-digest FILE` on {name} and on {others}. If they differ, \
-             copy the cluster's file to the server that has another, and restart it; in a rotation, \
-             no server may be more than one step behind. Otherwise compare `datacenter` and the clocks."
+            "{name} has met servers that do not accept its secret file: {others}. If those are another \
+             cluster, give each cluster its own tag or list in `retry_join`, and restart the new \
+             servers; copying the file would merge the clusters. Only if all are meant to be one \
+             cluster, compare `quorate secure-join show ca-digest FILE` on them, give all the cluster's \
+             file, and restart them; in a rotation, no server may be more than one step behind. If the \
+             digests are equal, compare `datacenter` and the clocks. No `tls` block is needed."
         );
         (said.clone(), WarningCode::SecureJoinDiffers, advice)
     })
@@ -510,9 +512,10 @@ fn silent_addresses(said: &Said, _facts: &Facts, _signs: &Signs) -> Explained {
     let addresses = short_list(said.missing.iter().filter(is_address));
     (said.reason == Reason::WaitingUnknownPeers && !addresses.is_empty()).then(|| {
         let advice = format!(
-            "Start the agents at {addresses} and open that gossip port for TCP and UDP, or take \
-             addresses that are gone for good off the list. If they are no servers, give the \
-             servers a tag of their own, or set `bootstrap_safety = \"open\"` for the first start."
+            "If {addresses} belong to another cluster, or are gone for good, make `retry_join` leave \
+             them out: give each cluster its own tag, add `network=` with this network to a cloud's \
+             query, or shorten the list. If they are servers of this cluster, start their agents, and \
+             open that gossip port for TCP and UDP."
         );
         (said.clone(), WarningCode::GossipPortClosed, advice)
     })

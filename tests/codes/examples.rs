@@ -75,7 +75,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::KeyMismatch,
-        "gossip-key-mismatch: gossip key mismatch with 127.151.8.3:8301 (mine 9f9f5111); set the same `encrypt` on both",
+        "gossip-key-mismatch: gossip key mismatch with 127.151.8.3:8301 (mine 9f9f5111); if both are of one cluster, set the same `encrypt` on both",
     ),
     (
         Reason::TlsMismatch,

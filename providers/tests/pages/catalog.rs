@@ -23,98 +23,110 @@ const ROWS: [Row; 33] = [
     (
         "any cloud, with a tag",
         "auto-tag",
-        "provider=auto tag_key=role tag_value=server",
+        "provider=auto tag_key=role tag_value=prod-server",
     ),
     (
         "Alibaba Cloud",
         "aliyun",
-        "provider=aliyun tag_key=role tag_value=server",
+        "provider=aliyun tag_key=role tag_value=prod-server",
     ),
-    ("AWS", "aws", "provider=aws tag_key=role tag_value=server"),
+    (
+        "AWS",
+        "aws",
+        "provider=aws tag_key=role tag_value=prod-server",
+    ),
     (
         "AWS, tasks of ECS",
         "ecs",
-        "provider=aws service=ecs tag_key=role tag_value=server",
+        "provider=aws service=ecs tag_key=role tag_value=prod-server",
     ),
     (
         "Azure",
         "azure",
-        "provider=azure subscription_id=00000000-0000-0000-0000-000000000000 tag_name=role tag_value=server",
+        "provider=azure subscription_id=00000000-0000-0000-0000-000000000000 tag_name=role tag_value=prod-server",
     ),
     (
         "DigitalOcean",
         "digitalocean",
-        "provider=digitalocean tag_name=role:server",
+        "provider=digitalocean tag_name=role:prod-server",
     ),
     (
         "Exoscale",
         "exoscale",
-        "provider=exoscale tag_key=role tag_value=server",
+        "provider=exoscale tag_key=role tag_value=prod-server",
     ),
     (
         "Google Cloud",
         "gce",
-        "provider=gce label_key=role label_value=server",
+        "provider=gce label_key=role label_value=prod-server",
     ),
     (
         "Hetzner Cloud",
         "hetzner",
-        "provider=hetzner label_selector=\"role=server\"",
+        "provider=hetzner label_selector=\"role=prod-server\"",
     ),
-    ("IBM Cloud VPC", "ibm", "provider=ibm tag_name=role:server"),
+    (
+        "IBM Cloud VPC",
+        "ibm",
+        "provider=ibm tag_name=role:prod-server",
+    ),
     (
         "Kubernetes",
         "k8s",
-        "provider=k8s namespace=own label_selector=\"role=server\"",
+        "provider=k8s namespace=own label_selector=\"role=prod-server\"",
     ),
     (
         "Kubernetes, a StatefulSet",
         "",
         "provider=dns name=quorate.default.svc.cluster.local",
     ),
-    ("Linode", "linode", "provider=linode tag_name=role:server"),
-    ("Nomad", "nomad", "provider=nomad service=quorate"),
+    (
+        "Linode",
+        "linode",
+        "provider=linode tag_name=role:prod-server",
+    ),
+    ("Nomad", "nomad", "provider=nomad service=quorate-prod"),
     (
         "OpenStack",
         "openstack",
-        "provider=os auth_url=https://identity.example.org/v3 region=RegionOne tag_key=role tag_value=server",
+        "provider=os auth_url=https://identity.example.org/v3 region=RegionOne tag_key=role tag_value=prod-server",
     ),
     (
         "Oracle Cloud",
         "oci",
-        "provider=oci tag_key=role tag_value=server",
+        "provider=oci tag_key=role tag_value=prod-server",
     ),
     (
         "OVH Public Cloud",
         "ovh",
-        "provider=os auth_url=https://auth.cloud.ovh.net/v3 region=GRA11 tag_key=role tag_value=server",
+        "provider=os auth_url=https://auth.cloud.ovh.net/v3 region=GRA11 tag_key=role tag_value=prod-server",
     ),
     (
         "Proxmox",
         "proxmox",
-        "provider=proxmox host=pve.example.org tag_name=role-server",
+        "provider=proxmox host=pve.example.org tag_name=prod-server",
     ),
     (
         "Scaleway",
         "scaleway",
-        "provider=scaleway region=fr-par tag_name=role:server",
+        "provider=scaleway region=fr-par tag_name=role:prod-server",
     ),
     (
         "Tencent Cloud",
         "tencentcloud",
-        "provider=tencentcloud tag_key=role tag_value=server",
+        "provider=tencentcloud tag_key=role tag_value=prod-server",
     ),
     (
         "UpCloud",
         "upcloud",
-        "provider=upcloud tag_key=role tag_value=server",
+        "provider=upcloud tag_key=role tag_value=prod-server",
     ),
     (
         "vSphere",
         "vsphere",
-        "provider=vsphere host=vcenter.example.org category_name=role tag_name=server",
+        "provider=vsphere host=vcenter.example.org category_name=role tag_name=prod-server",
     ),
-    ("Vultr", "vultr", "provider=vultr tag=role:server"),
+    ("Vultr", "vultr", "provider=vultr tag=role:prod-server"),
     ("Docker Swarm", "", "provider=dns name=tasks.quorate"),
     (
         "a network with DNS",
@@ -201,6 +213,7 @@ fn file((place, name, string): Row, about: &About) -> String {
 data_dir         = \"/var/lib/quorate\"
 server           = true
 bootstrap_expect = 3
+# The query must find only this cluster, here called \"prod\". Give every other cluster its own tag or group.
 retry_join       = [\"{string}\"]
 {}",
         or_none(about.permissions),

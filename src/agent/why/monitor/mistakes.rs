@@ -145,8 +145,22 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
                       is restored. See the warning clients-held or restore-waiting.";
         return Some(Warning::new(line, advice));
     }
+    if own
+        .server()
+        .is_some_and(|role| role.bootstrap || role.expect == Some(1))
+    {
+        let advice = format!(
+            "Each server with `-bootstrap` or `bootstrap_expect = 1` may create a cluster of its own. \
+             If two clusters are intended, give each its own tag or list in `retry_join`. If one is, \
+             only one server's data can stay: keep that server, and on each other one stop the agent, \
+             move the data directory aside, set `bootstrap_expect` to the number of servers, and start \
+             it. If that cluster is lost, and this one replaces it, run `quorate operator raft \
+             replace-cluster {theirs}` here."
+        );
+        return Some(Warning::new(line, advice));
+    }
     let command = "quorate operator raft replace-cluster";
-    let mut advice = match own.server() {
+    let after_recovery = match own.server() {
         Some(_) => format!(
             "Run `quorate info` on that agent. If it lists {ours} under `replaces`, as after a \
              recovery, this server's data is outdated: stop it, and move its data directory aside. \
@@ -155,12 +169,10 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
         ),
         None => format!("If that cluster replaces this one, run `{command} {ours}` on its server."),
     };
-    advice.push_str(if own.server().is_some_and(|role| role.bootstrap) {
-        " If both should be one cluster: each server with `-bootstrap` creates its own, so give it \
-         to one server only, and move the data directories of the others aside."
-    } else {
-        " Otherwise correct the join addresses."
-    });
+    let advice = format!(
+        "If two clusters are intended, give each its own tag or list in `retry_join`. Otherwise one \
+         may replace the other. {after_recovery}"
+    );
     Some(Warning::new(line, advice))
 }
 
