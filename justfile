@@ -100,6 +100,10 @@ simulate SEED:
 simulate-cold SEED:
     cargo run --release -p quorate-simulation -- --cold {{SEED}}
 
+# Run one simulated start with failing lookups and a split network, and print it line by line: just simulate-discovery 7
+simulate-discovery SEED:
+    cargo run --release -p quorate-simulation -- --discovery {{SEED}}
+
 # Run one simulated replacement of a cluster, and print it line by line: just simulate-succession 7
 simulate-succession SEED:
     cargo run --release -p quorate-simulation -- --succession {{SEED}}

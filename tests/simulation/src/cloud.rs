@@ -99,6 +99,8 @@ impl Http for Cloud {
             let (status, body) = if is_throttled {
                 let error = r#"{"error":{"code":"rate_limit_exceeded","message":"limit reached"}}"#;
                 (429, error.to_owned())
+            } else if crate::discovery::lookup_fails(&self.net, self.ip).await {
+                (503, String::new())
             } else if request.url.path() == "/v1/servers" {
                 (200, page(&self.net.view(self.ip)))
             } else {

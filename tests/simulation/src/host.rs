@@ -12,6 +12,7 @@ use quorate::host::{Datagrams, FileSystem, Host, Listener, Store, Stream};
 use quorate_providers::{Dns, DnsError, Environment, Found, Io};
 
 use crate::cloud::{Cloud, Identity};
+use crate::discovery::{lookup_fails, second_address};
 use crate::disk::Disk;
 use crate::net::Net;
 use crate::{clock, platform};
@@ -56,6 +57,9 @@ impl Host for SimHost {
     }
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
+        if to.is_ipv6() {
+            return std::future::pending().boxed();
+        }
         let dial = self.net.dial(self.ip, to);
         async move {
             let stream: Stream = Box::new(dial.await?);
@@ -88,6 +92,10 @@ impl Host for SimHost {
         self.net.connections_max()
     }
 
+    fn addresses(&self) -> Vec<IpAddr> {
+        vec![self.ip, second_address(self.ip)]
+    }
+
     fn cores(&self) -> usize {
         2
     }
@@ -106,14 +114,21 @@ struct View {
 
 impl Dns for View {
     fn addresses<'a>(&'a self, host: &'a str) -> quorate_providers::BoxFuture<'a, Found> {
-        let found = self.net.view(self.ip);
-        let found = if found.is_empty() {
+        Box::pin(async move {
             let host = host.to_owned();
-            Err(DnsError::NoAddress { host })
-        } else {
+            if lookup_fails(&self.net, self.ip).await {
+                let source = io::Error::from(io::ErrorKind::TimedOut).into();
+                return Err(DnsError::Unavailable { host, source });
+            }
+            let mut found = self.net.view(self.ip);
+            if found.is_empty() {
+                return Err(DnsError::NoAddress { host });
+            }
+            if self.net.lookups(|lookups| lookups.is_dual_stack) {
+                found.extend(found.clone().into_iter().map(second_address));
+            }
             Ok(found)
-        };
-        Box::pin(std::future::ready(found))
+        })
     }
 }
 

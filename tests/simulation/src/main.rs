@@ -19,6 +19,7 @@ mod cold;
 mod computer;
 mod coverage;
 mod disaster;
+mod discovery;
 mod disk;
 mod entropy;
 mod fleet;
@@ -74,6 +75,7 @@ fn main() -> ExitCode {
                 println!("{TIME}{joined_ms} all joined after all were there");
             }
         }),
+        ("--discovery", &[seed]) => checked(seed, output, || discovery::run(seed)),
         ("--succession", &[seed]) => checked(seed, output, || succession::run(seed)),
         ("--wan", &[seed]) => checked(seed, output, || wan::run(seed)),
         ("--cloud", &[seed]) => checked(seed, output, || zones::run(seed)),
@@ -90,7 +92,7 @@ fn main() -> ExitCode {
 fn usage() -> ExitCode {
     println!(
         "usage: simulate [--quiet | --counts] \
-         [--cloud | --cold | --disaster | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
+         [--cloud | --cold | --disaster | --discovery | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)
 }

@@ -21,9 +21,10 @@ pub const COUNT: &str = "count: ";
 pub const TIME: &str = "ms: ";
 
 /// Each kind of run: its name, its flag, and how many seeds it takes to get one such run.
-const KINDS: [(&str, &str, u64); 7] = [
+const KINDS: [(&str, &str, u64); 8] = [
     ("seasons", "--season", 1),
     ("cold starts", "--cold", 1),
+    ("starts with failing lookups", "--discovery", 15),
     ("successions", "--succession", 10),
     ("runs in a cloud", "--cloud", 20),
     ("losses of all servers", "--disaster", 10),

@@ -17,6 +17,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use crate::cloud::Quota;
+use crate::discovery::Lookups;
 use dial::Dialling;
 use stream::Pipe;
 pub use stream::SimStream;
@@ -92,6 +93,7 @@ struct Inner {
     /// Until when the cloud's API refuses all calls.
     throttled_until: u64,
     quota: Quota,
+    lookups: Lookups,
     /// How many connections a server port may hold.
     connections_max: usize,
     events: BTreeMap<(u64, u64), Event>,
@@ -157,6 +159,7 @@ impl Net {
             suspended: BTreeSet::new(),
             throttled_until: 0,
             quota: Quota::default(),
+            lookups: Lookups::default(),
             connections_max: usize::MAX,
             events: BTreeMap::new(),
             ports: BTreeMap::new(),
@@ -269,6 +272,11 @@ impl Net {
     /// Reads or changes the quota of the cloud's API.
     pub fn quota<T>(&self, work: impl FnOnce(&mut Quota) -> T) -> T {
         work(&mut self.inner().quota)
+    }
+
+    /// Reads or changes how DNS and the cloud's API behave.
+    pub fn lookups<T>(&self, with: impl FnOnce(&mut Lookups) -> T) -> T {
+        with(&mut self.inner().lookups)
     }
 
     /// Limits the server ports that are opened from now on.

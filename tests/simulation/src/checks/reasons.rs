@@ -28,6 +28,8 @@ enum Fault {
     /// Its join source does not list all servers.
     PartialList,
     Throttling,
+    /// DNS or the cloud's API fails or hangs.
+    Lookups,
     /// Its disk is full, slow or hung.
     Disk,
     Clock,
@@ -43,14 +45,14 @@ enum Fault {
 const fn causes(reason: Reason) -> (&'static [Fault], &'static [Fault]) {
     use Fault::*;
     match reason {
-        Reason::OnlySelf | Reason::DiscoveryEmpty | Reason::DiscoveryFailed => {
-            (&[PartialList], &[])
-        }
+        Reason::OnlySelf | Reason::DiscoveryEmpty => (&[PartialList], &[]),
+        Reason::DiscoveryFailed => (&[PartialList, Lookups], &[]),
+        Reason::DiscoveryTimeout => (&[Lookups], &[]),
         Reason::Throttled => (&[Throttling], &[]),
         Reason::PeersUnreachable => (&[Network, PartialList], &[Down]),
         // A client stays with its lost servers until it has found their successor.
         Reason::NoServers => (&[Network, PartialList, OtherCluster], &[Down]),
-        Reason::Looking => (&[Network, Throttling], &[Down]),
+        Reason::Looking => (&[Network, Throttling, Lookups], &[Down]),
         Reason::PortUnreached => (&[Network], &[Down]),
         // Servers also refuse a client whose certificate they cannot verify.
         Reason::ServersSilent => (&[Network, Clock, OtherCluster], &[Down, Clock]),
@@ -137,7 +139,7 @@ impl Reasons {
         members().for_each(|(at, computer)| self.check_agent(*at, computer, view));
     }
 
-    fn faults(&self, at: usize, computer: &Computer, view: &View<'_>) -> [(Fault, bool); 8] {
+    fn faults(&self, at: usize, computer: &Computer, view: &View<'_>) -> [(Fault, bool); 9] {
         let (net, listed) = (view.net, view.net.view(computer.ip));
         let is_troubled = |server: &Computer| {
             !net.is_linked(computer.ip, server.ip) || !net.weather_at(server.ip).is_calm()
@@ -157,6 +159,10 @@ impl Reasons {
                 view.servers().any(|it| !listed.contains(&it.1.ip)),
             ),
             (Fault::Throttling, net.is_throttled()),
+            (
+                Fault::Lookups,
+                net.lookups(|lookups| lookups.outage.is_some()),
+            ),
             (Fault::Disk, !computer.disk.is_healthy()),
             (Fault::Clock, computer.clock.is_wrong()),
             (
