@@ -118,7 +118,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         service.trim_matches('.'),
         domain.trim_matches('.')
     );
-    let name = Name::from_utf8(&text).map_err(|cause| error(Kind::Query).with_source(cause))?;
+    let name =
+        Name::from_str_relaxed(&text).map_err(|cause| error(Kind::Query).with_source(cause))?;
     let time = value("timeout").and_then(|text| time::duration(text).ok());
     let mut left = time.unwrap_or(TIMEOUT);
     let mut records = Records::new(&name);
@@ -150,7 +151,7 @@ fn is_off(query: &Query, key: &str) -> bool {
 }
 
 fn check_name(text: &str) -> Result<(), String> {
-    match Name::from_utf8(text) {
+    match Name::from_str_relaxed(text) {
         Ok(_name) => Ok(()),
         Err(_no_name) => Err(format!(
             "must be a name such as `_consul._tcp`, not `{text}`"

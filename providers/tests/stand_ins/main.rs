@@ -20,7 +20,11 @@ mod ec2;
 mod eventually;
 mod http_sd;
 mod kubernetes;
+#[path = "../../common/io/dns/server.rs"]
+#[expect(dead_code, reason = "the unit tests use the rest")]
+mod name_server;
 mod program;
+mod resolver;
 
 use eventually::{PATIENCE, eventually};
 use program::{Program, Sandbox, program};

@@ -8,8 +8,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use hickory_net::NetError;
-use hickory_proto::op::{Edns, Message, Query, ResponseCode};
+use hickory_proto::op::{Edns, Header, Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
+use hickory_proto::serialize::binary::BinDecodable as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
@@ -59,8 +60,7 @@ async fn ask_once(
     let late = |_elapsed| NetError::Timeout;
     if !settings.options.use_vc {
         let reply = timeout(settings.timeout, over_udp(server, question));
-        let reply = reply.await.map_err(late)??;
-        if !reply.metadata.truncation {
+        if let Some(reply) = reply.await.map_err(late)?? {
             return Ok(reply);
         }
     }
@@ -69,7 +69,8 @@ async fn ask_once(
         .map_err(late)?
 }
 
-async fn over_udp(server: SocketAddr, question: &Message) -> Result<Message, NetError> {
+/// Returns `None` if the response is truncated.
+async fn over_udp(server: SocketAddr, question: &Message) -> Result<Option<Message>, NetError> {
     let any: IpAddr = match server {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -80,12 +81,19 @@ async fn over_udp(server: SocketAddr, question: &Message) -> Result<Message, Net
     let mut buffer = [0; 4_096];
     loop {
         let length = socket.recv(&mut buffer).await.map_err(io)?;
-        let reply = Message::from_vec(buffer.get(..length).unwrap_or_default());
+        let bytes = buffer.get(..length).unwrap_or_default();
+        // Some servers cut a response in the middle of a record, so only its header can be read.
+        if let Ok(header) = Header::from_bytes(bytes)
+            && header.metadata.id == question.metadata.id
+            && header.metadata.truncation
+        {
+            return Ok(None);
+        }
         // Ignore a response that does not match the question: it is late or forged.
-        if let Ok(reply) = reply
+        if let Ok(reply) = Message::from_vec(bytes)
             && is_answer(&reply, question)
         {
-            return Ok(reply);
+            return Ok(Some(reply));
         }
     }
 }

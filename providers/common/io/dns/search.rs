@@ -1,8 +1,7 @@
 //! Applies the search list to unqualified names, and asks several name servers in order.
 //!
-//! The search follows resolv.conf(5), with one difference: it stops at the first server failure or
-//! timeout. If the query for `db.a.example` fails, moving on to `db.b.example` could return the
-//! addresses of unrelated machines.
+//! The search is that of the GNU C library, also after a failure; `tests/stand_ins/resolver.rs`
+//! compares the two. A search that met a failure never reports the name as absent.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
@@ -27,39 +26,43 @@ enum Miss {
     Unknown(NetError),
 }
 
-/// Resolves `host`, trying each search domain in turn. Stops when a query returns a record or
-/// fails. Returns one result per record type, in the order of `kinds`.
+/// Resolves `host`, trying each search domain in turn. Stops when a query returns a record, and
+/// then returns one result per record type, in the order of `kinds`. Otherwise returns one error.
 pub(super) async fn ask(
     host: &str,
     kinds: &[RecordType],
     settings: &Settings,
 ) -> Vec<Result<Vec<Record>, DnsError>> {
     let owned = || host.to_owned();
-    let name = match Name::from_utf8(host) {
+    // The strict parser refuses underscores, which Docker puts into its names.
+    let name = match Name::from_str_relaxed(host) {
         Ok(name) => name,
         Err(error) => {
             let (host, source) = (owned(), error.into());
             return vec![Err(DnsError::Unavailable { host, source })];
         }
     };
-    let mut has_name = false;
-    for name in candidates(&name, settings) {
-        let asked = kinds.iter().map(|kind| ask_servers(&name, *kind, settings));
+    let mut worst = Miss::NoName;
+    let mut is_list_over = false;
+    for candidate in candidates(&name, settings) {
+        let has_domain = candidate.num_labels() > name.num_labels();
+        if has_domain && is_list_over {
+            continue;
+        }
+        let asked = kinds
+            .iter()
+            .map(|kind| ask_servers(&candidate, *kind, settings));
         let answers = join_all(asked).await;
-        let is_over = |answer: &Result<_, Miss>| matches!(answer, Ok(_) | Err(Miss::Unknown(_)));
-        if answers.iter().any(is_over) {
+        if answers.iter().any(Result::is_ok) {
             let into_error =
                 |answer: Result<_, Miss>| answer.map_err(|miss| miss.into_error(owned()));
             return answers.into_iter().map(into_error).collect();
         }
-        has_name |= answers.iter().any(|one| matches!(one, Err(Miss::NoRecord)));
+        let misses: Vec<Miss> = answers.into_iter().filter_map(Result::err).collect();
+        is_list_over |= has_domain && misses.iter().all(Miss::ends_search_list);
+        worst = misses.into_iter().fold(worst, Miss::worse);
     }
-    let miss = if has_name {
-        Miss::NoRecord
-    } else {
-        Miss::NoName
-    };
-    vec![Err(miss.into_error(owned()))]
+    vec![Err(worst.into_error(owned()))]
 }
 
 /// Expands `name` with the search list into fully qualified names, in the order to try them.
@@ -169,7 +172,7 @@ fn data(data: &RData) -> Option<RecordData> {
             priority: srv.priority,
             weight: srv.weight,
             port: srv.port,
-            target: srv.target.to_utf8().trim_end_matches('.').to_owned(),
+            target: srv.target.to_ascii().trim_end_matches('.').to_owned(),
         }),
         RData::TXT(txt) => {
             let bytes = txt.txt_data.concat();
@@ -182,6 +185,25 @@ fn data(data: &RData) -> Option<RecordData> {
 }
 
 impl Miss {
+    /// SERVFAIL concerns one domain. Silence or a refusal is likely to repeat for the others.
+    const fn ends_search_list(&self) -> bool {
+        !matches!(
+            self,
+            Self::NoName
+                | Self::NoRecord
+                | Self::Unknown(NetError::Dns(Fault::ResponseCode(ResponseCode::ServFail)))
+        )
+    }
+
+    /// Of two misses, the one that leaves more doubt that the name is absent.
+    fn worse(self, later: Self) -> Self {
+        if matches!(self, Self::Unknown(_)) || matches!(later, Self::NoName) {
+            self
+        } else {
+            later
+        }
+    }
+
     /// The public error for this host.
     fn into_error(self, host: String) -> DnsError {
         match self {

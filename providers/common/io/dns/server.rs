@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::str::FromStr as _;
 use std::sync::{Arc, Mutex};
 
 use hickory_proto::op::{Message, ResponseCode};
@@ -15,7 +14,7 @@ use tokio::task::JoinHandle;
 /// The answer for one name and record type.
 #[derive(Debug, Clone)]
 pub(crate) enum Response {
-    /// These records, valid for so many seconds.
+    /// These records, valid for so many seconds. Those after a CNAME belong to its target.
     Records(u32, Vec<RData>),
     /// Sends a truncated response over UDP, and the full records over TCP. The fields are the TTL
     /// in seconds and the records.
@@ -60,7 +59,7 @@ pub(crate) fn srv(priority: u16, weight: u16, port: u16, target: &str) -> RData 
         priority,
         weight,
         port,
-        Name::from_str(target).unwrap(),
+        Name::from_ascii(target).unwrap(),
     ))
 }
 
@@ -78,10 +77,18 @@ impl DnsServer {
     pub(crate) async fn start(
         zone: impl IntoIterator<Item = (&str, RecordType, Response)>,
     ) -> Self {
+        Self::start_at("127.0.0.1:0", zone).await
+    }
+
+    /// Like [`Self::start`], at this address.
+    pub(crate) async fn start_at(
+        addr: &str,
+        zone: impl IntoIterator<Item = (&str, RecordType, Response)>,
+    ) -> Self {
         let entry =
-            |(name, kind, said): (&str, _, _)| ((Name::from_str(name).unwrap(), kind), said);
+            |(name, kind, said): (&str, _, _)| ((Name::from_ascii(name).unwrap(), kind), said);
         let zone = zone.into_iter().map(entry).collect();
-        let (udp, tcp) = sockets().await;
+        let (udp, tcp) = sockets(addr).await;
         let addr = udp.local_addr().unwrap();
         let state = Arc::new(Mutex::new(State {
             zone,
@@ -101,9 +108,9 @@ impl DnsServer {
 }
 
 /// Opens a port that is free for both UDP and TCP.
-async fn sockets() -> (UdpSocket, TcpListener) {
+async fn sockets(addr: &str) -> (UdpSocket, TcpListener) {
     loop {
-        let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let tcp = TcpListener::bind(addr).await.unwrap();
         if let Ok(udp) = UdpSocket::bind(tcp.local_addr().unwrap()).await {
             return (udp, tcp);
         }
@@ -158,8 +165,13 @@ fn reply(bytes: &[u8], way: &str, state: &Mutex<State>) -> Option<Vec<u8>> {
         Some(
             Response::Records(ttl, all) | Response::Truncated(ttl, all) | Response::Plain(ttl, all),
         ) => {
-            let record = |data: &RData| Record::from_rdata(name.clone(), *ttl, data.clone());
-            reply.answers = all.iter().map(record).collect();
+            let mut owner = name;
+            for data in all {
+                reply.add_answer(Record::from_rdata(owner.clone(), *ttl, data.clone()));
+                if let RData::CNAME(target) = data {
+                    owner = target.0.clone();
+                }
+            }
         }
         Some(Response::Fails) => reply.metadata.response_code = ResponseCode::ServFail,
         Some(Response::Refuses) => reply.metadata.response_code = ResponseCode::Refused,
@@ -168,5 +180,14 @@ fn reply(bytes: &[u8], way: &str, state: &Mutex<State>) -> Option<Vec<u8>> {
         None => {}
     }
     reply.add_query(query);
-    Some(reply.to_vec().unwrap())
+    // Like a simple forwarder, cut a long response wherever the limit falls.
+    let limit = usize::from(if way == "udp" {
+        asked.max_payload()
+    } else {
+        u16::MAX
+    });
+    reply.metadata.truncation |= reply.to_vec().unwrap().len() > limit;
+    let mut bytes = reply.to_vec().unwrap();
+    bytes.truncate(limit);
+    Some(bytes)
 }

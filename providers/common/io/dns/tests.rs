@@ -177,7 +177,7 @@ fn search_list_applies_to_relative_names() {
 }
 
 #[tokio::test]
-async fn server_failure_ends_search_but_nxdomain_does_not() {
+async fn search_that_met_a_failure_never_reports_absence() {
     let records = |ip| Response::Records(9, vec![address(ip)]);
     let server = DnsServer::start([
         ("q.broken.example.", RecordType::A, Response::Fails),
@@ -190,10 +190,11 @@ async fn server_failure_ends_search_but_nxdomain_does_not() {
     let actual = make(&["gone.example.", "empty.example.", "other.example."]).await;
     assert_eq!(shown(&actual), ["10.0.0.1"]);
     assert!(actual.error.is_none(), "{actual:?}");
-    // These names may belong to other companies' machines.
-    for ends in ["broken.example.", "silent.example."] {
-        let unknown = make(&[ends, "other.example."]).await;
-        assert!(unknown.ips.is_empty(), "{ends}: {unknown:?}");
+    let actual = make(&["broken.example.", "other.example."]).await;
+    assert_eq!(shown(&actual), ["10.0.0.1"]);
+    for failing in ["broken.example.", "silent.example."] {
+        let unknown = make(&[failing, "gone.example."]).await;
+        assert!(unknown.ips.is_empty(), "{failing}: {unknown:?}");
         let error = unknown.error.unwrap();
         assert!(matches!(error, DnsError::Unavailable { .. }), "{error:?}");
     }
