@@ -8,17 +8,16 @@
 
 use std::collections::BTreeMap;
 
+use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 
 use crate::common::host_port;
 use crate::{Address, Instance};
 
 /// One entry of an address list: a plain string, a Prometheus target group, or an object.
 #[derive(Debug, Deserialize)]
-#[serde(
-    untagged,
-    expecting = "an entry is neither an address, nor an object with `targets` or `address`"
-)]
+#[serde(untagged, remote = "Self")]
 pub(crate) enum Entry {
     /// A target group of Prometheus: several targets that share labels.
     Group {
@@ -47,6 +46,33 @@ pub(crate) enum Entry {
     },
     /// A host with an optional port.
     Text(String),
+}
+
+impl<'de> Deserialize<'de> for Entry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let entry = Value::deserialize(deserializer)?;
+        // This calls the derived function, whose error names no field.
+        Self::deserialize(&entry).map_err(|_no_variant| D::Error::custom(flaw(&entry)))
+    }
+}
+
+/// Says why `entry` is invalid. It quotes no value, which could be a secret.
+fn flaw(entry: &Value) -> String {
+    for (name, value) in entry.as_object().into_iter().flatten() {
+        let wanted = match name.as_str() {
+            "address" if !value.is_string() => "a string",
+            _ if value.is_null() => continue,
+            "id" | "name" | "zone" if !value.is_string() => "a string",
+            "port" if u16::deserialize(value).is_err() => "a number up to 65535, without quotes",
+            "targets" if Vec::<String>::deserialize(value).is_err() => "a list of strings",
+            "labels" | "tags" if BTreeMap::<String, Scalar>::deserialize(value).is_err() => {
+                "an object of strings, whole numbers or booleans"
+            }
+            _ => continue,
+        };
+        return format!("an entry's `{name}` must be {wanted}");
+    }
+    "an entry is neither an address, nor an object with `targets` or `address`".to_owned()
 }
 
 /// Deserializes `null` as an empty list or map. Go programs write `null` for a nil slice or map.
@@ -141,6 +167,21 @@ pub(crate) fn instance(text: &str, call: &'static str) -> Result<Instance, Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn field_of_a_wrong_type_is_named() {
+        for (text, wanted) in [
+            (r#"{"address":"a","id":7}"#, "`id` must be a string"),
+            (r#"{"address":"a","id":null,"port":"1"}"#, "`port` must"),
+            (r#"{"address":"a","tags":["b"]}"#, "`tags` must"),
+            (r#"{"address":null}"#, "`address` must"),
+            (r#"{"targets":"a"}"#, "`targets` must"),
+            (r#"{"ip":"a"}"#, "neither an address"),
+        ] {
+            let error = serde_json::from_str::<Entry>(text).unwrap_err();
+            assert!(error.to_string().contains(wanted), "{error}");
+        }
+    }
 
     #[test]
     fn null_is_empty_list_or_map() {
