@@ -88,8 +88,15 @@ impl Provider for Program {
             let command = command(lookup)?;
             let program = command.argv.first().cloned().unwrap_or_default();
             let error = |kind| ResolveError::new(kind, NAME, CALL).with("program", &program);
-            let output = lookup.io.exec().run(command).await;
-            let output = output.map_err(|cause| error(kind(&cause)).with_source(cause))?;
+            let mut stderr = Vec::new();
+            let output = lookup
+                .io
+                .exec()
+                .run_keeping_stderr(command, None, &mut stderr)
+                .await;
+            let output = output.map_err(|cause| {
+                run::with_last_line(error(kind(&cause)), &stderr).with_source(cause)
+            })?;
             let is_partial = output.code == code(lookup.query) && output.code.is_some();
             if output.code != Some(0) && !is_partial {
                 return Err(with_exit_status(error(Kind::Unavailable), &output));

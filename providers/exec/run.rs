@@ -47,8 +47,12 @@ pub(super) fn with_exit_status(error: ResolveError, output: &Output) -> ResolveE
         || "ended by a signal".to_owned(),
         |code| format!("exit code {code}"),
     );
-    let error = error.with("end", &end);
-    let text = String::from_utf8_lossy(&output.stderr);
+    with_last_line(error.with("end", &end), &output.stderr)
+}
+
+/// Adds the last line of a program's stderr to `error`.
+pub(super) fn with_last_line(error: ResolveError, stderr: &[u8]) -> ResolveError {
+    let text = String::from_utf8_lossy(stderr);
     match text.lines().map(str::trim).rfind(|line| !line.is_empty()) {
         Some(line) => error.with("message", line),
         None => error,

@@ -98,6 +98,22 @@ pub trait Exec: fmt::Debug + Send + Sync {
         let program = command.argv.into_iter().next().unwrap_or_default();
         Box::pin(std::future::ready(Err(ExecError::Absent { program })))
     }
+
+    /// Like [`Self::run`] or [`Self::run_with`]. After an error, `stderr` has what the program wrote
+    /// there. This is not promised, and may change in any release.
+    #[doc(hidden)]
+    #[expect(unused_variables, reason = "the default keeps nothing")]
+    fn run_keeping_stderr<'a>(
+        &'a self,
+        command: Command,
+        input: Option<Vec<u8>>,
+        stderr: &'a mut Vec<u8>,
+    ) -> BoxFuture<'a, Result<Output, ExecError>> {
+        match input {
+            Some(input) => self.run_with(command, input),
+            None => self.run(command),
+        }
+    }
 }
 
 /// Runs real programs.
@@ -106,7 +122,7 @@ pub struct SystemExec;
 
 impl Exec for SystemExec {
     fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>> {
-        Box::pin(run(command, None))
+        Box::pin(async { run(command, None, &mut Vec::new()).await })
     }
 
     fn run_with(
@@ -114,7 +130,16 @@ impl Exec for SystemExec {
         command: Command,
         input: Vec<u8>,
     ) -> BoxFuture<'_, Result<Output, ExecError>> {
-        Box::pin(run(command, Some(input)))
+        Box::pin(async { run(command, Some(input), &mut Vec::new()).await })
+    }
+
+    fn run_keeping_stderr<'a>(
+        &'a self,
+        command: Command,
+        input: Option<Vec<u8>>,
+        stderr: &'a mut Vec<u8>,
+    ) -> BoxFuture<'a, Result<Output, ExecError>> {
+        Box::pin(run(command, input, stderr))
     }
 }
 
@@ -161,7 +186,11 @@ async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     Ok(())
 }
 
-async fn run(command: Command, input: Option<Vec<u8>>) -> Result<Output, ExecError> {
+async fn run(
+    command: Command,
+    input: Option<Vec<u8>>,
+    stderr: &mut Vec<u8>,
+) -> Result<Output, ExecError> {
     let program = command.argv.first().cloned().unwrap_or_default();
     let failed = |source: io::Error| {
         let program = program.clone();
@@ -183,7 +212,6 @@ async fn run(command: Command, input: Option<Vec<u8>>) -> Result<Output, ExecErr
         .kill_on_drop(true)
         .spawn()
         .map_err(failed)?;
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
     let stdin = child.stdin.take().zip(input);
     let feed = async move {
         if let Some((mut pipe, input)) = stdin {
@@ -195,20 +223,24 @@ async fn run(command: Command, input: Option<Vec<u8>>) -> Result<Output, ExecErr
     let mut group = Group { child };
     let bytes_max = command.output_bytes_max;
     let ends = async {
-        let (stdout, stderr, ()) =
-            tokio::try_join!(bounded(stdout, bytes_max), bounded(stderr, bytes_max), feed)?;
+        let mut stdout = Vec::new();
+        tokio::try_join!(
+            bounded(group.child.stdout.take(), bytes_max, &mut stdout),
+            bounded(group.child.stderr.take(), bytes_max, stderr),
+            feed
+        )?;
         // Read the output before reaping the child. If reading fails or times out, the child's
         // process group must be killed. That is unsafe after reaping, because the pid may have been
         // reused.
         let status = group.child.wait().await.map_err(Stop::Failed)?;
-        Ok((status, stdout, stderr))
-    };
-    match tokio::time::timeout(command.deadline, ends).await {
-        Ok(Ok((status, stdout, stderr))) => Ok(Output {
+        Ok(Output {
             code: status.code(),
             stdout,
-            stderr,
-        }),
+            stderr: std::mem::take(stderr),
+        })
+    };
+    match tokio::time::timeout(command.deadline, ends).await {
+        Ok(Ok(output)) => Ok(output),
         Ok(Err(Stop::TooLarge)) => Err(ExecError::TooLarge { program, bytes_max }),
         Ok(Err(Stop::Failed(source))) => Err(failed(source)),
         Err(_elapsed) => Err(ExecError::Deadline {
@@ -228,18 +260,21 @@ enum Stop {
 ///
 /// Failing lets the caller stop at once. If this returned truncated output from one pipe, the
 /// caller would keep reading the other pipe, which the child may never close.
-async fn bounded(from: Option<impl AsyncRead + Unpin>, bytes_max: usize) -> Result<Vec<u8>, Stop> {
-    let mut bytes = Vec::new();
-    let Some(from) = from else { return Ok(bytes) };
+async fn bounded(
+    from: Option<impl AsyncRead + Unpin>,
+    bytes_max: usize,
+    bytes: &mut Vec<u8>,
+) -> Result<(), Stop> {
+    let Some(from) = from else { return Ok(()) };
     let one_more = u64::try_from(bytes_max)
         .unwrap_or(u64::MAX)
         .saturating_add(1);
     let mut from = from.take(one_more);
-    from.read_to_end(&mut bytes).await.map_err(Stop::Failed)?;
+    from.read_to_end(bytes).await.map_err(Stop::Failed)?;
     if bytes.len() > bytes_max {
         return Err(Stop::TooLarge);
     }
-    Ok(bytes)
+    Ok(())
 }
 
 /// A fake for tests that returns a preset output for each known command. Any other command is

@@ -3,10 +3,10 @@
 
 use serde_json::json;
 
-use super::description::message;
-use super::plugin::{Answer, Input, Status};
+use super::plugin::{Input, Plugin};
 use crate::common::error::causes;
-use crate::{Io, Limits, Lookup, Provider as _, Query, Secret, resolve_within};
+use crate::common::resolve;
+use crate::{Io, Limits, Lookup, Provider as _, Query, ResolveError, Secret, Seen};
 
 /// Sent in place of each secret. It must be refused or ignored, but never printed.
 const WRONG_SECRET: &str = "wrong-secret-of-the-conformance-check";
@@ -21,8 +21,14 @@ pub async fn check(
     let plugin = super::all()
         .into_iter()
         .find(|it| it.name() == query.provider())?;
-    let lookup = Lookup { query, io, limits };
-    let found = match resolve_within(query, io, limits).await {
+    Some(verdicts(plugin, Lookup { query, io, limits }).await)
+}
+
+pub(super) async fn verdicts(
+    plugin: &Plugin,
+    lookup: Lookup<'_>,
+) -> Vec<(String, Result<(), String>)> {
+    let found = match resolve::run(plugin, lookup).await {
         Ok(answer) if answer.contacts.is_empty() => Err("it found no address".to_owned()),
         Ok(answer) => answer
             .gaps
@@ -37,79 +43,125 @@ pub async fn check(
             found,
         ),
     ];
-    let Ok(input) = plugin.input(lookup).await else {
-        return Some(results);
+    let Ok(mut input) = plugin.input(lookup).await else {
+        return results;
     };
+    input.secrets.push(Secret::new(WRONG_SECRET));
+    let scrubber = input.scrubber();
     let mut is_discreet = true;
-    for (rule, request, status) in trials(&plugin.inputs, &input, limits) {
-        let output = plugin
-            .send(lookup, &request)
-            .await
-            .map_err(|it| causes(&it));
-        let verdict = output.and_then(|output| {
+    for trial in trials(plugin, &input, lookup.limits) {
+        let output = plugin.send(lookup, &trial.input, &trial.request).await;
+        let verdict = output.map_err(|error| causes(&error)).and_then(|output| {
             let printed = [&*output.stdout, &*output.stderr].concat();
             let printed = String::from_utf8_lossy(&printed);
-            is_discreet &= input.scrub(&printed) == printed && !printed.contains(WRONG_SECRET);
-            let answer = message::<Answer>(&output.stdout);
-            let answer = answer.map_err(|why| input.scrub(&format!("the output {why}")))?;
-            let fits = status.is_none_or(|it| it == answer.status);
-            fits.then_some(())
-                .ok_or_else(|| "the answer has another status".to_owned())
+            is_discreet &= scrubber.scrub(&printed) == printed;
+            let mut seen = Seen::default();
+            let failure = plugin.interpret(output, &trial.input, &mut seen).err();
+            trial.wanted.judge(failure.as_ref(), &seen)
         });
-        results.push((rule, verdict));
+        results.push((trial.rule, verdict));
     }
     let shown = || "a secret is in its standard output or error".to_owned();
     results.push((
         "it prints no secret".to_owned(),
         is_discreet.then_some(()).ok_or_else(shown),
     ));
-    Some(results)
+    results
 }
 
-/// A rule, the request that tests it, and the status that the answer must have.
-type Trial = (String, String, Option<Status>);
+/// A rule, and the run that tests it.
+struct Trial {
+    rule: String,
+    input: Input,
+    request: String,
+    wanted: Wanted,
+}
 
-fn trials(keys: &[(&'static str, bool)], input: &Input, limits: &Limits) -> Vec<Trial> {
-    let with = |name: &str, value| {
+/// What a lookup must make of the program's output.
+#[derive(Clone, Copy)]
+enum Wanted {
+    Complete,
+    Failure,
+    /// Anything but a complete answer without instances.
+    NoEmptyList,
+}
+
+impl Wanted {
+    fn judge(self, failure: Option<&ResolveError>, seen: &Seen) -> Result<(), String> {
+        let error = failure.or_else(|| seen.gaps.first().map(|gap| &gap.error));
+        let answer = match self {
+            Self::Complete => return error.map_or(Ok(()), |error| Err(causes(error))),
+            Self::Failure if error.is_none() || !seen.instances.is_empty() => "a list",
+            Self::NoEmptyList if error.is_none() && seen.instances.is_empty() => "an empty list",
+            Self::Failure | Self::NoEmptyList => return Ok(()),
+        };
+        Err(format!(
+            "it answered with {answer}; use the status `failed`, or an exit code other than 0"
+        ))
+    }
+}
+
+fn trials(plugin: &Plugin, input: &Input, limits: &Limits) -> Vec<Trial> {
+    let with_input = |rule: String, input: Input, wanted| Trial {
+        rule,
+        request: input.request(limits).to_string(),
+        input,
+        wanted,
+    };
+    let with_request = |rule: &str, request, wanted| Trial {
+        request,
+        ..with_input(rule.to_owned(), input.clone(), wanted)
+    };
+    let field = |name: &str, value: u64| {
         let mut request = input.request(limits);
         if let Some(fields) = request.as_object_mut() {
-            fields.insert(name.to_owned(), value);
+            fields.insert(name.to_owned(), json!(value));
         }
         request.to_string()
     };
     let mut all = vec![
-        (
-            "an unknown field is ignored".to_owned(),
-            with("later", json!(1)),
-            Some(Status::Complete),
+        with_request(
+            "an unknown field is ignored",
+            field("later", 1),
+            Wanted::Complete,
         ),
-        (
-            "an unknown version fails".to_owned(),
-            with("protocol", json!(999)),
-            Some(Status::Failed),
+        with_request(
+            "an unknown version fails",
+            field("protocol", 999),
+            Wanted::Failure,
         ),
-        (
-            "a request that is not JSON fails".to_owned(),
+        with_request(
+            "a request that is not JSON fails",
             "{".to_owned(),
-            Some(Status::Failed),
+            Wanted::Failure,
         ),
     ];
-    for &(name, is_required) in keys {
-        let mut other = input.keys.clone();
-        let value = other.remove(name);
-        if is_required {
-            let rule = format!("a request without `{name}` fails");
-            all.push((rule, with("keys", json!(other)), Some(Status::Failed)));
-        }
-        if input
-            .secrets
-            .iter()
-            .map(Secret::reveal)
-            .any(|it| Some(it) == value.as_deref())
-        {
-            other.insert(name, WRONG_SECRET.to_owned());
-            let rule = format!("a wrong `{name}` gets a valid answer");
-            all.push((rule, with("keys", json!(other)), None));
+    for (name, _) in plugin.inputs.iter().filter(|(_, is_required)| *is_required) {
+        let mut other = input.clone();
+        other.keys.remove(name);
+        all.push(with_input(
+            format!("a request without `{name}` fails"),
+            other,
+            Wanted::Failure,
+        ));
+    }
+    let keys = input.keys.iter().map(|(name, value)| (*name, value));
+    let variables = input
+        .variables
+        .iter()
+        .map(|(name, value)| (name.as_str(), value));
+    for (name, value) in keys.chain(variables) {
+        if input.secrets.iter().any(|secret| secret.reveal() == value) {
+            let mut other = input.clone();
+            let values = other.keys.values_mut().chain(other.variables.values_mut());
+            for copy in values.filter(|copy| *copy == value) {
+                WRONG_SECRET.clone_into(copy);
+            }
+            all.push(with_input(
+                format!("a wrong `{name}` gets no empty list"),
+                other,
+                Wanted::NoEmptyList,
+            ));
         }
     }
     all

@@ -1,6 +1,9 @@
 //! Reads what a plug-in says about itself. This module does no I/O.
 //!
-//! The provider contract wants texts that live for ever, so they are leaked, once for each plug-in.
+//! The provider contract wants texts that live for ever, so they are leaked, each only once.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -50,16 +53,27 @@ pub(super) fn is_word(text: &str) -> bool {
 }
 
 pub(super) fn leak(text: &str) -> &'static str {
-    text.chars()
-        .filter(|c| is_plain(*c))
-        .collect::<String>()
-        .leak()
+    // A broken plug-in is described again for each lookup.
+    static LEAKED: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    let text: String = text.chars().filter(|c| is_plain(*c)).collect();
+    let mut leaked = LEAKED.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = leaked.get(text.as_str()).copied();
+    let text = known.unwrap_or_else(|| text.leak());
+    leaked.insert(text);
+    text
 }
 
-/// Parses a message of a plug-in. An error is a phrase that follows "the output".
+/// Parses a message of a plug-in. An error is a phrase that follows "the output", and may quote
+/// secrets.
 pub(super) fn message<T: DeserializeOwned>(stdout: &[u8]) -> Result<T, String> {
     let text = decode_text(stdout).map_err(|error| error.to_string())?;
-    let value: Value = serde_json::from_str(&text).map_err(|it| format!("is not JSON: {it}"))?;
+    if text.trim().is_empty() {
+        return Err("is empty".to_owned());
+    }
+    let value: Value = serde_json::from_str(&text).map_err(|error| {
+        let line = text.lines().take(error.line()).last().unwrap_or_default();
+        format!("is not one JSON object ({error}; other text belongs on standard error): `{line}`")
+    })?;
     if value.get("protocol").and_then(Value::as_u64) != Some(PROTOCOL) {
         return Err(format!(
             "lacks \"protocol\": {PROTOCOL}, the only version that is known here"
@@ -126,7 +140,7 @@ impl Description {
             }
         }
         keys.sort_by_key(|it| it.name);
-        let mut names = std::collections::BTreeSet::from(["provider"]);
+        let mut names = BTreeSet::from(["provider"]);
         let mut all = ADDRESS_KEYS.iter().chain(&keys);
         match all.find(|it| !names.insert(it.name)) {
             Some(key) => Err(format!("has the key `{}`, which exists already", key.name)),

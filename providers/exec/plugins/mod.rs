@@ -7,6 +7,9 @@
 mod check;
 mod description;
 mod plugin;
+mod secrets;
+#[cfg(test)]
+mod tests;
 
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
@@ -39,14 +42,18 @@ pub(crate) fn loaded() -> impl Iterator<Item = &'static dyn Provider> {
 /// # Errors
 /// The folder cannot be read.
 pub fn names(folder: &Path) -> std::io::Result<Vec<String>> {
+    let mut names = suffixes(folder)?;
+    names.retain(|name| description::is_word(name));
+    Ok(names)
+}
+
+/// What follows the prefix in the names of a folder's files, sorted.
+fn suffixes(folder: &Path) -> std::io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let file = entry?.file_name();
-        let name = file.to_str().and_then(|it| it.strip_prefix(PREFIX));
-        names.extend(
-            name.filter(|it| description::is_word(it))
-                .map(str::to_owned),
-        );
+        let name = file.to_str().and_then(|file| file.strip_prefix(PREFIX));
+        names.extend(name.map(str::to_owned));
     }
     names.sort();
     Ok(names)
@@ -62,7 +69,7 @@ pub fn load(folder: &Path, text: &str) -> Result<(), ResolveError> {
         return Ok(());
     };
     let program = folder.join(format!("{PREFIX}{name}"));
-    if !description::is_word(&name) || !program.exists() {
+    if !description::is_word(&name) || program.symlink_metadata().is_err() {
         return Ok(());
     }
     // The agent may change its working directory later.
@@ -76,7 +83,19 @@ pub fn load(folder: &Path, text: &str) -> Result<(), ResolveError> {
 /// Says which plug-ins `folder` has, if a `provider=...` string names an unknown provider.
 pub fn hint(folder: &Path, text: &str) -> Option<String> {
     unknown_provider(text)?;
-    let names = names(folder).unwrap_or_default().join(", ");
+    let shown = |name: String| {
+        if description::is_word(&name) {
+            return name;
+        }
+        format!(
+            "not {PREFIX}{} (rename it: NAME is in lower case, without an extension)",
+            name.escape_debug()
+        )
+    };
+    let names = match suffixes(folder) {
+        Ok(names) => names.into_iter().map(shown).collect::<Vec<_>>().join(", "),
+        Err(error) => return Some(format!("{} cannot be read: {error}", folder.display())),
+    };
     let names = if names.is_empty() { "none" } else { &names };
     Some(format!(
         "the plug-ins in {}, as files {PREFIX}NAME: {names}",

@@ -1,6 +1,7 @@
 //! One plug-in as a [`Provider`]: runs its program, and reads its answer.
 
 use std::collections::BTreeMap;
+use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,12 +9,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::description::{Description, PROTOCOL, leak, message};
-use crate::common::grammar::MASK;
+use super::secrets::{BYTES_MIN, Scrubber};
 use crate::common::list::{self, Entry, or_empty};
-use crate::exec::run::{self, with_exit_status};
+use crate::exec::run::{self, with_exit_status, with_last_line};
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, ExecError, Io, Keys, Kind, Limits, Lookup, Output, Pace,
-    Provider, ResolveError, Secret, Seen,
+    Provider, ResolveError, Secret, Seen, is_secret,
 };
 
 const DESCRIBE: &str = "describe the plug-in";
@@ -21,6 +22,8 @@ const RESOLVE: &str = "run the plug-in";
 
 const START_HINT: &str = "the file exists; it must be executable, and a script's first line must be `#!` and an \
                           installed interpreter, without a byte order mark or a Windows line ending";
+
+const LINE_ENDING_HINT: &str = "the script has Windows line endings (CRLF); save it with LF";
 
 /// A description needs no network, and the agent's start waits for it.
 const DESCRIBE_LIMITS: Limits = Limits {
@@ -41,8 +44,8 @@ pub(super) struct Plugin {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Answer {
-    pub(super) status: Status,
+struct Answer {
+    status: Status,
     #[serde(default)]
     instances: Option<Vec<Entry>>,
     #[serde(default, deserialize_with = "or_empty")]
@@ -51,7 +54,7 @@ pub(super) struct Answer {
 
 #[derive(Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Status {
+enum Status {
     Complete,
     Partial,
     Failed,
@@ -65,10 +68,12 @@ struct Failure {
     retry_after_seconds: Option<f64>,
 }
 
-/// The values of a lookup's keys.
+/// The values of a lookup's keys and variables.
 #[derive(Clone)]
 pub(super) struct Input {
     pub(super) keys: BTreeMap<&'static str, String>,
+    pub(super) variables: BTreeMap<String, String>,
+    /// The values of the secret keys, and of the variables whose names suggest a secret.
     pub(super) secrets: Vec<Secret>,
 }
 
@@ -78,14 +83,34 @@ impl Input {
         json!({"protocol": PROTOCOL, "keys": self.keys, "timeout_seconds": seconds})
     }
 
-    /// Hides the secrets, also where a program has printed them as JSON.
-    pub(super) fn scrub(&self, text: &str) -> String {
-        self.secrets.iter().fold(text.to_owned(), |text, secret| {
-            let quoted = Value::from(secret.reveal()).to_string();
-            let escaped = quoted.get(1..quoted.len() - 1).unwrap_or_default();
-            text.replace(secret.reveal(), MASK).replace(escaped, MASK)
-        })
+    pub(super) fn scrubber(&self) -> Scrubber {
+        Scrubber::new(self.secrets.iter().map(Secret::reveal))
     }
+
+    /// Prepares a text for an error. It hides all variables too, because nothing declares which of
+    /// them are secret.
+    fn scrub(&self, text: &str) -> String {
+        let variables = self.variables.values().map(String::as_str);
+        let variables = variables.filter(|value| value.len() >= BYTES_MIN);
+        let secrets = self.secrets.iter().map(Secret::reveal);
+        Scrubber::new(secrets.chain(variables)).scrub(text)
+    }
+
+    fn scrub_stderr(&self, stderr: &[u8]) -> Vec<u8> {
+        self.scrub(&String::from_utf8_lossy(stderr)).into()
+    }
+}
+
+/// Whether the file is a script whose first line ends as in Windows.
+fn has_windows_line_ending(program: &str) -> bool {
+    // Linux reads this much of that line.
+    let mut start = [0; 256];
+    let read = std::fs::File::open(program).and_then(|mut file| file.read(&mut start));
+    let line = start
+        .split(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default();
+    read.is_ok() && line.starts_with(b"#!") && line.ends_with(b"\r")
 }
 
 impl Plugin {
@@ -96,20 +121,25 @@ impl Plugin {
         let error = |kind| ResolveError::new(kind, name, DESCRIBE).with("program", &program);
         let (io, argv) = (Io::real(), vec![program.clone(), "describe".to_owned()]);
         let command = run::command(&io, &DESCRIBE_LIMITS, argv, std::iter::empty());
+        let mut stderr = Vec::new();
+        let running = io.exec().run_keeping_stderr(command, None, &mut stderr);
         let ask = move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build();
-            Some(runtime.ok()?.block_on(io.exec().run(command)))
+            Some(runtime.ok()?.block_on(running))
         };
-        let output = std::thread::spawn(ask).join().ok().flatten();
+        let output = std::thread::scope(|scope| scope.spawn(ask).join().ok().flatten());
         let output = output.ok_or_else(|| error(Kind::Internal))?;
         let output = output.map_err(|cause| match cause {
+            ExecError::Absent { .. } if !Path::new(&program).exists() => {
+                error(Kind::Unavailable).with("cause", "it is a link to a missing file")
+            }
             // The file exists, so the system has not found or recognised its interpreter.
             ExecError::Absent { .. } | ExecError::Failed { .. } => error(Kind::Unavailable)
                 .with("hint", START_HINT)
                 .with_source(cause),
-            ExecError::Deadline { .. } => error(Kind::Timeout)
+            ExecError::Deadline { .. } => with_last_line(error(Kind::Timeout), &stderr)
                 .with(
                     "hint",
                     "make `describe` answer at once, without the network",
@@ -118,7 +148,11 @@ impl Plugin {
             _ => error(run::kind(&cause)).with_source(cause),
         })?;
         if output.code != Some(0) {
-            return Err(with_exit_status(error(Kind::Unavailable), &output));
+            let mut error = error(Kind::Unavailable);
+            if has_windows_line_ending(&program) {
+                error = error.with("hint", LINE_ENDING_HINT);
+            }
+            return Err(with_exit_status(error, &output));
         }
         let invalid = |why: String| error(Kind::Answer).with("reply", &format!("the output {why}"));
         let description: Description = message(&output.stdout).map_err(invalid)?;
@@ -150,31 +184,54 @@ impl Plugin {
                 .map(|it| it.reveal().to_owned())
                 .or_else(|| lookup.value(name));
             if value.is_none() && is_required {
+                // `Kind::Query` would end the retries, and with the last source the agent.
                 return Err(self
-                    .error(Kind::Query)
+                    .error(Kind::Unavailable)
                     .with("cause", &format!("no `{name}`")));
             }
             keys.extend(value.map(|value| (name, value)));
         }
-        Ok(Input { keys, secrets })
+        let mut variables = BTreeMap::new();
+        for name in &self.environment {
+            if let Some(value) = lookup.io.environment().value(name) {
+                if value.len() >= BYTES_MIN && is_secret(self.name, &name.to_lowercase()) {
+                    secrets.push(Secret::new(&value));
+                }
+                variables.insert(name.clone(), value);
+            }
+        }
+        Ok(Input {
+            keys,
+            variables,
+            secrets,
+        })
     }
 
     /// Runs the program with a request. Its output may contain secrets.
     pub(super) async fn send(
         &self,
         lookup: Lookup<'_>,
+        input: &Input,
         request: &str,
     ) -> Result<Output, ResolveError> {
         let argv = vec![self.program.clone(), "resolve".to_owned()];
-        let variables = self.environment.iter().map(String::as_str);
-        let command = run::command(lookup.io, lookup.limits, argv, variables);
+        let mut command = run::command(lookup.io, lookup.limits, argv, std::iter::empty());
+        command.environment.extend(input.variables.clone());
+        let request = Some(format!("{request}\n").into());
+        let mut stderr = Vec::new();
         let output = lookup
             .io
             .exec()
-            .run_with(command, format!("{request}\n").into());
-        output
-            .await
-            .map_err(|cause| self.error(run::kind(&cause)).with_source(cause))
+            .run_keeping_stderr(command, request, &mut stderr)
+            .await;
+        output.map_err(|cause| {
+            let error = self.error(run::kind(&cause)).with_source(cause);
+            if error.kind() == Kind::Timeout {
+                with_last_line(error, &input.scrub_stderr(&stderr))
+            } else {
+                error
+            }
+        })
     }
 
     fn error(&self, kind: Kind) -> ResolveError {
@@ -201,17 +258,26 @@ impl Plugin {
 
     async fn resolve(&self, lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let input = self.input(lookup).await?;
-        let mut output = self
-            .send(lookup, &input.request(lookup.limits).to_string())
-            .await?;
-        output.stderr = input.scrub(&String::from_utf8_lossy(&output.stderr)).into();
+        let request = input.request(lookup.limits).to_string();
+        let output = self.send(lookup, &input, &request).await?;
+        self.interpret(output, &input, seen)
+    }
+
+    /// Decides what the program's output means, for lookups and for the conformance checks.
+    pub(super) fn interpret(
+        &self,
+        mut output: Output,
+        input: &Input,
+        seen: &mut Seen,
+    ) -> Result<(), ResolveError> {
+        output.stderr = input.scrub_stderr(&output.stderr);
         let invalid = |why: String| {
             let why = input.scrub(&format!("the output {why}"));
             with_exit_status(self.error(Kind::Answer).with("reply", &why), &output)
         };
         let answer = match message::<Answer>(&output.stdout) {
             Ok(answer) if answer.status == Status::Failed => {
-                return Err(self.failure(&answer.error, &input));
+                return Err(self.failure(&answer.error, input));
             }
             _ if output.code != Some(0) => {
                 return Err(with_exit_status(self.error(Kind::Unavailable), &output));
@@ -221,19 +287,20 @@ impl Plugin {
         let entries = answer
             .instances
             .ok_or_else(|| invalid("lacks `instances`".to_owned()))?;
+        let scrubber = input.scrubber();
         for mut it in list::instances(entries, RESOLVE).map_err(invalid)? {
             let texts = [&mut it.id, &mut it.name, &mut it.zone]
                 .into_iter()
                 .flatten();
             texts
                 .chain(it.tags.values_mut())
-                .for_each(|text| *text = input.scrub(text));
+                .for_each(|text| *text = scrubber.scrub(text));
             seen.add(it);
         }
         if answer.status == Status::Partial || !answer.error.message.is_empty() {
             seen.gap(
                 "part of the plug-in's results",
-                self.failure(&answer.error, &input),
+                self.failure(&answer.error, input),
             );
         }
         Ok(())

@@ -255,7 +255,11 @@ impl Discover {
 /// Formats the error for an invalid `provider=...` string. Where possible, the message repeats the
 /// string and marks the mistake.
 fn query_error(text: &str, error: &QueryError) -> String {
-    let words = chain("Error in the string", error);
+    let mut words = chain("Error in the string", error);
+    // A single suggestion means a typo.
+    if matches!(error, QueryError::UnknownProvider { valid, .. } if valid.len() > 1) {
+        words.push_str(" (for a plug-in, `discover` takes -provider-dir)");
+    }
     let Some(picture) = quorate_providers::picture(text, error) else {
         return words;
     };
