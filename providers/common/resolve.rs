@@ -3,8 +3,9 @@
 //! This module sorts and deduplicates the addresses for all providers, and decides whether a lookup
 //! that failed midway returns a partial answer. An error never becomes an empty list.
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
+use crate::common::machine::explain_empty;
 use crate::common::provider::{Lookup, Provider};
 use crate::{AddressPolicy, Answer, Fate, Gap, Kind, ResolveError, Seen};
 
@@ -20,6 +21,7 @@ pub(crate) async fn run(
     let deadline = lookup.limits.deadline;
     let (io, skipped) = lookup.io.for_lookup();
     let lookup = Lookup { io: &io, ..lookup };
+    let started = Instant::now();
     let failure = match timeout(deadline, provider.read(lookup, &mut seen)).await {
         Ok(outcome) => outcome.err(),
         Err(_elapsed) => Some(
@@ -30,6 +32,13 @@ pub(crate) async fn run(
     };
     seen.gaps.extend(skipped.try_iter());
     let outcome = finish(choose(provider, &policy, seen), failure);
+    if outcome
+        .as_ref()
+        .is_ok_and(|answer| answer.contacts.is_empty())
+    {
+        let left = deadline.saturating_sub(started.elapsed());
+        Box::pin(explain_empty(lookup, left)).await;
+    }
     let Some(hint) = lookup.query.quotes_hint() else {
         return outcome;
     };

@@ -76,28 +76,28 @@ const PROVIDER_MODULES: &[(&str, u8)] = &[
     ("provider", 4),
     ("options", 5),
     ("names", 5),
-    ("resolve", 5),
-    ("registry", 6),
     ("mock", 6),
     ("rest", 7),
     ("cloud", 5),
     ("machine", 8),
-    ("instance", 10),
-    ("own_cloud", 10),
-    ("conformance", 10),
-    ("watch", 10),
-    ("lib", 10),
-    ("aws_identity", 11),
-    ("pages", 11),
-    ("stand_ins", 11),
-    ("lookups", 11),
-    ("machines", 11),
-    ("queries", 11),
-    ("mod", 11),
+    ("resolve", 9),
+    ("registry", 10),
+    ("instance", 12),
+    ("own_cloud", 12),
+    ("conformance", 12),
+    ("watch", 12),
+    ("lib", 12),
+    ("aws_identity", 13),
+    ("pages", 13),
+    ("stand_ins", 13),
+    ("lookups", 13),
+    ("machines", 13),
+    ("queries", 13),
+    ("mod", 13),
 ];
 
 /// The level of one provider; above the runner of lookups, through which a provider is tested.
-const PROVIDER: u8 = 9;
+const PROVIDER: u8 = 11;
 
 /// Modules that hold decisions.
 const PURE: &[&str] = &[

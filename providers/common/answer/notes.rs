@@ -14,13 +14,14 @@ pub struct Notes(Arc<Mutex<Lines>>);
 struct Lines {
     places: Vec<String>,
     steps: Vec<String>,
-    hint: Option<String>,
+    hints: Vec<String>,
     was_throttled: bool,
 }
 
 impl Notes {
     /// Returns the regions or projects that the provider searched by default, when the query named
-    /// none. An example is `region eu-west-1 (from the instance)`.
+    /// none. An example is `region eu-west-1 (from the instance)`. After an empty answer from AWS,
+    /// Azure or Google Cloud, it also has those that the query named.
     pub fn places(&self) -> Vec<String> {
         self.lines().places.clone()
     }
@@ -37,12 +38,17 @@ impl Notes {
         self.lines().was_throttled
     }
 
+    /// All hints, on one line.
     pub(super) fn hint(&self) -> Option<String> {
-        self.lines().hint.clone()
+        Some(self.lines().hints.join("; ")).filter(|line| !line.is_empty())
     }
 
-    pub(crate) fn set_hint(&self, hint: &str) {
-        self.lines().hint = Some(hint.to_owned());
+    pub(crate) fn add_hint(&self, hint: &str) {
+        let hint = shown(hint);
+        let hints = &mut self.lines().hints;
+        if !hints.contains(&hint) {
+            hints.push(hint);
+        }
     }
 
     pub(crate) fn add_throttling(&self) {

@@ -46,7 +46,7 @@ pub struct Io {
     exec: Arc<dyn Exec>,
     multicast: Arc<dyn Multicast>,
     clock: Arc<dyn Clock>,
-    notes: Option<Notes>,
+    pub(crate) notes: Option<Notes>,
     /// Collects the records of responses that the running lookup could not read.
     skipped: Option<Sender<Gap>>,
     /// The cloud that `provider=auto cloud=...` declares this machine to be in.
@@ -176,7 +176,7 @@ impl Io {
     /// Records a likely mistake in the query, which the user is told if the lookup finds nothing.
     pub(crate) fn hint(&self, hint: &str) {
         if let Some(notes) = &self.notes {
-            notes.set_hint(hint);
+            notes.add_hint(hint);
         }
     }
 

@@ -5,6 +5,9 @@
 use super::Cloud;
 use crate::Io;
 
+/// Overrides the URL of Amazon's service, as in Amazon's libraries.
+pub(super) const AWS_VARIABLE: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
+
 /// Overrides the URL of Azure's service, as in Microsoft's libraries.
 pub(crate) const AZURE_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
 
@@ -85,7 +88,7 @@ fn is_set(io: &Io, variable: &str, value: &str) -> bool {
 pub(crate) fn metadata_url(io: &Io, cloud: Cloud) -> String {
     let variable = |name| io.environment().value(name);
     let configured = match cloud {
-        Cloud::Aws => variable("AWS_EC2_METADATA_SERVICE_ENDPOINT").or_else(|| {
+        Cloud::Aws => variable(AWS_VARIABLE).or_else(|| {
             let is_ipv6 = is_set(io, "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "ipv6");
             ipv6_url(cloud).filter(|_| is_ipv6).map(str::to_owned)
         }),

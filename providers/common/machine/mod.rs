@@ -5,6 +5,7 @@
 
 mod account;
 mod cloud;
+mod comparison;
 mod endpoints;
 mod facts;
 pub(crate) mod group;
@@ -15,6 +16,7 @@ pub(crate) mod tests;
 
 pub(crate) use account::{Account, KeyPair};
 pub(crate) use cloud::Cloud;
+pub(crate) use comparison::explain_empty;
 #[cfg(feature = "azure")]
 pub(crate) use endpoints::AZURE_VARIABLE;
 #[cfg(feature = "gce")]

@@ -40,7 +40,7 @@ impl Network {
         variables: &[(&str, &str)],
     ) -> Result<crate::Answer, crate::ResolveError> {
         let io = self.io(&FakeFiles::default(), variables);
-        crate::resolve(&Query::parse(text).unwrap(), &io).await
+        crate::resolve_within(&Query::parse(text).unwrap(), &io, &Limits::default()).await
     }
 
     /// An [`Io`] with this network, for a machine with these files and variables.

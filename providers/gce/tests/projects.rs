@@ -59,5 +59,5 @@ async fn project_outside_cloud_comes_from_variable_or_key_file() {
 async fn named_project_skips_metadata() {
     let exchanges = vec![token("of-md"), none_of("p-1")];
     let message = asked(exchanges, &[VARIABLE], "project_name=p-1").await;
-    assert_eq!(message, "nothing was found");
+    assert_eq!(message, "nothing was found in project p-1");
 }
