@@ -12,6 +12,15 @@ use super::{KEYS_MAX, TEXT_BYTES_MAX};
 /// key has 30 characters.
 const NAME_CHARS_MAX: usize = 60;
 
+/// The keys that users repeat in order to select fewer machines.
+const TAG_KEYS: &[&str] = &[
+    "label_key",
+    "label_value",
+    "tag_key",
+    "tag_name",
+    "tag_value",
+];
+
 /// Why a quoted string is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -109,6 +118,11 @@ impl fmt::Display for Mistake {
                 let key = Sanitized::name(key);
                 write!(f, "`{key}=` has no value; an empty one is written as \"\"")
             }
+            Self::DuplicateKey { key } if TAG_KEYS.contains(&key.as_str()) => write!(
+                f,
+                "`{key}` is given twice; a query takes one tag, and `network=` narrows it to one \
+                 VPC or range of addresses"
+            ),
             Self::DuplicateKey { key } => write!(f, "`{}` is given twice", Sanitized::name(key)),
             Self::BadValue { key, why } => {
                 write!(f, "the value of `{}`: {why}", Sanitized::name(key))
