@@ -181,7 +181,15 @@ const fn asked_pause(error: &ResolveError) -> Duration {
 
 /// A warning with the cloud's own error, and with the permissions if one may be missing.
 fn trouble(what: &str, error: &ResolveError, cloud: &OwnCloud, effect: &str) -> Warning {
+    // Only the errors of a metadata service name the cloud, and that service needs no permission.
+    let is_of_metadata = error.context().iter().any(|(name, _)| *name == "cloud");
     let advice = match error.kind() {
+        _ if is_of_metadata && cloud.name() == "aws" => format!(
+            "Let the agent reach the metadata service. A container needs `aws ec2 \
+             modify-instance-metadata-options --instance-id ID --http-put-response-hop-limit 2`. \
+             {effect}"
+        ),
+        _ if is_of_metadata => format!("Let the agent reach the metadata service. {effect}"),
         Kind::Denied | Kind::Credentials => {
             format!(
                 "Check this machine's credentials. They need {}. {effect}",
