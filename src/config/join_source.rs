@@ -1,6 +1,8 @@
 //! Classifies a `retry_join` or `start_join` entry as either an address or a `provider=...` string.
 //! Both configuration validation and the running agent use this module.
 
+use quorate_providers::{QueryError, Registry};
+
 use crate::types::{Address, AddressError};
 
 /// An entry of `retry_join` or `start_join`. It has no `Debug`, because a `provider=...` string may
@@ -13,6 +15,14 @@ pub(crate) enum JoinSource<'a> {
 }
 
 impl<'a> JoinSource<'a> {
+    /// Whether `text` is a well-formed query whose provider is not built in.
+    pub(crate) fn needs_plugin(text: &str) -> bool {
+        matches!(
+            Registry::builtin().parse(text),
+            Err(QueryError::UnknownProvider { .. } | QueryError::GoneProvider { .. })
+        )
+    }
+
     /// Whether `entry` is a cloud discovery query. Like Consul, this only checks whether the entry
     /// contains `provider=`.
     pub(crate) fn is_query(entry: &str) -> bool {

@@ -44,6 +44,7 @@ codes! {
     ServerPortClosed, "server-port-closed";
     GossipPortClosed, "gossip-port-closed";
     SourceAwaited, "source-awaited";
+    JoinLookupFailed, "join-lookup-failed";
     NotQuorate, "not-a-quorate-agent";
     ListedClient, "listed-agent-is-client";
     ClusterGone, "cluster-gone";

@@ -210,6 +210,7 @@ impl JoinDriver {
             tokio::select! {
                 Some(done) = self.work.next() => {
                     self.note(done.detail);
+                    self.tracker.note_lookup(&done.event);
                     self.handle(done.event);
                     self.check_fleet(&self.gossip.roster());
                 }

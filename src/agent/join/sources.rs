@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use quorate_providers::{Query, QueryError, Secret, plugins};
+use quorate_providers::{Query, Secret};
 
 use super::SourceStatus;
 use super::lookup::Source;
@@ -209,9 +209,7 @@ fn parse(config: &AgentConfig, setting: &'static str, entry: &str) -> Result<Sou
         JoinSource::Address(address) => Ok(Source::Address(address)),
         JoinSource::Query(text) => match (Query::parse(text), &config.cloud.provider_dir) {
             (Ok(query), _) => Ok(Source::Query(Box::new(query))),
-            (Err(QueryError::UnknownProvider { name, .. }), Some(folder))
-                if plugins::names(folder).is_ok_and(|all| all.contains(&name)) =>
-            {
+            (Err(_), Some(folder)) if JoinSource::needs_plugin(text) => {
                 Ok(Source::Undescribed(folder.clone(), Secret::new(text)))
             }
             (Err(error), _) => Err(fail(error.to_string())),

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Sources;
+use super::{Entry, Sources, lookup};
 use crate::bootstrap::machines::Addresses;
-use crate::join::{Activity, Engine, Notice, SourceId};
+use crate::join::{Activity, Engine, Event, Notice, SourceId};
 use crate::types::Reason;
 use crate::why::{Doing, Listing, Refused, Source};
 
@@ -29,6 +29,7 @@ pub(crate) struct SourceStatus {
     auto_query: Option<String>,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
     pub(crate) foreign: Vec<SocketAddr>,
+    lookup_error: Option<String>,
 }
 
 impl SourceStatus {
@@ -52,6 +53,7 @@ impl SourceStatus {
             listing: None,
             auto_query: None,
             foreign: Vec::new(),
+            lookup_error: None,
         }
     }
 
@@ -67,6 +69,12 @@ impl SourceStatus {
     /// For `provider=auto`, the source as configured and the query that it ran last.
     pub(crate) fn auto_query(&self) -> Option<[&str; 2]> {
         Some([&self.source.name, self.auto_query.as_ref()?])
+    }
+
+    /// The source's name and its error, if its last lookup failed.
+    pub(crate) fn failed_lookup(&self) -> Option<String> {
+        let error = self.lookup_error.as_ref()?;
+        Some(format!("{}: {error}", self.source.name))
     }
 
     /// The state of the source now.
@@ -97,6 +105,8 @@ impl SourceStatus {
 struct History {
     /// The last error in full.
     error: String,
+    /// Why the last lookup failed, if it did.
+    lookup_error: Option<String>,
     refused: Vec<Refused>,
     machines: BTreeSet<Addresses>,
     silent: Vec<SocketAddr>,
@@ -135,6 +145,16 @@ impl StatusTracker {
         }
         if let Some(foreign) = detail.foreign {
             history.foreign = foreign;
+        }
+    }
+
+    /// Records whether a lookup has failed. [`Self::note`] must have recorded its error.
+    pub(super) fn note_lookup(&mut self, event: &Event) {
+        if let Event::Resolved { token, answer } = event
+            && let Some(source) = token.source()
+        {
+            let history = self.0.entry(source).or_default();
+            history.lookup_error = answer.is_err().then(|| history.error.clone());
         }
     }
 
@@ -185,6 +205,14 @@ impl StatusTracker {
             let history = self.0.get(&id).unwrap_or(&none);
             let (doing, attempt) = doing(source.activity());
             let failure = source.last_failure();
+            // A client that rejoins by its stored addresses may never look the source up.
+            let is_unloaded = history.listing.is_none()
+                && matches!(
+                    sources.entry(id),
+                    Some(Entry::Retry(lookup::Source::Undescribed(..)))
+                );
+            let unloaded =
+                is_unloaded.then(|| "its plug-in failed at the start; the log says why".to_owned());
             SourceStatus {
                 source: Source {
                     name: sources.name(id),
@@ -200,6 +228,7 @@ impl StatusTracker {
                 listing: history.listing.clone(),
                 auto_query: history.auto_query.clone(),
                 foreign: history.foreign.clone(),
+                lookup_error: history.lookup_error.clone().or(unloaded),
                 busy_at: history.busy_at.filter(|_| doing.is_busy()),
                 failed_at: failure.and(history.failed_at),
                 next_at: history.next_at.filter(|_| doing == Doing::Waiting),

@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_providers::{Kind, plugins};
+use quorate_providers::plugins;
 
 use super::reader::{Reader, duration};
-use crate::config::Mode;
+use crate::config::{JoinSource, Mode};
+use crate::types::chain;
 
 settings! {
     /// Learn the zone and the instance from the machine, and act on the cloud's notices. On servers,
@@ -66,26 +67,30 @@ fn provider_dir(it: &mut Reader<'_>) -> Option<PathBuf> {
 }
 
 /// Checks a `provider=...` string, after loading the plug-in that it names.
-pub(super) fn check_query(it: &mut Reader<'_>, text: &str) -> Result<(), String> {
-    let folder = it.config.cloud.provider_dir.as_deref();
-    match folder.map(|folder| plugins::load(folder, text)) {
-        // A slow disk must not keep an agent from starting.
-        Some(Err(error)) if error.kind() == Kind::Timeout => {
-            it.report.warn(format!(
-                "{error}; the string's keys were not checked, and the agent asks the plug-in again \
-                 before each lookup"
-            ));
+///
+/// A plug-in changes without the configuration, so only `validate` takes its faults as errors. An
+/// agent may have its data or another source, and goes on.
+pub(super) fn check_query(reader: &mut Reader<'_>, text: &str) -> Result<(), String> {
+    let check = reader.check_query;
+    if !JoinSource::needs_plugin(text) {
+        return check(text);
+    }
+    let Some(folder) = &reader.config.cloud.provider_dir else {
+        return check(text).map_err(|why| format!("{why} (a plug-in needs `provider_dir`)"));
+    };
+    let with_hint = |why: String| match plugins::hint(folder, text) {
+        Some(hint) => format!("{why}; {hint}"),
+        None => why,
+    };
+    let loaded = plugins::load(folder, text).map_err(|error| chain(&error));
+    match loaded.and_then(|()| check(text).map_err(with_hint)) {
+        Err(why) if !reader.machine.is_placeholder => {
+            let setting = reader.setting.key;
+            reader
+                .report
+                .warn(format!("an entry of {setting} finds nobody for now: {why}"));
             Ok(())
         }
-        Some(Err(error)) => {
-            let cause = std::error::Error::source(&error);
-            Err(cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")))
-        }
-        _ => (it.check_query)(text).map_err(|why| {
-            match folder.and_then(|it| plugins::hint(it, text)) {
-                Some(hint) => format!("{why}; {hint}"),
-                None => why,
-            }
-        }),
+        checked => checked,
     }
 }

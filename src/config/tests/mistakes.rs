@@ -89,7 +89,7 @@ fn list_element_error_has_its_line() {
     let wanted = [
         "-retry-join: retry_join = \"[::1\" no closing bracket",
         "a.hcl:3:3: retry_join = \"a b\" has a space; write one address per entry",
-        "b.hcl:1:15: retry_join = \"provider=awz\" unknown provider",
+        "b.hcl:1:15: retry_join = \"provider=awz\" unknown provider (a plug-in needs `provider_dir`)",
     ];
     assert_eq!(told, wanted);
 }

@@ -3,7 +3,8 @@
 use axum::http::{HeaderMap, StatusCode};
 use serde_json::json;
 
-use crate::support::{Output, World, quorate_with, ready};
+use super::warns;
+use crate::support::{Agent, Output, World, eventually, quorate_with, ready};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/plugins");
 
@@ -16,6 +17,16 @@ async fn run(words: &[&str]) -> Output {
     .await;
     assert!(!format!("{output:?}").contains("hush"), "{output:?}");
     output
+}
+
+/// Makes `script` the plug-in `name` in the world's folder.
+async fn install(world: &World, name: &str, script: &str) {
+    // A file that this process has open for writing could not be run while it starts other agents.
+    let mut command = tokio::process::Command::new("install");
+    command.args([world.write("script", script), world.path("program")]);
+    assert!(command.status().await.unwrap().success());
+    let program = world.path(&format!("quorate-provider-{name}"));
+    std::fs::rename(world.path("program"), program).unwrap();
 }
 
 /// Starts an inventory with one server, and returns its URL.
@@ -129,17 +140,7 @@ async fn agent_starts_although_its_plugin_is_slow_to_describe_itself() {
         "#!/bin/sh\n[ -e {} ] && sleep 60\nexec {FOLDER}/quorate-provider-hosts \"$@\"\n",
         slow.display()
     );
-    // A file that this process has open for writing could not be run while it starts other agents.
-    let program = world.path("quorate-provider-slow");
-    let mut install = tokio::process::Command::new("install");
-    assert!(
-        install
-            .args([&world.write("script", &script), &program])
-            .status()
-            .await
-            .unwrap()
-            .success()
-    );
+    install(&world, "slow", &script).await;
     let hosts = world.write("hosts", &format!("{} n1", server.addr()));
     let folder = format!(
         "-hcl=provider_dir = {:?}",
@@ -158,4 +159,89 @@ async fn agent_starts_although_its_plugin_is_slow_to_describe_itself() {
     client.logged("Quorate agent running!").await;
     std::fs::remove_file(slow).unwrap();
     ready(&client).await;
+}
+
+const BROKEN: &str = "#!/bin/sh\necho 'No module named racks' >&2\nexit 1\n";
+const FAILED: &str = "join-lookup-failed";
+
+/// A plug-in that takes the secret `key`, and lists the first agent.
+fn rack(world: &World, key: &str) -> String {
+    let answer = json!({
+        "protocol": 1, "finds": "", "keys": [{"name": key, "doc": "", "secret": true}],
+        "status": "complete", "instances": [world.addr(1)],
+    });
+    format!("#!/bin/sh\necho '{answer}'\n")
+}
+
+/// Writes a configuration that joins through [`rack`], and returns its path.
+fn rack_config(world: &World, key: &str) -> String {
+    let config = json!({
+        "data_dir": world.path("unused"),
+        "provider_dir": world.path(""),
+        "retry_join": [format!("provider=rack {key}=hush")],
+    });
+    world
+        .write("rack.json", &config.to_string())
+        .display()
+        .to_string()
+}
+
+#[tokio::test]
+async fn broken_plugin_fails_validation_but_is_only_a_warning_for_an_agent() {
+    let world = World::new();
+    let _server = world.servers(1, &[]);
+    let config = rack_config(&world, "pin");
+    install(&world, "rack", &rack(&world, "pin")).await;
+    let mut client = world.agent(
+        2,
+        &[
+            &format!("-config-file={config}"),
+            &format!("-retry-join={}", world.addr(1)),
+        ],
+    );
+    ready(&client).await;
+
+    install(&world, "rack", BROKEN).await;
+    let refused = run(&["validate", &config]).await;
+    assert_eq!(refused.code, Some(1), "{refused:?}");
+    assert!(refused.stderr.contains("No module named"), "{refused:?}");
+    reload_until(&client, true).await;
+
+    client.kill().await;
+    client.restart();
+    ready(&client).await;
+    reload_until(&client, true).await;
+    assert!(!client.log_text().contains("hush"));
+
+    install(&world, "rack", &rack(&world, "pin")).await;
+    reload_until(&client, false).await;
+}
+
+/// Reloads until the warning is raised or cleared. A reload within the plug-in's pace gets the
+/// previous answer.
+async fn reload_until(agent: &Agent, is_raised: bool) {
+    eventually("a reload looks the source up", || async {
+        assert_eq!(agent.put("/v1/agent/reload", "").await.0, 200);
+        (agent.get("/v1/agent/why").await.1.contains(FAILED) == is_raised).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn missing_plugin_is_awaited_and_a_renamed_key_asks_for_a_restart() {
+    let world = World::new();
+    let _server = world.servers(1, &[]);
+    let client = world.agent(
+        2,
+        &[&format!("-config-file={}", rack_config(&world, "pin"))],
+    );
+    warns(&client, FAILED, true).await;
+    install(&world, "rack", &rack(&world, "pin")).await;
+    ready(&client).await;
+    warns(&client, FAILED, false).await;
+
+    install(&world, "rack", &rack(&world, "code")).await;
+    rack_config(&world, "code");
+    assert_eq!(client.put("/v1/agent/reload", "").await.0, 200);
+    warns(&client, "restart-needed", true).await;
 }

@@ -6,7 +6,7 @@ mod machines;
 mod rate_limit;
 pub(crate) mod wan;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -46,6 +46,8 @@ pub(crate) struct Lookup {
     /// The auto-detected settings, such as a cloud region, that have already been logged. This
     /// prevents every lookup from logging them again.
     logged: Arc<Mutex<BTreeSet<String>>>,
+    /// The notes of each query's last lookup, which also explain its answer when that is reused.
+    notes: Arc<Mutex<BTreeMap<String, Notes>>>,
     /// The port to use when an address has none. As in Consul, it is this agent's own gossip port.
     default_port: u16,
     /// The address that this agent advertises, whose family its peers share.
@@ -59,7 +61,8 @@ pub(crate) enum Source {
     Address(Address),
     /// A `provider=...` string.
     Query(Box<Query>),
-    /// A `provider=...` string whose plug-in, in this folder, has not described itself in time.
+    /// A `provider=...` string whose plug-in, in this folder, was missing, failed to describe
+    /// itself, or refused the keys. Each lookup tries to load it first.
     Undescribed(PathBuf, Secret),
 }
 
@@ -146,6 +149,7 @@ impl Lookup {
             io: Arc::new(io),
             rate_limiter: RateLimiter::default(),
             logged: Arc::default(),
+            notes: Arc::default(),
             default_port,
             own_ip: None,
         }
@@ -205,10 +209,15 @@ impl Lookup {
                     let io = Io::clone(&self.io).with_notes(&notes);
                     let outcome = quorate_providers::resolve(query, &io).await;
                     self.log_detected(query, &notes);
+                    lock(&self.notes).insert(query.to_string(), notes.clone());
                     self.rate_limiter.keep(query, agents, outcome)
                 };
                 let answer = outcome.map_err(|error| explain(&error))?;
-                Ok(self.contacts(answer, &notes).await)
+                let last = lock(&self.notes).get(&query.to_string()).cloned();
+                Ok(Listed {
+                    was_throttled: notes.was_throttled(),
+                    ..self.contacts(answer, &last.unwrap_or_default()).await
+                })
             }
         }
     }
@@ -341,7 +350,13 @@ async fn describe(folder: PathBuf, text: Secret) -> Result<Query, Unresolved> {
     };
     let loading = tokio::task::spawn_blocking(move || {
         plugins::load(&folder, text.reveal()).map_err(|error| explain(&error))?;
-        Query::parse(text.reveal()).map_err(|error| invalid(chain(&error)))
+        Query::parse(text.reveal()).map_err(|error| {
+            let hint = plugins::hint(&folder, text.reveal());
+            let hint = hint
+                .as_deref()
+                .unwrap_or("restart the agent after you correct the entry or the plug-in's keys");
+            invalid(format!("{}; {hint}", chain(&error)))
+        })
     });
     loading.await.map_err(|error| invalid(error.to_string()))?
 }

@@ -5,6 +5,7 @@ mod inbound;
 mod members;
 mod mistakes;
 mod servers;
+mod sources;
 mod voters;
 
 use super::Inputs;
@@ -22,6 +23,7 @@ pub(crate) async fn run(inputs: Inputs, dir: DataDir) {
         mistakes::run(&inputs),
         servers::ask_reasons(&inputs),
         servers::send_large(&inputs),
+        sources::run(&inputs.why),
         voters::run(&inputs),
     );
 }
