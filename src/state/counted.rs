@@ -1,6 +1,6 @@
 //! A map that knows about how much memory its entries take, for the [quota](super::quota).
 //!
-//! The count depends only on the entries, so all servers agree on it, also after a snapshot.
+//! The count depends only on the entries, so it is the same after a snapshot is loaded.
 
 use std::borrow::Borrow;
 use std::ops::Deref;
@@ -108,8 +108,7 @@ where
 /// Estimates the bytes that a value takes in memory. Its encoded length would not do, because a tag
 /// of one letter takes 2 bytes there, and 56 in memory.
 ///
-/// The estimate also decides which older events a log entry removes. Servers with different estimates
-/// would keep different events, so a change of it needs a new command.
+/// The estimate may differ between builds, so the effect of a log entry must not depend on it.
 pub(crate) fn memory_of(value: &impl Serialize) -> usize {
     memory_up_to(value, usize::MAX).unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::state::counted::{CountedMap, memory_of};
+use crate::state::counted::CountedMap;
 use crate::types::EventId;
 
 /// How many of the latest events are always stored. A Consul agent has the same limit.
@@ -39,6 +39,21 @@ impl UserEvent {
     /// The bits of an id that are the same for all events of one caller. The encoding of an event is
     /// released, so the caller cannot have a field of its own.
     pub(crate) const CALLER_BITS: u128 = 0xffff;
+
+    /// The bytes that an event counts as among the older ones. Every server must get the same number,
+    /// so this formula is part of `FireEventKeepingOlder`, and never changes.
+    fn counted_bytes(&self) -> usize {
+        let id = if self.id.bits() < 1 << 112 { 24 } else { 40 };
+        let lengths = [
+            self.name.len(),
+            self.payload.len(),
+            self.node_filter.len(),
+            self.service_filter.len(),
+            self.tag_filter.len(),
+        ];
+        let fields = lengths.map(|length| 32 + length.next_multiple_of(16));
+        id + fields.iter().sum::<usize>()
+    }
 }
 
 /// The most recent events, keyed by raft index.
@@ -59,15 +74,16 @@ impl Events {
         }
     }
 
-    /// Like [`Self::add`], but keeps some older events. Those go first whose name or caller has the
-    /// most bytes in later ones. Of each name the oldest goes first, because a watcher that misses its
+    /// Like [`Self::add`], but keeps some older events. It evicts from the name or caller that
+    /// uses the most space. Of each name the oldest goes first, because a watcher that misses its
     /// last event in a list takes the whole list for new.
     pub(super) fn add_keeping_older(&mut self, index: u64, event: &UserEvent) {
         self.rows.insert(index, event.clone());
         let (mut by_name, mut by_caller) = (BTreeMap::new(), BTreeMap::new());
         let mut older = Vec::new();
         for (index, event) in self.rows.iter().rev().skip(EVENTS_MAX) {
-            let (bytes, caller) = (memory_of(event), event.id.bits() & UserEvent::CALLER_BITS);
+            let bytes = event.counted_bytes();
+            let caller = event.id.bits() & UserEvent::CALLER_BITS;
             let of_caller = by_caller.entry(caller).or_insert(0);
             let weight = by_name.entry(&event.name).or_insert(0);
             *of_caller += bytes;
@@ -135,7 +151,10 @@ mod tests {
             assert_eq!(events.named("deploy").len(), 10);
             let latest = events.latest().into_iter().map(|(index, _)| index);
             assert!(latest.eq(944..1_200));
-            let older = events.rows.range(..944).map(|(_, it)| memory_of(it));
+            let older = events
+                .rows
+                .range(..944)
+                .map(|(_, event)| event.counted_bytes());
             assert!(older.sum::<usize>() <= OLDER_BYTES_MAX);
         }
     }

@@ -308,6 +308,9 @@ impl State {
     /// Whether `current` has developed from this backup, so that it has deleted what it lacks.
     ///
     /// The cluster id cannot tell, because a recovery changes it and no backup has it.
+    ///
+    /// Every server decides this for itself, so the rule never changes. A better one needs a new step, in
+    /// which the leader writes its answer.
     fn is_past_of(&self, current: &Self) -> bool {
         let (last, restored) = (self.last_index(), current.tables.restores.index);
         // All that `current` has had since its last restore bears the index of that restore.

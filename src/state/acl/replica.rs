@@ -388,7 +388,7 @@ impl Acls {
     /// copy if the backup is an earlier state of that, because the backup would undo revocations.
     /// Other objects keep their own source, so that the primary cannot delete them unasked.
     ///
-    /// Every server runs this for a log entry, so what [`Self::plan`] makes of it must not change.
+    /// Every server runs this for a log entry, so its result must not change.
     pub(super) fn restore_copy(&mut self, old: &Self, index: u64, is_secondary: bool) {
         let saved = std::mem::replace(&mut self.source, old.source);
         self.lineage = Lineage {
@@ -409,24 +409,34 @@ impl Acls {
             self.source = saved.or(Some(UNKNOWN_SOURCE));
             return;
         }
-        let copy = old.offered(Scope::Tokens, &[]);
-        let offer = Offer {
-            cluster,
-            scope: Scope::Tokens,
-            index,
-            fingerprint: 0,
-            objects: copy.into_iter().map(|it| old.resolved(it)).collect(),
-        };
-        let Plan { delete, put, .. } = self.plan(offer, true);
-        let source = old.source;
-        self.apply_batch(
-            index,
-            &Batch {
-                source,
-                delete,
-                put,
-            },
-        );
+        self.apply_batch(index, &self.batch_to_match(old));
+    }
+
+    /// The batch that gives this table the global objects of `other`. It is part of applying a restore,
+    /// and so does not share the code of [`Self::plan`], which may improve from release to release.
+    fn batch_to_match(&self, other: &Self) -> Batch {
+        let tokens = other.global_tokens().filter(|token| token.is_global());
+        let mut wanted: Vec<&Object> = tokens
+            .chain(other.all(Kind::Role))
+            .chain(other.all(Kind::Policy))
+            .collect();
+        wanted.sort_by_key(|&object| (object.kind() == Kind::Token, object.kind(), &object.id));
+        let keys: BTreeSet<Key> = wanted
+            .iter()
+            .map(|object| key(object.kind(), &object.id))
+            .collect();
+        let surplus = self
+            .objects
+            .iter()
+            .filter(|(key, object)| object.is_global() && !keys.contains(*key));
+        let resolved = wanted.into_iter().map(|object| other.resolved(object));
+        Batch {
+            source: other.source,
+            delete: surplus.map(|(key, _)| key.clone()).collect(),
+            put: resolved
+                .filter(|object| self.may_copy(object) && self.differs(object))
+                .collect(),
+        }
     }
 
     pub(super) fn keeps_source(&self, batch: &Batch) -> bool {

@@ -8,10 +8,11 @@
 
 use std::ops::Bound;
 
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::state::counted::CountedMap;
 use crate::state::key::Key;
+use crate::state::map::{self, reindex_on_load};
 
 /// Maximum number of deleted keys to remember. With typical keys, they take under a megabyte.
 ///
@@ -22,18 +23,40 @@ pub(in crate::state) const TOMBSTONES_MAX: usize = 8_192;
 /// request can delete them.
 const TOMBSTONE_BYTES_MAX: usize = 16 << 20;
 
-/// Maps each deleted key or prefix to the raft index of its deletion.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::state) struct Tombstones {
-    by_key: CountedMap<Key, u64>,
-    /// The highest index among the pruned tombstones.
-    forgotten: u64,
+/// The bytes that a tombstone counts as. Every server must drop the same tombstones, so this formula
+/// never changes.
+fn counted_bytes(key: &Key) -> usize {
+    80 + key.as_str().len().next_multiple_of(16)
 }
 
+/// Maps each deleted key or prefix to the raft index of its deletion.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub(in crate::state) struct Tombstones {
+    #[serde(with = "map")]
+    by_key: OrdMap<Key, u64>,
+    /// The highest index among the pruned tombstones.
+    forgotten: u64,
+    /// The sum of [`counted_bytes`].
+    #[serde(skip)]
+    bytes: usize,
+}
+
+reindex_on_load!(Tombstones);
+
 impl Tombstones {
+    fn reindexed(mut self) -> Self {
+        self.bytes = self.by_key.keys().map(counted_bytes).sum();
+        self
+    }
+
     /// Records that a key was deleted.
     pub(in crate::state) fn record_key(&mut self, index: u64, key: &str) {
-        self.by_key.insert(Key::from(key), index);
+        let key = Key::from(key);
+        let bytes = counted_bytes(&key);
+        if self.by_key.insert(key, index).is_none() {
+            self.bytes += bytes;
+        }
     }
 
     /// Records that all keys under `prefix` were deleted. A single tombstone for `prefix` replaces
@@ -45,8 +68,9 @@ impl Tombstones {
         let below: Vec<Key> = self.below(prefix).map(|(key, _)| key.clone()).collect();
         for key in below {
             self.by_key.remove(key.as_str());
+            self.bytes -= counted_bytes(&key);
         }
-        self.by_key.insert(Key::from(prefix), index);
+        self.record_key(index, prefix);
     }
 
     /// Returns the raft index of the latest recorded delete under `prefix`, or 0 if there is none.
@@ -64,7 +88,7 @@ impl Tombstones {
 
     /// Drops the older half of the tombstones if there are more than `limit`, or they are too large.
     pub(in crate::state) fn prune(&mut self, limit: usize) {
-        if self.by_key.len() <= limit && self.by_key.bytes() <= TOMBSTONE_BYTES_MAX {
+        if self.by_key.len() <= limit && self.bytes <= TOMBSTONE_BYTES_MAX {
             return;
         }
         let limit = limit.min(self.by_key.len());
@@ -74,8 +98,8 @@ impl Tombstones {
         let newest_forgotten = indexes.get(oldest).copied().unwrap_or(0);
         let all = self.by_key.iter();
         let kept = all.filter(|(_, index)| **index > newest_forgotten);
-        let kept: imbl::OrdMap<Key, u64> = kept.map(|(key, index)| (key.clone(), *index)).collect();
-        self.by_key = kept.into();
+        self.by_key = kept.map(|(key, index)| (key.clone(), *index)).collect();
+        self.bytes = self.by_key.keys().map(counted_bytes).sum();
         self.forgotten = self.forgotten.max(newest_forgotten);
     }
 
@@ -122,7 +146,7 @@ mod tests {
         for index in 1..=1_000 {
             tombstones.record_key(index, &format!("{index:<60000}"));
             tombstones.prune(TOMBSTONES_MAX);
-            assert!(tombstones.by_key.bytes() <= TOMBSTONE_BYTES_MAX);
+            assert!(tombstones.bytes <= TOMBSTONE_BYTES_MAX);
         }
         assert_eq!(tombstones.index_of_prefix("1000"), 1_000);
     }
