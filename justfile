@@ -55,6 +55,11 @@ semver COMMIT="9c2223c1":
 netns:
     cargo test {{small}} --test main -- --ignored agents::partition by_root --test-threads=1 --nocapture
 
+# Form clusters on networks as people build them; needs root, `ip`, `dnsmasq` and `nft`: just networks [swarm]
+networks *NAMES:
+    cargo build --bin quorate
+    tests/networks/check-networks "${CARGO_TARGET_DIR:-target}/debug/quorate" {{NAMES}}
+
 # Run the tests that wait for ten seconds to several minutes, side by side; `long::churn` needs root, and an hour or QUORATE_CHURN_MINUTES: just long [agents::long::moved]
 long FILTER="agents::":
     cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --skip stand_ins:: --skip by_root --test-threads=16
