@@ -27,7 +27,7 @@ use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Transport
 use super::pace::Pace;
 use super::read_batch::ReadBatches;
 use super::status::{Contact, Metrics, Status, StatusWatch};
-use super::stores::open_stores;
+use super::stores::{open_stores, restore_term};
 use super::type_config::{Peer, Proposal, TypeConfig, Written, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
@@ -128,7 +128,10 @@ impl Raft {
         let opened = storage
             .work(move || open_stores(&on_worker, local_id))
             .await;
-        let (log, closed, snapshots) = opened?;
+        let (mut log, closed, snapshots) = opened?;
+        restore_term(&mut log, local_id)
+            .await
+            .map_err(|error| RaftError::restore(&error))?;
         let log_failure = log.failure();
         let backlog = log.backlog();
         let voted = log.voted();

@@ -1,10 +1,14 @@
 //! Opens a raft node's log and snapshots, and checks that they belong together.
 
+use std::io;
 use std::sync::Arc;
+
+use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 
 use super::error::RaftError;
 use super::log::{Closed, LogError, LogStore};
 use super::snapshot::SnapshotStore;
+use super::type_config::{Vote, index_and_term};
 use crate::host::Volume;
 use crate::types::RaftId;
 
@@ -51,4 +55,15 @@ pub(super) fn open_stores(
             Err(error.into())
         }
     }
+}
+
+/// Raises the saved term to that of the last entry. A server that was recovered from a snapshot has
+/// lost its vote with its log, and would otherwise lead again in a term that is over.
+pub(super) async fn restore_term(log: &mut LogStore, local_id: RaftId) -> io::Result<()> {
+    let (_index, term) = log.bounds()?.last.as_ref().map_or((0, 0), index_and_term);
+    let saved = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
+    if saved < term {
+        log.save_vote(&Vote::new(term, local_id)).await?;
+    }
+    Ok(())
 }
