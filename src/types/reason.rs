@@ -166,7 +166,8 @@ reasons! {
          follows, and a server joins once its data directory is moved aside.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
-        "Make the sources list one cluster only, move this agent's data directory aside, and \
+        "Make the sources list one cluster only, for example with a tag for each cluster. A client \
+         then joins that cluster by itself. On a new server, also move the data directory aside, and \
          restart the agent.";
     NodeIdConflict, Refused, "node-id-conflict",
         "two live agents have the same node id, and the one that came later is refused",

@@ -65,6 +65,14 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         duplicate::run(gossip.clone(), evidence.clone(), is_id_configured, end),
     );
     if parts.raft.is_none() {
+        let correction = adopt::restart_when_corrected(
+            gossip.clone(),
+            Arc::clone(membership),
+            evidence.clone(),
+            parts.dir.clone(),
+            parts.end.clone(),
+        );
+        tasks.spawn("correction", correction);
         let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence);
         tasks.spawn("adopt", adoption);
         let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));

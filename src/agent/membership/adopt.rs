@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::cluster_id::{Membership, candidate};
 use super::conflicts;
 use super::evidence::Evidence;
+use crate::agent::common::End;
+use crate::datadir::DataDir;
 use crate::gossip::Gossip;
 use crate::types::chain;
 
@@ -43,5 +45,29 @@ pub(crate) async fn run(
         if members.changed().await.is_err() {
             return;
         }
+    }
+}
+
+/// Restarts a client that has met two clusters once its sources drop an address, as they do when an
+/// operator corrects a tag. The client's member list may be that of the wrong cluster, so it begins anew.
+pub(crate) async fn restart_when_corrected(
+    gossip: Gossip,
+    membership: Arc<Membership>,
+    mut evidence: watch::Receiver<Evidence>,
+    dir: DataDir,
+    end: mpsc::Sender<End>,
+) {
+    let mut listed = evidence.borrow_and_update().listed.clone();
+    while evidence.changed().await.is_ok() && membership.cluster().is_none() {
+        let before = std::mem::replace(&mut listed, evidence.borrow_and_update().listed.clone());
+        if before.is_subset(&listed) || conflicts::ambiguity(&gossip).is_none() {
+            continue;
+        }
+        if let Err(error) = dir.work(|dir| dir.store_peers(&[])).await {
+            warn!(target: "agent", error = %chain(&error), "cannot forget the stored members");
+        }
+        warn!(target: "agent", "the join sources have changed; choosing a cluster again");
+        let _already_ending = end.try_send(End::Restart);
+        return;
     }
 }

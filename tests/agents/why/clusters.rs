@@ -63,3 +63,27 @@ async fn agents_between_two_clusters_name_both_and_join_neither() {
     }
     assert_eq!(probes(&two[0]).await, [200, 200, 200]);
 }
+
+#[tokio::test]
+async fn client_between_two_clusters_joins_the_one_that_stays_listed() {
+    let world = World::new();
+    let servers = [1, 2].map(|n| world.agent(n, &["-server", "-bootstrap"]));
+    for server in &servers {
+        server.led().await;
+    }
+    for (n, server) in (3..).zip(&servers) {
+        let name = format!("list-{n}");
+        let list = world.write(&name, &format!("{}\n{}\n", world.addr(1), world.addr(2)));
+        let client = world.agent(
+            n,
+            &[&format!(
+                "-retry-join=provider=file path={}",
+                list.display()
+            )],
+        );
+        client.logged("ambiguous-cluster").await;
+        world.write(&name, &format!("{}\n", server.addr()));
+        client.logged("joined cluster").await;
+        assert_eq!(client.cluster_id().await, server.cluster_id().await);
+    }
+}
