@@ -213,9 +213,11 @@ impl Joiner {
                  their port {port}. If they use another, set the same `ports.server` on {name}."
             ),
             (Reason::TlsMismatch, ProofKind::JoinToken) if !is_enrolled => format!(
-                "If the servers' certificate is for another datacenter than `{}`, set `datacenter` \
-                 on {name}. Otherwise the join token is from another cluster, or from before a \
-                 rotation: create one on these servers with `quorate secure-join token create`.",
+                "The join token may be for another cluster than the one that `retry_join` of {name} \
+                 finds; then correct that tag or list. If these are the right servers, set \
+                 `datacenter` on {name} if theirs is not `{}`. Otherwise the token is from another \
+                 cluster, or from before a rotation: create one on these servers with `quorate \
+                 secure-join token create`.",
                 config.datacenter
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
@@ -229,7 +231,8 @@ impl Joiner {
                  is revoked."
             ),
             (Reason::TlsMismatch, _) => format!(
-                "Configure {name} with the CA that has signed the servers' certificates, and let \
+                "If `retry_join` of {name} finds another cluster, correct that tag or list. Otherwise \
+                 configure {name} with the CA that has signed the servers' certificates, and let \
                  all servers admit nodes."
             ),
             _ => return None,

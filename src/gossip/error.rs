@@ -93,7 +93,8 @@ pub enum GossipError {
     },
     /// The other agent requires encryption, and this one does not encrypt.
     #[error(
-        "{addr} accepts encrypted gossip only. If the servers have a secret file, this agent has read \
+        "{addr} accepts encrypted gossip only; correct `retry_join` if that is another cluster. \
+         If the servers have a secret file, this agent has read \
          no `secure_join` block: add one, in a file that ends in .hcl, and restart it. Otherwise set \
          their key as `encrypt`, leave `encrypt_verify_outgoing` on, and restart it"
     )]
@@ -103,7 +104,7 @@ pub enum GossipError {
     },
     /// This agent requires encryption, but the other agent does not encrypt.
     #[error(
-        "{addr} does not encrypt gossip, but this agent requires it; set `encrypt` there and restart it"
+        "{addr} does not encrypt gossip, but this agent requires it; if both are of one cluster, set `encrypt` there and restart it"
     )]
     KeyAbsentThere {
         /// The address.

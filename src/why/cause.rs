@@ -514,7 +514,7 @@ fn silent_addresses(said: &Said, _facts: &Facts, _signs: &Signs) -> Explained {
         let advice = format!(
             "If {addresses} belong to another cluster, or are gone for good, make `retry_join` leave \
              them out: give each cluster its own tag, add `network=` with this network to a cloud's \
-             query, or shorten the list. If they are servers of this cluster, start their agents, and \
+             query, or shorten the list; then restart. If they are servers of this cluster, start their agents, and \
              open that gossip port for TCP and UDP."
         );
         (said.clone(), WarningCode::GossipPortClosed, advice)
