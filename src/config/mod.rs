@@ -195,6 +195,18 @@ fn load_given(
     Unchecked::read(given)?.check_on(machine, check_query)
 }
 
+/// The settings for the agent's own addresses.
+const OWN_ADDRESSES: [&str; 8] = [
+    "bind_addr",
+    "advertise_addr",
+    "advertise_addr_wan",
+    "serf_lan",
+    "client_addr",
+    "addresses.http",
+    "addresses.https",
+    "addresses.dns",
+];
+
 /// The settings of all flags and files, before they are checked against a machine.
 pub(crate) struct Unchecked {
     merged: Merged,
@@ -234,16 +246,6 @@ impl Unchecked {
     /// Describes a setting that names an interface which has no address now. Returns `None` if the
     /// files have errors, so that nobody waits to be told of those.
     pub(crate) fn missing_interface(&self) -> Option<String> {
-        const OWN_ADDRESSES: [&str; 8] = [
-            "bind_addr",
-            "advertise_addr",
-            "advertise_addr_wan",
-            "serf_lan",
-            "client_addr",
-            "addresses.http",
-            "addresses.https",
-            "addresses.dns",
-        ];
         if !self.report.errors.is_empty() {
             return None;
         }
@@ -253,6 +255,18 @@ impl Unchecked {
             template::lacks_named_interface(text, &machine.interfaces)
                 .then(|| format!("{key} = {text} {}", machine.no_match_reason()))
         })
+    }
+
+    /// Whether a template for one of the agent's own addresses gives an IPv6 address now.
+    pub(crate) fn selects_ipv6(&self) -> bool {
+        let machine = Machine::here();
+        let is_ipv6 = |word: &str| word.parse::<std::net::Ipv6Addr>().is_ok();
+        OWN_ADDRESSES
+            .into_iter()
+            .filter_map(|key| self.merged.find(key)?.as_str())
+            .filter(|text| text.contains("{{"))
+            .filter_map(|text| machine.expand(text).ok())
+            .any(|expanded| expanded.split_whitespace().any(is_ipv6))
     }
 
     pub(crate) fn check(self, check_query: QueryCheck) -> Result<LoadedAgent, ConfigErrors> {

@@ -60,18 +60,27 @@ pub(crate) async fn await_interfaces(
     mut report: impl FnMut(&str),
 ) -> Result<bool, AgentError> {
     const POLL_INTERVAL: Duration = Duration::from_millis(250);
+    /// An interface often gets its IPv6 address first. That address cannot be bound while the kernel
+    /// checks it for duplicates, and a template prefers the IPv4 address that DHCP brings next.
+    const IPV4_GRACE: Duration = Duration::from_secs(10);
     if settings.missing_interface().is_none() {
         return Ok(true);
     }
     let mut signals = Signals::new()?;
     let manager = Manager::of_process();
     let mut reported = String::new();
-    while let Some(missing) = settings.missing_interface() {
-        let line = format!("Waiting for an interface: {missing}");
-        if line != reported {
-            report(&line);
-            manager.waiting(&line);
-            reported = line;
+    let mut last_missed = tokio::time::Instant::now();
+    loop {
+        if let Some(missing) = settings.missing_interface() {
+            last_missed = tokio::time::Instant::now();
+            let line = format!("Waiting for an interface: {missing}");
+            if line != reported {
+                report(&line);
+                manager.waiting(&line);
+                reported = line;
+            }
+        } else if !settings.selects_ipv6() || last_missed.elapsed() >= IPV4_GRACE {
+            return Ok(true);
         }
         if tokio::time::timeout(POLL_INTERVAL, signals.any())
             .await
@@ -80,7 +89,6 @@ pub(crate) async fn await_interfaces(
             return Ok(false);
         }
     }
-    Ok(true)
 }
 
 /// Returns `None` if a signal ends a start with `secret_command`, which may take a minute. Other
