@@ -16,10 +16,12 @@ use crate::agent::common::{AgentError, End};
 use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 use crate::config::{AgentConfig, Config, Unchecked};
 use crate::datadir::DataDirError;
-use crate::host::{Real, is_caused_by};
+use crate::host::{Host as _, Real, is_caused_by, run_blocking};
 
 /// How long a leave may take before the process exits anyway (as in Consul).
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often an agent that waits for the network looks at the interfaces.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The pauses between the attempts of a restart; about a minute in all.
 const RESTART_PAUSES_MS: [u64; 9] = [50, 200, 500, 1_000, 2_000, 4_000, 8_000, 15_000, 30_000];
 
@@ -59,7 +61,6 @@ pub(crate) async fn await_interfaces(
     settings: &Unchecked,
     mut report: impl FnMut(&str),
 ) -> Result<bool, AgentError> {
-    const POLL_INTERVAL: Duration = Duration::from_millis(250);
     /// An interface often gets its IPv6 address first. That address cannot be bound while the kernel
     /// checks it for duplicates, and a template prefers the IPv4 address that DHCP brings next.
     const IPV4_GRACE: Duration = Duration::from_secs(10);
@@ -151,6 +152,7 @@ async fn supervise(
     );
     manager.started();
     let updating = manager.keep_updated(agent.parts.why.clone());
+    let lacks_network = config.bind_addr.is_unspecified() && config.advertise_addr.is_loopback();
     let code = tokio::select! {
         end = agent.ended() => {
             if end != End::Restart {
@@ -161,6 +163,10 @@ async fn supervise(
             config.clone_from(&settings.now());
             config.node_name = name;
             return finish(agent, end).await;
+        }
+        next = settings_with_network(reload), if lacks_network => {
+            *config = *next;
+            return finish(agent, End::Restart).await;
         }
         () = reloading => 1,
         () = updating => 1,
@@ -175,6 +181,28 @@ async fn supervise(
         }
     };
     Some(code)
+}
+
+/// An agent that starts before the network advertises loopback. This returns its settings once the
+/// machine has an address that others can reach.
+async fn settings_with_network(reload: &Arc<Reloader>) -> Box<AgentConfig> {
+    let mut tried = Vec::new();
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let mut addresses = Real.addresses();
+        addresses.retain(|addr| !addr.is_loopback());
+        if addresses == tried {
+            continue;
+        }
+        tried = addresses;
+        let reload = Arc::clone(reload);
+        if let Some(Ok(next)) = run_blocking(move || (reload.load)().map(Box::new)).await
+            && !next.advertise_addr.is_loopback()
+        {
+            info!(target: "agent", addr = %next.advertise_addr, "the network has come up");
+            return next;
+        }
+    }
 }
 
 fn describe_end(end: &End) -> String {

@@ -138,7 +138,7 @@ fn choose_advertise(it: &mut Reader<'_>, bind: IpAddr) -> IpAddr {
         if addr.is_loopback() {
             it.report.warn(
                 "this machine has only loopback addresses, so other machines cannot reach this \
-                 agent; restart it when the network is up",
+                 agent until the network is up",
             );
         }
         return *addr;
