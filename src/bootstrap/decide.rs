@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use crate::types::{ClusterId, NodeName};
 
 use super::{
-    Contact, Expectation, Ledger, Proposal, Raft, Seat, Server, Standing, View, Waiting, bound,
+    Contact, Expectation, Ledger, Proposal, Raft, Safety, Seat, Server, Standing, View, Waiting,
+    bound,
 };
 
 /// A server's next bootstrap step. The caller of `decide` must handle every variant.
@@ -108,6 +109,27 @@ pub fn decide(view: &View) -> Decision {
         .iter()
         .find_map(|rule| rule(view))
         .unwrap_or_else(|| propose(view))
+}
+
+/// Like [`decide`], but proposes no cluster while a provider has listed only some of its machines. The
+/// unread part, such as a zone, may hold any number of servers, so no majority can be counted (rule 5
+/// of `src/docs/one-cluster.md`). `partial` names those sources.
+pub(crate) fn decide_with_partial(view: &View, partial: &BTreeSet<String>) -> Decision {
+    let sources: Vec<String> = view.open_sources.intersection(partial).cloned().collect();
+    let needs_majority =
+        view.own.safety != Safety::Open && view.own.expectation != Expectation::Alone;
+    match decide(view) {
+        Decision::Propose(_) | Decision::Wait(Waiting::StandBy { .. })
+            if needs_majority && !sources.is_empty() =>
+        {
+            Decision::Wait(Waiting::UnknownPeers {
+                silent: Vec::new(),
+                unreached: Vec::new(),
+                sources,
+            })
+        }
+        decision => decision,
+    }
 }
 
 /// Blocks the bootstrap if this server has raft data but has lost its bootstrap state (the
@@ -243,7 +265,7 @@ fn too_few(view: &View) -> Option<Decision> {
 
 /// Waits until a majority of servers report that they are [in no cluster or bootstrap
 /// attempt](Standing::Blank). By default, each unreached `retry_join` address counts towards the
-/// total, because it may be a server. [`Safety::Strict`](super::Safety::Strict) requires all
+/// total, because it may be a server. [`Safety::Strict`] requires all
 /// servers instead of a majority. See rule 5 of `src/docs/one-cluster.md`.
 fn too_few_blank(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {

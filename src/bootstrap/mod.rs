@@ -119,6 +119,7 @@ mod waiting;
 
 pub use admission::{Admission, Shut, Speech, admit};
 pub use answer::{Step, answer};
+pub(crate) use decide::decide_with_partial;
 pub use decide::{Change, Decision, Draft, Question, decide};
 pub use ledger::{Ledger, Seat};
 pub use message::{Answer, Fate, Message, No, Says, Standing};

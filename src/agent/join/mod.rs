@@ -92,6 +92,8 @@ struct Detail {
     auto_query: Option<String>,
     /// The hosts and ports that the source listed, before names were resolved.
     hosts: Option<HostList>,
+    /// Whether that lookup has read only a part of a provider's list.
+    is_partial: bool,
     /// The machines that the source described.
     machines: Option<BTreeSet<Addresses>>,
     /// Addresses that accepted no connection.
@@ -271,6 +273,7 @@ impl JoinDriver {
     fn perform(&mut self, actions: Actions) {
         let evidence = Evidence {
             machines: self.tracker.machines(),
+            partial_sources: self.tracker.partial_sources(&self.sources),
             ..self.sources.evidence(&self.engine)
         };
         publish(&self.evidence, evidence);

@@ -109,6 +109,7 @@ struct History {
     lookup_error: Option<String>,
     refused: Vec<Refused>,
     machines: BTreeSet<Addresses>,
+    is_partial: bool,
     silent: Vec<SocketAddr>,
     foreign: Vec<SocketAddr>,
     /// The last successful lookup and when it finished.
@@ -139,6 +140,7 @@ impl StatusTracker {
         }
         if let Some(machines) = detail.machines {
             history.machines = machines;
+            history.is_partial = detail.is_partial;
         }
         if let Some(silent) = detail.silent {
             history.silent = silent;
@@ -184,6 +186,12 @@ impl StatusTracker {
             .flat_map(|history| &history.machines)
             .cloned()
             .collect()
+    }
+
+    /// The names of the providers whose last answer lacked a part.
+    pub(super) fn partial_sources(&self, sources: &Sources) -> BTreeSet<String> {
+        let partial = self.0.iter().filter(|(_, history)| history.is_partial);
+        partial.map(|(id, _)| sources.name(*id)).collect()
     }
 
     /// The addresses that accepted no connection at the last attempt.

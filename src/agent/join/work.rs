@@ -68,6 +68,7 @@ pub(super) async fn resolve(
                 error: listed.why_empty.filter(|_| listed.addresses.is_empty()),
                 hosts: Some(listed.hosts),
                 machines: Some(listed.machines),
+                is_partial: listed.is_partial,
                 auto_query: listed.auto_query,
                 was_throttled: listed.was_throttled,
                 ..Detail::default()

@@ -171,12 +171,8 @@ impl Upkeep {
         // A silent address delays the asking, but has to count as a possible server at once.
         let count = async {
             while latest.changed().await.is_ok() {
-                let listed = latest.borrow_and_update().listed.clone();
-                asked.send_if_modified(|it| {
-                    let before = it.listed.len();
-                    it.listed.extend(listed);
-                    it.listed.len() > before
-                });
+                let latest = latest.borrow_and_update().clone();
+                asked.send_if_modified(|evidence| evidence.add_doubts(&latest));
             }
         };
         let relay = async {
@@ -190,7 +186,7 @@ impl Upkeep {
                 }
                 let clients = waiting_clients(&parts, &evidence);
                 evidence.reached.extend(clients);
-                evidence.listed.extend(&found.borrow().listed);
+                evidence.add_doubts(&found.borrow());
                 if *asked.borrow() != evidence {
                     asked.send_replace(evidence);
                 }

@@ -21,12 +21,23 @@ pub(crate) struct Evidence {
     pub(crate) machines: BTreeSet<Addresses>,
     /// The names of the join sources that are not fully resolved yet.
     pub(crate) open_sources: BTreeSet<String>,
+    /// The names of the providers whose last answer lacked a part, such as a zone.
+    pub(crate) partial_sources: BTreeSet<String>,
     /// Whether this agent has looked up every join source and tried to join the resulting addresses
     /// at least once.
     pub(crate) is_first_round_over: bool,
 }
 
 impl Evidence {
+    /// Takes from `later` only what can hold a bootstrap back. Returns whether any of it was new.
+    pub(crate) fn add_doubts(&mut self, later: &Self) -> bool {
+        let before = self.listed.len() + self.partial_sources.len();
+        self.listed.extend(&later.listed);
+        self.partial_sources
+            .extend(later.partial_sources.iter().cloned());
+        self.listed.len() + self.partial_sources.len() > before
+    }
+
     /// The listed addresses at which no agent has answered, and that no member advertises.
     pub(crate) fn unanswered(&self, members: &[Member]) -> Addresses {
         &self.listed - &self.known(members)

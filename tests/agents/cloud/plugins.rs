@@ -245,3 +245,25 @@ async fn missing_plugin_is_awaited_and_a_renamed_key_asks_for_a_restart() {
     assert_eq!(client.put("/v1/agent/reload", "").await.0, 200);
     warns(&client, "restart-needed", true).await;
 }
+
+#[tokio::test]
+async fn partial_answer_holds_back_servers_that_have_found_each_other() {
+    let world = World::new();
+    let query = format!(
+        "-retry-join=provider=inventory urls={},no-url role=server token=hush",
+        inventory(&world).await
+    );
+    let folder = format!("-hcl=provider_dir = {FOLDER:?}");
+    let flags = ["-server", "-bootstrap-expect=3", &folder, &query];
+    let first = world.agent(1, &flags);
+    first.logged("reason=discovery-gaps").await;
+    let _others = [2, 3].map(|n| world.agent(n, &flags));
+    first.sees(3).await;
+    eventually("only the source is awaited", || async {
+        let (_, why) = first.try_get("/v1/agent/why").await?;
+        why.contains("The bootstrap waits for this source")
+            .then_some(())
+    })
+    .await;
+    assert!(!first.log_text().contains("joined cluster"));
+}

@@ -75,6 +75,8 @@ pub(crate) struct Listed {
     pub(crate) machines: BTreeSet<Addresses>,
     /// Whether every part of the lookup succeeded.
     pub(crate) is_complete: bool,
+    /// Whether a provider could not read a part of its list. A name that does not resolve is no such part.
+    pub(crate) is_partial: bool,
     /// The lookup's partial failures, such as one DNS name that did not resolve.
     pub(crate) gaps: Vec<Gap>,
     /// How long the result stays valid, if the source provides a TTL.
@@ -215,6 +217,7 @@ impl Lookup {
                 let answer = outcome.map_err(|error| explain(&error))?;
                 let last = lock(&self.notes).get(&query.to_string()).cloned();
                 Ok(Listed {
+                    is_partial: !answer.is_complete() && source.cost() == Cost::Call,
                     was_throttled: notes.was_throttled(),
                     ..self.contacts(answer, &last.unwrap_or_default()).await
                 })
@@ -326,6 +329,7 @@ impl Lookup {
         Listed {
             addresses: addresses.into_iter().collect(),
             machines,
+            is_partial: false,
             is_complete,
             gaps,
             fresh_for,

@@ -190,7 +190,8 @@ impl BootstrapDriver {
             events.mark();
             let decision = {
                 let view = self.view(&*self.ledger_store.lock().await);
-                let decision = bootstrap::decide(&view);
+                let partial = self.deps.evidence.borrow().partial_sources.clone();
+                let decision = bootstrap::decide_with_partial(&view, &partial);
                 self.publish_progress(&view, &decision);
                 decision
             };
