@@ -160,10 +160,7 @@ async fn blank_agent_between_two_clusters_joins_neither() {
         // Following the advice must work: list only one cluster, and start without the data.
         let told = torn.get_json("/v1/agent/why").await;
         let advice = told["Advice"].as_str().unwrap();
-        assert!(
-            advice.contains("move this agent's data directory aside"),
-            "{told}"
-        );
+        assert!(advice.contains("move the data directory aside"), "{told}");
         torn.kill().await;
         pair.world.wipe(21);
         pair.start("z1", 21, &[1, 2, 3], is_server);
