@@ -10,7 +10,7 @@ use crate::agents::recovery::backups::verified;
 use crate::agents::serving::dns;
 use crate::support::ec2::{Instance, StandIn};
 use crate::support::imds::Imds;
-use crate::support::{quorate_with, throughout};
+use crate::support::{quorate_with, throughout, within};
 
 const APPLICATION: &str = "0a0a0a0a-0b0a-4908-8706-050403020100";
 const CLIENTS: [u8; 2] = [7, 8];
@@ -157,7 +157,9 @@ impl Region {
     /// Waits until a client has these members, alive (1) or failed (4).
     async fn client_lists(&self, names: [&str; 3], status: u64) {
         let path = format!("/v1/agent/members?token={}", self.token);
-        eventually(&format!("{names:?} have the status {status}"), || async {
+        let what = format!("{names:?} have the status {status}");
+        // The client needs servers to check the token, so the wait can include a whole restore.
+        within(Duration::from_mins(2), &what, || async {
             let (_, known) = self.clients[0].try_get(&path).await?;
             let known: Vec<Value> = serde_json::from_str(&known).ok()?;
             let has = |name| {
