@@ -169,18 +169,18 @@ async fn shares_address(round: &Round) -> Option<bool> {
 const SYNC_MS: u64 = 120_000;
 
 /// Whether the agent has given up on a write, and the catalog now has a check for its node that the
-/// agent has removed. The manual allows such a write to arrive late, and to stay until the next sync.
+/// agent has removed, or has with another status. The manual allows such a write to arrive late, and
+/// to stay until the next sync.
 async fn has_late_write(round: &Round) -> Option<bool> {
     story::has_logged(story::UNSYNCED, SYNC_MS).then_some(())?;
     let get = async |path: &str| round.agent.get(APPLICATION, path).await.ok();
     let own = get("/v1/agent/checks").await?;
     let node = own.as_object()?.values().next()?["Node"].as_str()?;
     let listed = get(&format!("/v1/health/node/{node}")).await?;
-    let mut ids = listed
-        .as_array()?
-        .iter()
-        .filter_map(|it| it["CheckID"].as_str());
-    Some(ids.any(|id| id != "serfHealth" && own.get(id).is_none()))
+    Some(listed.as_array()?.iter().any(|check| {
+        let id = check["CheckID"].as_str().unwrap_or_default();
+        id != "serfHealth" && own[id]["Status"] != check["Status"]
+    }))
 }
 
 /// Asks for the healthy instances of the service by one of the ways that there are, and compares
