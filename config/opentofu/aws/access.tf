@@ -4,16 +4,27 @@ locals {
   # EC2 cannot limit this call to some instances.
   find_servers = { Effect = "Allow", Action = ["ec2:DescribeInstances"], Resource = "*" }
 
+  # The group is named by a pattern, because its machines need the permission from its creation on.
+  report_ready = {
+    for role in local.roles : role => {
+      Effect   = "Allow"
+      Action   = ["autoscaling:CompleteLifecycleAction"]
+      Resource = "${local.scaling_arn}:autoScalingGroup:*:autoScalingGroupName/${var.name}-${role}"
+    }
+  }
+  scaling_arn = "arn:${data.aws_partition.current.partition}:autoscaling:${local.region}:${data.aws_caller_identity.current.account_id}"
+
   statements = {
-    client = [local.find_servers]
+    client = [local.find_servers, local.report_ready["client"]]
     server = [
       local.find_servers,
+      local.report_ready["server"],
       { Effect = "Allow", Action = ["secretsmanager:GetSecretValue"], Resource = aws_secretsmanager_secret.cluster.arn },
       { Effect = "Allow", Action = ["s3:ListBucket"], Resource = aws_s3_bucket.backups.arn },
       {
         Effect   = "Allow"
         Action   = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
-        Resource = "${aws_s3_bucket.backups.arn}/${var.datacenter}/*"
+        Resource = "${aws_s3_bucket.backups.arn}/${local.datacenter}/*"
       },
     ]
   }

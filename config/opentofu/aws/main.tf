@@ -1,4 +1,4 @@
-# Three servers that come back with their data after all of them are lost, and a group of clients.
+# Servers that come back with their data after all of them are lost, and a group of clients.
 # src/docs/aws.md has the steps.
 
 terraform {
@@ -33,9 +33,12 @@ data "aws_subnet" "given" {
 locals {
   region = data.aws_region.current.region
 
+  # The agent converts the name too, and stores its backups under the result.
+  datacenter = lower(var.datacenter)
+
   common_settings = <<-HCL
     data_dir   = "/opt/consul"
-    datacenter = ${jsonencode(var.datacenter)}
+    datacenter = ${jsonencode(local.datacenter)}
     retry_join = ["provider=aws region=${local.region} tag_key=quorate-server tag_value=${var.name}"]
 
     cloud {
@@ -87,7 +90,7 @@ locals {
   backup_url = "s3://${aws_s3_bucket.backups.bucket}?region=${local.region}"
 
   groups = {
-    server = { size = 3, type = var.server_instance_type, settings = local.server_settings, tags = { quorate-server = var.name } }
+    server = { size = var.server_count, type = var.server_instance_type, settings = local.server_settings, tags = { quorate-server = var.name } }
     client = { size = var.client_count, type = var.client_instance_type, settings = local.client_settings, tags = {} }
   }
 }
@@ -107,16 +110,12 @@ resource "aws_launch_template" "agent" {
   instance_type          = each.value.type
   vpc_security_group_ids = [aws_security_group.agent[each.key].id]
 
-  user_data = base64encode(<<-SCRIPT
-    #!/bin/sh
-    set -eu
-    cat >/etc/consul.d/consul.hcl <<'END_OF_SETTINGS'
-    ${local.common_settings}
-    ${each.value.settings}
-    END_OF_SETTINGS
-    systemctl enable --now --no-block quorate
-  SCRIPT
-  )
+  user_data = base64encode(templatefile("${path.module}/user-data.tftpl", {
+    settings  = "${local.common_settings}\n${each.value.settings}"
+    is_server = each.key == "server"
+    group     = "${var.name}-${each.key}"
+    region    = local.region
+  }))
 
   # The data directory holds tokens and keys.
   block_device_mappings {
@@ -145,11 +144,24 @@ resource "aws_autoscaling_group" "agent" {
   name                = "${var.name}-${each.key}"
   min_size            = each.value.size
   max_size            = each.value.size
+  desired_capacity    = each.value.size
   vpc_zone_identifier = var.subnet_ids
+
+  # No machine is ready before the secret is stored, which happens after the first apply.
+  wait_for_capacity_timeout = "0"
 
   launch_template {
     id      = aws_launch_template.agent[each.key].id
     version = aws_launch_template.agent[each.key].latest_version
+  }
+
+  # The user data completes this hook. The time covers a boot, a restore, and the five minutes that
+  # new servers wait if EC2 no longer lists the old ones.
+  initial_lifecycle_hook {
+    name                 = "ready"
+    lifecycle_transition = "autoscaling:EC2_INSTANCE_LAUNCHING"
+    heartbeat_timeout    = 900
+    default_result       = "ABANDON"
   }
 
   # Gives an agent the time to leave before its machine ends.
@@ -160,12 +172,21 @@ resource "aws_autoscaling_group" "agent" {
     default_result       = "CONTINUE"
   }
 
-  # A replacement starts before the old machine ends, and has two minutes to become a voter.
+  # An old machine ends only once its replacement has been in service for this long.
   default_instance_warmup = 120
 
   instance_maintenance_policy {
     min_healthy_percentage = 100
     max_healthy_percentage = 110
+  }
+
+  instance_refresh {
+    strategy = "Rolling"
+
+    preferences {
+      min_healthy_percentage = 100
+      max_healthy_percentage = 110
+    }
   }
 
   dynamic "tag" {

@@ -10,18 +10,23 @@ variable "name" {
 }
 
 variable "datacenter" {
-  description = "The agents' datacenter. Clusters that are linked need different ones."
+  description = "The agents' datacenter, which is converted to lower case. Clusters that are linked need different ones."
   type        = string
   default     = "dc1"
+
+  validation {
+    condition     = can(regex("^[A-Za-z0-9_-]+$", var.datacenter))
+    error_message = "Use letters, digits, hyphens and underscores."
+  }
 }
 
 variable "subnet_ids" {
-  description = "Subnets of one VPC, in three zones. They need a route to EC2, S3, STS and Secrets Manager."
+  description = "Subnets of one VPC, in three zones. They need a route to EC2, EC2 Auto Scaling, S3, STS and Secrets Manager."
   type        = list(string)
 }
 
 variable "image_id" {
-  description = "An AMI with cloud-init, Quorate's Debian package and the AWS command line."
+  description = "An AMI with cloud-init, curl, Quorate's Debian package and the AWS command line. The folder image has a recipe."
   type        = string
 }
 
@@ -32,6 +37,17 @@ variable "ca_digest" {
   validation {
     condition     = can(regex("^sha256:[0-9a-f]{64}(,sha256:[0-9a-f]{64})*$", var.ca_digest))
     error_message = "Give the output of `quorate secure-join show ca-digest FILE`, never the file itself."
+  }
+}
+
+variable "server_count" {
+  description = "How many servers run. With 0, the data waits in the bucket for the next servers."
+  type        = number
+  default     = 3
+
+  validation {
+    condition     = var.server_count == 0 || (var.server_count >= 3 && var.server_count == floor(var.server_count))
+    error_message = "Use 0, or a whole number from 3 on: fewer than three servers form no cluster."
   }
 }
 
@@ -54,7 +70,7 @@ variable "disk_gib" {
 }
 
 variable "backup_interval" {
-  description = "Time between two backups. If all servers are lost, so is what was written since the last one."
+  description = "Time between two backups. If all servers are lost without notice, so is what was written since the last one."
   type        = string
   default     = "15m"
 }
