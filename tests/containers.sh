@@ -81,7 +81,7 @@ done
 
 echo 'admin,admin,1,system:masters' >tokens.csv
 "$tools/etcd" --data-dir=etcd --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379 >etcd.log 2>&1 &
-"$tools/kube-apiserver" --etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address=192.0.2.1 \
+"$tools/kube-apiserver" --etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address=192.0.2.1 --authorization-mode=RBAC \
     --endpoint-reconciler-type=none --cert-dir=certificates --token-auth-file=tokens.csv --service-cluster-ip-range=10.96.0.0/16 \
     --service-account-{key,signing-key}-file="$tools/kube-apiserver.key" --service-account-issuer=https://127.0.0.1 >api.log 2>&1 &
 kubectl=(kubectl --kubeconfig=/dev/null --cache-dir=cache --server=https://127.0.0.1:6443
@@ -89,3 +89,23 @@ kubectl=(kubectl --kubeconfig=/dev/null --cache-dir=cache --server=https://127.0
 passes "kube-apiserver is ready" "${kubectl[@]}" get --raw /readyz
 passes "the namespace warns of any privilege" "${kubectl[@]}" label namespace default pod-security.kubernetes.io/warn=restricted
 passes "the manifest applies without a warning" "${kubectl[@]}" apply --validate=strict --warnings-as-errors -f "$files/kubernetes.yaml"
+
+"${kubectl[@]}" create namespace other >/dev/null
+sed '/# your namespace$/s/default/other/' "$files/kubernetes.yaml" >other.yaml
+passes "it applies to a second namespace" "${kubectl[@]}" apply -n other -f other.yaml
+# may ANSWER REQUEST...: whether the API server gives this answer about $account of $namespace.
+may() { [[ $("${kubectl[@]}" auth can-i -n "$namespace" --as="system:serviceaccount:$namespace:$account" "${@:2}") == "$1" ]]; }
+for namespace in default other; do
+    account=$("${kubectl[@]}" get -n $namespace statefulset quorate -o 'jsonpath={.spec.template.spec.serviceAccountName}')
+    passes "in $namespace, the pods' account exists" "${kubectl[@]}" get -n $namespace serviceaccount "$account"
+    while read -ra row; do passes "may it ${row[*]:1}? ${row[0]}" may "${row[@]}"; done <<'END'
+yes list pods
+yes list endpointslices.discovery.k8s.io
+yes get pods --all-namespaces
+yes get nodes --all-namespaces
+yes create tokenreviews.authentication.k8s.io --all-namespaces
+no list pods --all-namespaces
+no delete pods
+no get secrets
+END
+done

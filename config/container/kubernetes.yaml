@@ -1,7 +1,50 @@
 # Three servers on three nodes. Set the image to where you pushed it, and create the Secret
 # `quorate-config` as src/docs/containers.md shows: no pod starts without it. Then:
-#   kubectl apply -n NAMESPACE -f config/container/kubernetes.yaml
+#   sed '/# your namespace$/s/default/NAMESPACE/' config/container/kubernetes.yaml | kubectl apply -n NAMESPACE -f -
 
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: quorate-server
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: quorate-server
+rules:
+  # For provider=k8s.
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: quorate-server
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: quorate-server}
+subjects:
+  - {kind: ServiceAccount, name: quorate-server}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: quorate-server
+rules:
+  # For cloud.enabled: the own zone, and whether the pod of an agent in any namespace is gone.
+  - {apiGroups: [""], resources: [pods, nodes], verbs: [get]}
+  # For clients that enrol with their service account.
+  - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+---
+# `kubectl -n` does not apply to this binding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: quorate-server-default # your namespace
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: quorate-server}
+subjects:
+  - kind: ServiceAccount
+    name: quorate-server
+    namespace: default # your namespace
+---
 # The servers find each other through this Service, so it lists pods that are not ready yet.
 apiVersion: v1
 kind: Service
@@ -68,8 +111,9 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: quorate}
     spec:
-      # In a StatefulSet, provider=auto uses only DNS, and needs no permission.
-      automountServiceAccountToken: false
+      serviceAccountName: quorate-server
+      # Only the features that the roles name need the token. Here, provider=auto uses only DNS.
+      automountServiceAccountToken: true
       # Otherwise the Services would appear as variables that begin with QUORATE_.
       enableServiceLinks: false
       securityContext:
@@ -85,6 +129,13 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: quorate}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          # DoNotSchedule enforces the spread, but starts no pod on a node without a zone.
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: quorate}
       containers:
         - name: quorate
           image: quorate:latest
