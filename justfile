@@ -121,6 +121,10 @@ simulate-cloud SEED:
 simulate-disaster SEED:
     cargo run --release -p quorate-simulation -- --disaster {{SEED}}
 
+# Take simulated servers through a year in a scaling group, and print it line by line: just simulate-rehearsal 7
+simulate-rehearsal SEED:
+    cargo run --release -p quorate-simulation -- --rehearsal {{SEED}}
+
 # Count the lookups of a simulated fleet, and replace all its servers; an odd seed names a successor: just simulate-fleet 500 1
 simulate-fleet CLIENTS SEED:
     cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}

@@ -106,6 +106,13 @@ counted! {
         LiveMemberStays,
         CloudBudgetHolds,
         VotersAreInDifferentZones,
+        // A scaling group.
+        GroupSettles,
+        EveryServerVotes,
+        MajorityKeepsServing,
+        WritesOutlastTheServers,
+        ReturnedDisksDoNotServe,
+        MovedDisksServe,
         // Backups.
         BackupsArePruned,
         ClusterReturns,

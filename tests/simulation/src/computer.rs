@@ -190,6 +190,13 @@ impl Computer {
         self.life.iter().for_each(|life| life.process.hurry());
     }
 
+    /// Makes its agent stop in order, without leaving.
+    pub fn send_sigterm(&self) {
+        self.life
+            .iter()
+            .for_each(|life| life.process.send_sigterm());
+    }
+
     /// Makes its agent leave, as `leave_on_terminate` does.
     pub fn leave(&mut self) {
         (self.is_terminated, self.is_leaving) = (true, true);

@@ -157,9 +157,13 @@ impl Run {
             self.wait(8_000);
         }
         self.store().set_failures(0.0);
-        self.wait(60_000);
+        for _ in 0..RETAIN {
+            self.wait(20_000);
+            self.send(0, "PUT /v1/kv/kept");
+        }
+        self.wait(30_000);
         let kept = self.store().backups();
-        Check::BackupsArePruned.that((1..=RETAIN).contains(&kept), || format!("{kept} are left"));
+        Check::BackupsArePruned.that(kept == RETAIN, || format!("{kept} are left"));
         self.old = self.world.computers[0].cluster();
         let is_unlisted = loss == Loss::ListIsOutOfDate;
         self.store().set_failures(f64::from(is_unlisted));
@@ -305,8 +309,10 @@ impl Run {
         let (name, seen) = (computer.role.name.clone(), Arc::clone(&self.index));
         let is_lost = computer.cluster() == self.old || computer.role.family == 'x';
         let least = if is_lost { 0 } else { self.lost_index + 1 };
+        // Each write has its own value, so that it causes a backup.
+        let value = self.world.now.to_string();
         computer.spawn(async move {
-            let answer = agent.send(&token, request, "").await;
+            let answer = agent.send(&token, request, value).await;
             seen.fetch_max(answer.index, Ordering::Relaxed);
             let failure = || format!("{name} answers {answer}, and {least} is the least index");
             Check::RestoreComesBeforeAnyAnswer.that(![403, 404].contains(&answer.status), failure);

@@ -6,6 +6,7 @@
 //! `--wan SEED` puts faults between three datacenters, and `--datacenters SEED` measures twenty.
 //! `--cloud SEED` runs agents that know their cloud, which announces, lies, lags and throttles.
 //! `--disaster SEED` loses all servers of a cluster that has backups.
+//! `--rehearsal SEED` takes servers through a year in a scaling group.
 //! `simulate --many N [FIRST]` runs all but the fleet for many seeds. It also fails if a
 //! fault, a check or a rare branch was never reached, which takes about 120 seeds.
 //!
@@ -30,6 +31,7 @@ mod operator;
 mod oracle;
 mod platform;
 mod process;
+mod rehearsal;
 mod season;
 mod security;
 mod store;
@@ -80,6 +82,7 @@ fn main() -> ExitCode {
         ("--wan", &[seed]) => checked(seed, output, || wan::run(seed)),
         ("--cloud", &[seed]) => checked(seed, output, || zones::run(seed)),
         ("--disaster", &[seed]) => checked(seed, output, || disaster::run(seed)),
+        ("--rehearsal", &[seed]) => checked(seed, output, || rehearsal::run(seed)),
         ("--datacenters", &[seed]) => checked(seed, output, wan::run_many),
         ("--fleet", &[clients, seed]) => {
             checked(seed, output, || fleet::run(clients as usize, seed))
@@ -92,7 +95,7 @@ fn main() -> ExitCode {
 fn usage() -> ExitCode {
     println!(
         "usage: simulate [--quiet | --counts] \
-         [--cloud | --cold | --disaster | --discovery | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
+         [--cloud | --cold | --disaster | --discovery | --rehearsal | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)
 }

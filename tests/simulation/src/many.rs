@@ -21,13 +21,14 @@ pub const COUNT: &str = "count: ";
 pub const TIME: &str = "ms: ";
 
 /// Each kind of run: its name, its flag, and how many seeds it takes to get one such run.
-const KINDS: [(&str, &str, u64); 8] = [
+const KINDS: [(&str, &str, u64); 9] = [
     ("seasons", "--season", 1),
     ("cold starts", "--cold", 1),
     ("starts with failing lookups", "--discovery", 15),
     ("successions", "--succession", 10),
     ("runs in a cloud", "--cloud", 20),
     ("losses of all servers", "--disaster", 10),
+    ("years in a scaling group", "--rehearsal", 20),
     ("runs with three datacenters", "--wan", 24),
     ("runs with twenty datacenters", "--datacenters", 200),
 ];

@@ -44,6 +44,7 @@ struct Shared {
     /// The settings for the next start.
     config: Mutex<Option<AgentConfig>>,
     hurry: Notify,
+    sigterm: Notify,
 }
 
 /// An agent that runs.
@@ -108,6 +109,11 @@ impl Process {
     /// Ends the pauses of all programs, so that they send their next requests now.
     pub fn hurry(&self) {
         self.0.hurry.notify_waiters();
+    }
+
+    /// Makes the service manager stop the agent.
+    pub fn send_sigterm(&self) {
+        self.0.sigterm.notify_one();
     }
 
     /// A program's pause between two requests.
@@ -230,8 +236,8 @@ impl Service {
                 Ok(agent) => {
                     Check::AgentStarts.count();
                     match self.run(agent, &process).await {
-                        End::Left => return,
-                        End::Restart => {
+                        None | Some(End::Left) => return,
+                        Some(End::Restart) => {
                             restarted_at = Some(Instant::now());
                             continue;
                         }
@@ -253,8 +259,8 @@ impl Service {
         }
     }
 
-    /// Runs the programs until the agent has ended.
-    async fn run(&self, mut agent: Agent, process: &Process) -> End {
+    /// Runs the programs until the agent has ended. Returns `None` after SIGTERM.
+    async fn run(&self, mut agent: Agent, process: &Process) -> Option<End> {
         let says = agent.node().own().says;
         let token = self.role.security.as_ref().map(|it| it.management_token());
         let running = Running {
@@ -268,7 +274,11 @@ impl Service {
         let in_use = Arc::downgrade(&running.node);
         let mut programs = self.users.start(&running, process);
         *process.0.agent.lock().unwrap() = Some(running);
-        let end = agent.ended().await;
+        let end = tokio::select! {
+            biased;
+            end = agent.ended() => Some(end),
+            () = process.0.sigterm.notified() => None,
+        };
         *process.0.agent.lock().unwrap() = None;
         story::tell(&format!("agent ended: {end:?}"));
         agent.stop().await;

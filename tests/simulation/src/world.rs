@@ -47,6 +47,7 @@ pub struct World {
     families: BTreeMap<char, Family>,
     oracle: Oracle,
     next_ip: u32,
+    has_checks: bool,
 }
 
 impl std::fmt::Debug for World {
@@ -67,6 +68,16 @@ impl World {
             families: BTreeMap::new(),
             oracle: Oracle::default(),
             next_ip: 0,
+            has_checks: true,
+        }
+    }
+
+    /// An empty world for a run that brings its own checks. The usual ones have to be told in advance
+    /// when a cluster is replaced.
+    pub fn without_checks() -> Self {
+        Self {
+            has_checks: false,
+            ..Self::new()
         }
     }
 
@@ -219,6 +230,9 @@ impl World {
                 if self.computers[at].disk.has_died() {
                     self.crash(at);
                 }
+            }
+            if !self.has_checks {
+                continue;
             }
             story::set_speaker("oracle", self.now);
             for server in self
