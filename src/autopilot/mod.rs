@@ -8,6 +8,7 @@
 //! The decisions and defaults follow Consul's autopilot. A learner is promoted only after it has
 //! responded and caught up.
 
+mod handover;
 mod health;
 mod leave;
 mod majority;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use crate::types::{AutopilotConfig, ClusterId, MemberStatus, NodeId, NodeName, RaftId};
 
+pub(crate) use handover::{Handover, voters_to_keep};
 pub use health::{ServerHealth, failure_tolerance};
 pub use leave::{QuorumBreaks, breaks_quorum};
 pub use majority::{majorities_meet, may_go};

@@ -1,4 +1,5 @@
-//! Keeps the voters in different zones, and the other servers as spares that do not vote.
+//! With `redundancy_zone_tag`, keeps the voters in different zones, and the other servers as spares
+//! that do not vote.
 //!
 //! While no voter has a zone, every server votes. A zone may be unknown only because a metadata
 //! service is down, so no vote is moved while a voter lacks one.
@@ -14,27 +15,25 @@ use crate::types::RaftId;
 pub(crate) struct Zones {
     /// The zone of each server that has one.
     pub(crate) of: BTreeMap<RaftId, String>,
-    /// The servers whose machines are about to go down.
-    pub(crate) ending: BTreeSet<RaftId>,
 }
 
 impl Zones {
     /// Chooses the next duty, and promotes only the spare that is needed, if any.
     pub(crate) fn duty(&self, view: &View) -> Option<Duty> {
         let counts: Vec<_> = live_voters(view)
-            .map(|it| self.voters_beside(view, it))
+            .map(|voter| self.voters_beside(view, voter))
             .collect();
         let Some(most) = counts.iter().flatten().max() else {
             return view.duty();
         };
-        let is_ready = |it: &&Peer| !it.is_voter && view.stable.contains(&it.raft_id);
-        let rank = |it: &Peer| {
-            let beside = self.voters_beside(view, it).unwrap_or(usize::MAX);
-            (self.ending.contains(&it.raft_id), beside, it.raft_id)
+        let is_ready = |peer: &&Peer| !peer.is_voter && view.stable.contains(&peer.raft_id);
+        let rank = |spare: &Peer| {
+            let beside = self.voters_beside(view, spare).unwrap_or(usize::MAX);
+            (beside, spare.raft_id)
         };
         let best = view.peers.iter().filter(is_ready).map(rank).min();
-        let needed = best.filter(|&(is_ending, beside, _)| {
-            let improves = !is_ending && !counts.contains(&None) && beside < most - 1;
+        let needed = best.filter(|&(beside, _)| {
+            let improves = !counts.contains(&None) && beside < most - 1;
             // The promotion comes first in an exchange, and one exchange ends before the next.
             counts.len() < self.wanted(view) + usize::from(improves)
         });
@@ -56,13 +55,8 @@ impl Zones {
             return None;
         }
         let others = voters().filter(|it| it.raft_id != view.own);
-        let rank = |it: &&Peer| {
-            (
-                self.voters_beside(view, it),
-                self.ending.contains(&it.raft_id),
-            )
-        };
-        others.max_by_key(rank).map(|it| it.raft_id)
+        let fullest = others.max_by_key(|voter| self.voters_beside(view, voter))?;
+        Some(fullest.raft_id)
     }
 
     /// The zone that holds a majority of the `voters`, and how many it holds.
@@ -83,7 +77,7 @@ impl Zones {
     }
 
     /// How many live voters the server's zone has; `None` if it has no zone.
-    fn voters_beside(&self, view: &View, server: &Peer) -> Option<usize> {
+    pub(super) fn voters_beside(&self, view: &View, server: &Peer) -> Option<usize> {
         let zone = self.of.get(&server.raft_id)?;
         Some(
             live_voters(view)

@@ -199,6 +199,9 @@ calls! {
     backups() -> crate::api::backups::Report {
         Request::Backups, Response::Backups(report) => report
     }
+    stopping(server: RaftId) -> () {
+        Request::Stopping(server), Response::Changed => ()
+    }
     backup_view() -> crate::api::backups::BackupView {
         Request::BackupView, Response::BackupView(view) => *view
     }

@@ -132,6 +132,8 @@ pub(crate) enum Request {
     BackupView,
     /// Asks another server which of these join addresses belong to its machine.
     OwnAddresses(Addresses),
+    /// Tells the leader that this server is about to stop. Only a leader with a quorum confirms it.
+    Stopping(RaftId),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -243,6 +245,7 @@ impl Request {
             | Self::Backups
             | Self::BackupView
             | Self::OwnAddresses(_)
+            | Self::Stopping(_)
             | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -333,6 +336,7 @@ impl Request {
             | Self::Predecessors
             | Self::BackupView
             | Self::OwnAddresses(_)
+            | Self::Stopping(_)
             | Self::Time => true,
             Self::Write(_)
             | Self::Read(_)
@@ -394,7 +398,7 @@ pub(crate) enum Response {
     NotLeader,
     /// The request was refused or failed.
     Failed(NodeError),
-    /// The response to `RemovePeer`, `RemoveServer` and `TransferLeader`.
+    /// The response to `RemovePeer`, `RemoveServer`, `TransferLeader` and `Stopping`.
     Changed,
     /// The response to `Removal`: the record of the removal, if the server named in the request was
     /// removed.

@@ -26,7 +26,7 @@ pub(crate) const V0_3: Version = Version::new(0, 3);
 pub(crate) const V0_4: Version = Version::new(0, 4);
 /// Adds passes for enrolled nodes, gossip keys for clients, and replication of differences.
 pub(crate) const V0_5: Version = Version::new(0, 5);
-/// Adds the cluster version, and the question for a machine's addresses.
+/// Adds the cluster version, the question for a machine's addresses, and the notice of a stop.
 pub(crate) const V0_6: Version = Version::new(0, 6);
 
 /// The first version that understands a request. What it carries may need a later one.
@@ -39,7 +39,7 @@ pub(crate) fn request_since(request: &Request) -> Version {
             let query = select.selection.plain_query();
             query.map_or(V0_3, query_since).max(V0_3)
         }
-        Request::OwnAddresses(_) => V0_6,
+        Request::OwnAddresses(_) | Request::Stopping(_) => V0_6,
         Request::AskPrimary(_)
         | Request::Limits(_)
         | Request::Backups

@@ -13,6 +13,7 @@ use super::limits::{Limiter, LinkQueues, Pace, Sender, Turns};
 use super::reads::{Admitted, Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
+use super::stopping::StoppingServers;
 use super::transfers::Transfers;
 use super::voters;
 use super::writes::Writes;
@@ -63,6 +64,7 @@ pub(crate) struct Local {
     pub(crate) links: Arc<LinkQueues>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
+    pub(crate) stopping_servers: Arc<StoppingServers>,
 }
 
 impl Local {
@@ -128,6 +130,7 @@ impl Local {
             turns: Arc::default(),
             pace: Arc::new(pace),
             links: Arc::default(),
+            stopping_servers: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config
                 .audit
@@ -310,6 +313,7 @@ impl Local {
             | Request::Time
             | Request::BackupView
             | Request::OwnAddresses(_)
+            | Request::Stopping(_)
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

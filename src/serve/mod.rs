@@ -35,6 +35,7 @@ mod majority;
 mod reads;
 pub(crate) mod session_timers;
 mod snapshots;
+pub(crate) mod stopping;
 mod transfers;
 pub(crate) mod voters;
 mod writes;

@@ -230,7 +230,8 @@ fn left(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
     };
     let advice = format!(
         "If {name} was replaced, stop it for good. To bring it back, run `quorate join ADDRESS` here \
-         with the address of a current server. Do not recover from its data, which is outdated."
+         with the address of a current server. Its data is outdated, so use `quorate operator raft \
+         recover` here only if all current servers are lost for good, and no backup is newer."
     );
     Some((said, WarningCode::ServerLeft, advice))
 }

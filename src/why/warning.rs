@@ -33,6 +33,7 @@ codes! {
     SeveralBootstrap, "several-bootstrap";
     RaftIdConflict, "raft-id-conflict";
     DeadVoters, "dead-voters";
+    FewVoters, "few-voters";
     VotersInOneZone, "voters-in-one-zone";
     ServerWithoutZone, "server-without-zone";
     CloudNotice, "cloud-notice";

@@ -42,6 +42,8 @@ pub struct Agent {
     panics: mpsc::Receiver<String>,
     ends: mpsc::Receiver<End>,
     reload_requests: Option<mpsc::Receiver<reload::ReloadRequest>>,
+    /// Whether the agent restarts or has failed, so that its stop is not meant to last.
+    comes_back: bool,
 }
 
 impl Agent {
@@ -171,19 +173,26 @@ impl Agent {
 
     /// Waits until the agent exits on its own, for example after a leave or a failure.
     pub async fn ended(&mut self) -> End {
-        tokio::select! {
+        let end = tokio::select! {
             Some(end) = self.ends.recv() => end,
             Some(task) = self.panics.recv() => End::Failed(format!("task `{task}` panicked")),
             () = self.parts.gossip.ended() => End::Failed("gossip stopped unexpectedly".to_owned()),
-        }
+        };
+        self.comes_back = end != End::Left;
+        end
     }
 
     /// Stops without leaving the cluster: hands leadership over, then closes everything. The other
-    /// agents see this one as failed until it is back.
+    /// agents see this one as failed until it is back. A server gives up its vote until then, if
+    /// `bootstrap_expect` others vote.
     ///
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
-        self.parts.before_stop().await;
+        self.parts.why.leave();
+        self.parts.step_down().await;
+        if !self.comes_back {
+            Box::pin(self.parts.announce_stop()).await;
+        }
         self.tasks.stop().await;
         if let Some(raft) = &self.parts.raft {
             rejoin_age::note(&self.parts.dir, self.parts.clock.latest_ms()).await;

@@ -157,6 +157,7 @@ pub(super) fn server(
         peers: Arc::clone(&parts.peers),
         tls: parts.tls.clone(),
         acls: local.acls(),
+        stopping_servers: Arc::clone(&local.stopping_servers),
     };
     let membership = Arc::clone(&parts.membership);
     tasks.spawn("reconcile", duties.run(move || membership.cluster()));

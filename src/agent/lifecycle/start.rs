@@ -281,6 +281,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         panics,
         ends,
         reload_requests: Some(reload_requests),
+        comes_back: false,
     })
 }
 

@@ -26,12 +26,12 @@ use crate::peers::Table;
 use crate::protocol::generations::Generations;
 use crate::protocol::wan::{Target, WanRequest};
 use crate::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
-use crate::raft::Raft;
+use crate::raft::{Freshness, Raft};
 use crate::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
 use crate::serve::local::Local;
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
-use crate::types::{Datacenter, Member, MemberStatus, chain};
+use crate::types::{Datacenter, Member, MemberStatus, RaftId, chain};
 use crate::why::Said;
 
 /// The server port of one server.
@@ -112,6 +112,10 @@ impl ServerPort {
                         self.bootstrap.own_addresses(&asked).await,
                     ))
                 })
+            }
+            Request::Stopping(server) => {
+                self.admit_server(caller)?;
+                reply(async move { Ok(self.note_stop(server).await) })
             }
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             // After a partition heals, TCP may deliver a write that a killed process sent long ago.
@@ -253,6 +257,19 @@ impl ServerPort {
         let local = local.ok_or_else(|| Refusal::new("this agent is no server"))?;
         let view = local.backups.view(self.raft.status().id);
         Ok(Response::BackupView(Box::new(view)))
+    }
+
+    async fn note_stop(&self, server: RaftId) -> Response {
+        match (
+            self.raft.read_barrier(Freshness::Quorum).await,
+            self.router.local(),
+        ) {
+            (Ok(_), Some(local)) => {
+                local.stopping_servers.announce(server).await;
+                Response::Changed
+            }
+            _ => Response::NotLeader,
+        }
     }
 
     fn time(&self) -> Response {

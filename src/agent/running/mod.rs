@@ -10,6 +10,7 @@ pub(crate) mod register;
 pub(crate) mod reload;
 pub(crate) mod removal;
 pub(crate) mod service_store;
+mod stop;
 pub(crate) mod succession;
 pub(crate) mod tokens;
 
@@ -32,7 +33,6 @@ use crate::api::{ErrorKind, NodeError};
 use crate::config::{AgentConfig, JoinSource};
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
-use crate::gossip::members::alive_servers;
 use crate::host::{Clock, Host};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
@@ -125,21 +125,6 @@ impl Parts {
         }
         info!(target: "agent", number_of_nodes = reached, "(LAN) joined");
         Ok(reached)
-    }
-
-    /// Hands leadership over before a stop. The server stays a voter.
-    pub(crate) async fn before_stop(&self) {
-        self.why.leave();
-        let Some(raft) = &self.raft else { return };
-        if !raft.status().is_leader() || alive_servers(&self.gossip.servers()).count() < 2 {
-            return;
-        }
-        match raft.step_down(None).await {
-            Ok(is_settled) => handed_over(is_settled),
-            Err(error) => {
-                warn!(target: "agent.server", error = %error, "cannot hand leadership over");
-            }
-        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Which servers vote when they have zones.
+//! Which servers vote when they have zones, or are about to stop.
 
 use super::*;
 
@@ -12,8 +12,8 @@ fn settled(servers: &str, [dead, ending]: [&[u8]; 2], expected: usize) -> String
         of: placed
             .map(|(n, zone)| (id(n), zone.to_lowercase().to_string()))
             .collect(),
-        ending: ending.iter().copied().map(id).collect(),
     };
+    let ending = ending.iter().copied().map(id).collect();
     let mut view = calm();
     view.expected = Some(expected);
     view.servers = numbered().map(|it| server(it.0)).collect();
@@ -29,13 +29,15 @@ fn settled(servers: &str, [dead, ending]: [&[u8]; 2], expected: usize) -> String
     }
     for step in 0.. {
         assert!(step < 20, "{servers} does not settle");
-        let (changed, votes) = match (zones.duty(&view), zones.surplus(&view)) {
-            (Some(Duty::Remove { raft_id, .. }), _) => {
+        view.disregard(&ending);
+        let handover = view.handover(&ending, &zones);
+        let (changed, votes) = match (handover, zones.duty(&view), zones.surplus(&view)) {
+            (None, Some(Duty::Remove { raft_id, .. }), _) => {
                 view.peers.retain(|it| it.raft_id != raft_id);
                 continue;
             }
-            (Some(Duty::Promote(raft_id)), _) => (raft_id, true),
-            (None, Some(raft_id)) => (raft_id, false),
+            (Some(Handover::Promote(id)), ..) | (None, Some(Duty::Promote(id)), _) => (id, true),
+            (Some(Handover::Demote(id)), ..) | (None, None, Some(id)) => (id, false),
             _ => break,
         };
         view.peers
@@ -47,6 +49,7 @@ fn settled(servers: &str, [dead, ending]: [&[u8]; 2], expected: usize) -> String
     let shown = |(n, zone): (u8, char)| match view.peers.iter().find(|it| it.raft_id == id(n)) {
         None => '.',
         Some(it) if it.is_voter && zone == '_' => '-',
+        Some(it) if !it.is_voter && zone == '-' => '_',
         Some(it) if it.is_voter => zone.to_ascii_uppercase(),
         Some(_) => zone.to_ascii_lowercase(),
     };
@@ -95,8 +98,30 @@ fn every_placement_of_six_servers_settles_without_a_zone_that_could_be_relieved(
 }
 
 #[test]
-fn spare_whose_machine_is_ending_is_the_last_choice() {
+fn spare_whose_machine_is_ending_gets_no_vote() {
     assert_eq!(settled("ABCca", [&[3], &[4]], 3), "AB.cA");
-    assert_eq!(settled("ABCc", [&[3], &[4]], 3), "AB.C");
+    assert_eq!(settled("ABCc", [&[3], &[4]], 3), "ABCc");
     assert_eq!(settled("AABc", [&[], &[4]], 3), "AABc");
+}
+
+#[test]
+fn voter_that_stops_gives_up_its_vote_once_enough_others_vote() {
+    for (before, stopping, expected, after) in [
+        ("---", &[2][..], 3, "---"),
+        ("-----", &[2, 3], 3, "-__--"),
+        ("-----", &[2, 3, 4], 3, "-__--"),
+        ("-----", &[2, 3], 5, "-----"),
+        ("----__", &[2, 3, 4], 3, "-___--"),
+        ("--", &[2], 1, "-_"),
+        ("ABCabc", &[2, 3], 3, "AbcaBC"),
+        // A leader hands leadership over first.
+        ("---_", &[1], 3, "----"),
+    ] {
+        assert_eq!(
+            settled(before, [&[], stopping], expected),
+            after,
+            "{before} {stopping:?}"
+        );
+    }
+    assert_eq!(settled("----", [&[4], &[2]], 3), "---.");
 }

@@ -552,7 +552,8 @@ impl Guard {
             | Request::Predecessors
             | Request::Time
             | Request::BackupView
-| Request::OwnAddresses(_)
+            | Request::OwnAddresses(_)
+            | Request::Stopping(_)
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

@@ -97,6 +97,7 @@ impl Run {
         let words = [
             "--retry-join=servers.example",
             r#"--hcl=cloud { enabled = true provider = "aws" }"#,
+            r#"--hcl=autopilot { redundancy_zone_tag = "quorate-zone" }"#,
         ];
         let role = Role {
             name: format!("{FAMILY}-{zone}{at}"),

@@ -1,6 +1,7 @@
 //! Reports the health of each server as the leader sees it. `/v1/operator/autopilot/health` serves
 //! this report.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,15 +42,16 @@ impl Health {
         stability.stable(now, view.config.server_stabilization_time)
     }
 
-    /// Publishes the health of all servers.
+    /// Publishes the health of all servers. The failure tolerance does not count on `stopping` ones.
     pub(crate) fn publish(
         &self,
         view: &View,
         status: &Status,
         members: &[Member],
         stability: &Stability,
+        stopping: &BTreeSet<RaftId>,
     ) {
-        let health = view.health();
+        let mut health = view.health();
         let elapsed = self.started.elapsed();
         let ago = |id| elapsed.saturating_sub(stability.since(id).unwrap_or(elapsed));
         let now_ms = self.host.now_ms();
@@ -60,6 +62,9 @@ impl Health {
         };
         let mut servers: Vec<AutopilotServer> = health.iter().filter_map(server).collect();
         servers.sort_by(|a, b| a.name.cmp(&b.name));
+        for server in &mut health {
+            server.is_healthy &= !stopping.contains(&server.raft_id);
+        }
         let tolerance = u64::try_from(failure_tolerance(&health)).unwrap_or(u64::MAX);
         self.report.send_replace(AutopilotReport {
             servers,
@@ -109,8 +114,6 @@ fn describe(
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
     use crate::autopilot::{Peer, Server};
     use crate::host::Real;

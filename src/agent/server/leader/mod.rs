@@ -10,6 +10,7 @@ pub(crate) mod health;
 pub(crate) mod member_nodes;
 pub(crate) mod stale_nodes;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,8 +19,9 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use crate::agent::peers::Peers;
-use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View, Zones};
-use crate::cloud::META_ZONE;
+use crate::autopilot::{
+    Cause, Duty, Handover, Peer as AutopilotPeer, Server, Stability, View, Zones,
+};
 use crate::gossip::Gossip;
 use crate::gossip::members::{alive_servers, holder};
 use crate::peers::{Probe, Question};
@@ -27,6 +29,7 @@ use crate::protocol::cluster_version::Versions;
 use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::serve::acl::AclAdmin;
+use crate::serve::stopping::StoppingServers;
 use crate::state::Command;
 use crate::tls::Tls;
 use crate::types::{
@@ -63,6 +66,7 @@ pub(crate) struct Reconciler {
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: Tls,
     pub(crate) acls: Arc<AclAdmin>,
+    pub(crate) stopping_servers: Arc<StoppingServers>,
     /// The autopilot settings to use until a leader has stored settings in the replicated state.
     pub(crate) initial: AutopilotConfig,
 }
@@ -107,6 +111,7 @@ impl Reconciler {
             tokio::select! {
                 () = sleep(self.poll_interval()) => {}
                 () = checks.next() => {}
+                () = self.stopping_servers.announced() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
@@ -171,16 +176,24 @@ impl Reconciler {
     /// Applies every raft configuration change that autopilot currently calls for.
     async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability, checks: &mut Checks) {
         let _timing = crate::telemetry::series::LEADER_RECONCILE.time();
+        let _waiting_servers = self.stopping_servers.begin_round();
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
         // pending changes.
         for _ in 0..=(self.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
-            let Some(view) = self.view(cluster, &config, stability) else {
+            let stopping = self.stopping();
+            let Some(view) = self.view(cluster, &config, stability, &stopping) else {
                 return;
             };
-            let zones = zones(&self.raft);
+            let zones = zones(&self.raft, &config.redundancy_zone_tag);
+            let handover = view.handover(&stopping, &zones);
+            if self.move_vote(handover, "a voter is about to stop").await {
+                continue;
+            }
             let Some(duty) = zones.duty(&view).or_else(|| self.new_node_id(&view)) else {
-                return self.demote(zones.surplus(&view)).await;
+                let surplus = zones.surplus(&view).map(Handover::Demote);
+                self.move_vote(surplus, "it is a spare").await;
+                return;
             };
             if self.absent(&duty).is_some_and(|node| !checks.is_gone(node)) {
                 break;
@@ -213,13 +226,30 @@ impl Reconciler {
         })
     }
 
-    async fn demote(&self, surplus: Option<RaftId>) {
-        let Some(id) = surplus else { return };
-        info!(target: "agent.server.autopilot", %id, name = self.name_of(id), "making server a spare");
-        if let Err(error) = self.raft.demote(id).await {
-            warn!(target: "agent.server.autopilot", %id, name = self.name_of(id), error = %error,
-                "cannot change the raft configuration, will retry");
+    /// The servers that are about to stop, because of a signal or a notice of their cloud.
+    fn stopping(&self) -> BTreeSet<RaftId> {
+        let state = self.raft.shared_state();
+        let peers = self.raft.status().peers.into_iter();
+        let draining = peers.filter(|entry| state.health(&entry.peer.name, CLOUD_NOTICE).is_some());
+        let mut stopping = self.stopping_servers.ids();
+        stopping.extend(draining.map(|entry| entry.id));
+        stopping
+    }
+
+    /// Returns whether it has changed the configuration.
+    async fn move_vote(&self, step: Option<Handover>, reason: &str) -> bool {
+        let (id, action, done) = match step {
+            Some(Handover::Promote(id)) => (id, "promoting", self.raft.promote(id).await),
+            Some(Handover::Demote(id)) => (id, "demoting", self.raft.demote(id).await),
+            None => return false,
+        };
+        let name = self.name_of(id);
+        match &done {
+            Ok(()) => info!(target: "agent.server.autopilot", %id, name, reason, "{action} server"),
+            Err(error) => warn!(target: "agent.server.autopilot", %id, name, error = %error,
+                "cannot change the raft configuration, will retry"),
         }
+        done.is_ok()
     }
 
     /// The node whose absence from gossip is the reason for `duty`, if any.
@@ -263,6 +293,7 @@ impl Reconciler {
         cluster: ClusterId,
         config: &AutopilotConfig,
         stability: &mut Stability,
+        stopping: &BTreeSet<RaftId>,
     ) -> Option<View> {
         let status = self.raft.status();
         if !status.is_leader() {
@@ -289,7 +320,9 @@ impl Reconciler {
             }
         }
         view.stable = self.health.observe(&view, stability);
-        self.health.publish(&view, &status, &members, stability);
+        self.health
+            .publish(&view, &status, &members, stability, stopping);
+        view.disregard(stopping);
         Some(view)
     }
 
@@ -393,25 +426,18 @@ const fn reason(cause: Cause) -> &'static str {
     }
 }
 
-/// The zones of the servers in the raft configuration, from their nodes' metadata. So every leader
-/// decides alike, whatever its own settings.
-pub(crate) fn zones(raft: &Raft) -> Zones {
+/// The zones of the servers in the raft configuration, from the entry `tag` of their nodes' metadata.
+/// So every leader decides alike, whatever its own settings. With an empty tag, none has a zone.
+pub(crate) fn zones(raft: &Raft, tag: &str) -> Zones {
     let state = raft.shared_state();
-    let tag = state
-        .autopilot()
-        .entry()
-        .map(|it| it.config.redundancy_zone_tag.as_str());
-    let tag = tag.filter(|it| !it.is_empty()).unwrap_or(META_ZONE);
-    let zone = |it: &crate::raft::PeerStatus| {
-        Some((it.id, state.node_meta(it.peer.node_id, tag)?.to_owned()))
+    let zone = |entry: &crate::raft::PeerStatus| {
+        Some((
+            entry.id,
+            state.node_meta(entry.peer.node_id, tag)?.to_owned(),
+        ))
     };
-    let peers = raft.status().peers;
-    let ending = peers
-        .iter()
-        .filter(|it| state.health(&it.peer.name, CLOUD_NOTICE).is_some());
     Zones {
-        of: peers.iter().filter_map(zone).collect(),
-        ending: ending.map(|it| it.id).collect(),
+        of: raft.status().peers.iter().filter_map(zone).collect(),
     }
 }
 

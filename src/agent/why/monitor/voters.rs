@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::{Inputs, every};
 use crate::agent::server::leader::zones;
 use crate::autopilot::Zones;
+use crate::cloud::META_ZONE;
 use crate::gossip::members::{alive_servers, holder};
 use crate::raft::{PeerStatus, Status};
 use crate::types::{Member, MemberStatus, RaftId, short_list};
@@ -22,6 +23,7 @@ pub(super) async fn run(inputs: &Inputs) {
     let mut tick = every(POLL_INTERVAL);
     let mut since: BTreeMap<RaftId, Instant> = BTreeMap::new();
     let mut all_placed_at = Instant::now();
+    let mut enough_voters_at = Instant::now();
     while let Some(raft) = &inputs.raft {
         tick.tick().await;
         let (status, members) = (raft.status(), inputs.gossip.servers());
@@ -37,46 +39,62 @@ pub(super) async fn run(inputs: &Inputs) {
         let warnings = &inputs.why.warnings;
         warnings.set(WarningCode::DeadVoters, dead_voters(&dead, &status));
         warnings.set(WarningCode::RaftIdConflict, conflict(&members, &status));
-        let (zones, state) = (zones(raft), raft.shared_state());
+        let few = few_voters(&status, inputs.bootstrap_expect);
+        warnings.set(
+            WarningCode::FewVoters,
+            if_lasting(few, &mut enough_voters_at),
+        );
+        let state = raft.shared_state();
+        let settings = state.autopilot().entry();
+        let tag = settings.map(|entry| entry.config.redundancy_zone_tag.as_str());
+        let tag = tag.filter(|tag| !tag.is_empty());
+        let zones = zones(raft, tag.unwrap_or(META_ZONE));
         warnings.set(WarningCode::VotersInOneZone, one_zone(&zones, &status));
-        let tag = state
-            .autopilot()
-            .entry()
-            .map_or("", |it| &it.config.redundancy_zone_tag);
-        let unplaced = without_zone(&zones, tag, &status);
-        if unplaced.is_none() {
-            all_placed_at = Instant::now();
-        }
-        let is_lasting = all_placed_at.elapsed() >= DEAD_FOR;
+        let unplaced = tag.and_then(|tag| without_zone(&zones, tag, &status));
         warnings.set(
             WarningCode::ServerWithoutZone,
-            unplaced.filter(|_| is_lasting),
+            if_lasting(unplaced, &mut all_placed_at),
         );
     }
 }
 
-/// Describes the servers that lack a zone, in a cluster that is meant to have zones.
-fn without_zone(zones: &Zones, tag: &str, status: &Status) -> Option<Warning> {
-    if zones.of.is_empty() && tag.is_empty() {
-        return None;
+/// Holds a warning back until it has lasted. `fine_at` is when there was none.
+fn if_lasting(warning: Option<Warning>, fine_at: &mut Instant) -> Option<Warning> {
+    if warning.is_none() {
+        *fine_at = Instant::now();
     }
+    warning.filter(|_| fine_at.elapsed() >= DEAD_FOR)
+}
+
+fn few_voters(status: &Status, expected: Option<u32>) -> Option<Warning> {
+    let expected = usize::try_from(expected?).ok()?;
+    let voters = status.voters().count();
+    (status.leader.is_some() && voters < expected).then(|| {
+        let names = short_list(status.voters().map(|voter| &voter.peer.name));
+        Warning::new(
+            format!("only {voters} of the {expected} expected servers vote: {names}"),
+            "Start the missing servers, and stop no other until they vote. If the cluster is meant \
+             to be smaller, lower `bootstrap_expect` on all servers.",
+        )
+    })
+}
+
+/// Describes the servers that lack autopilot's `redundancy_zone_tag`.
+fn without_zone(zones: &Zones, tag: &str, status: &Status) -> Option<Warning> {
     let lacking = status
         .peers
         .iter()
-        .filter(|it| !zones.of.contains_key(&it.id));
-    let names = Some(short_list(lacking.map(|it| &it.peer.name))).filter(|it| !it.is_empty())?;
-    let advice = match tag {
-        "" => {
-            format!("Set `cloud.enabled` on {names}. If it is set, run `quorate info -why` there.")
-        }
-        _ => format!(
+        .filter(|entry| !zones.of.contains_key(&entry.id));
+    let names = short_list(lacking.map(|entry| &entry.peer.name));
+    let advice = if tag == META_ZONE {
+        format!("Set `cloud.enabled` on {names}. If it is set, run `quorate info -why` there.")
+    } else {
+        format!(
             "Add {tag:?} to `node_meta` on {names}, or correct autopilot's `redundancy_zone_tag`."
-        ),
+        )
     };
-    Some(Warning::new(
-        format!("autopilot does not know the zone of {names}"),
-        advice,
-    ))
+    let line = format!("autopilot does not know the zone of {names}");
+    (!names.is_empty()).then(|| Warning::new(line, advice))
 }
 
 fn one_zone(zones: &Zones, status: &Status) -> Option<Warning> {
@@ -87,7 +105,7 @@ fn one_zone(zones: &Zones, status: &Status) -> Option<Warning> {
             "the zone {zone:?} holds {count} of the {} voters, so its loss would stop the cluster",
             voters.len()
         ),
-        "Start a server in a zone that has none. Autopilot then moves a vote there.",
+        "Replace a server of that zone with one in a zone that has none.",
     ))
 }
 
