@@ -133,6 +133,7 @@ use common::rest::code;
 use common::rest::element;
 pub use common::rest::{Call, Judge, Pages, Rest, escape, judge_status};
 pub use common::secret::Secret;
+pub use common::storage::StorageAccess;
 pub use common::text::{TextError, decode_text};
 pub use common::time::parse_duration;
 
@@ -345,20 +346,7 @@ pub async fn aws_credentials(
 /// # Errors
 /// There are no credentials, they are refused, or this build lacks the provider.
 pub async fn storage_token(io: &Io, provider: &str) -> Result<Secret, ResolveError> {
-    let pairs = vec![("provider".to_owned(), provider.to_owned())];
-    let query = Query::from_pairs(pairs, &tables(PROVIDERS));
-    let lookup = Lookup {
-        query: &query.map_err(|error| ResolveError::query("auto", error))?,
-        io,
-        limits: &Limits::default(),
-    };
-    match provider {
-        #[cfg(feature = "azure")]
-        "azure" => Box::pin(azure::storage_token(lookup)).await,
-        #[cfg(feature = "gce")]
-        "gce" => Box::pin(gce::storage_token(lookup)).await,
-        _ => std::future::ready(Err(lookup.error(Kind::Query, "get a token for storage"))).await,
-    }
+    StorageAccess::new(io, provider, &[])?.token().await
 }
 
 /// The proxies and root certificates that a lookup without keys uses.

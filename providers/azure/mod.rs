@@ -238,7 +238,7 @@ async fn tagged(
 pub(crate) async fn storage_token(lookup: Lookup<'_>) -> Result<crate::Secret, ResolveError> {
     let cloud = keys::Cloud {
         manager: "https://storage.azure.com",
-        ..keys::cloud("")
+        ..keys::cloud(lookup.query.value("environment").unwrap_or_default())
     };
     login::token(&crate::Rest::open(lookup, cloud.manager).await?, cloud).await
 }

@@ -27,6 +27,7 @@ pub(crate) mod registry;
 pub(crate) mod resolve;
 pub(crate) mod rest;
 pub(crate) mod secret;
+pub(crate) mod storage;
 pub(crate) mod text;
 pub(crate) mod time;
 pub mod watch;

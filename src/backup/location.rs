@@ -12,6 +12,9 @@ use crate::acl::Secret;
 const FORMS: &str = "use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
                      azure://CONTAINER/PREFIX?account=NAME or file:///FOLDER";
 
+const PARAMETERS: &str = "s3 takes region, endpoint, addressing, checksum, sse and kms_key, \
+                          azure takes account and endpoint, and gs takes endpoint";
+
 /// A kind of store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Service {
@@ -41,6 +44,13 @@ pub(crate) struct Location {
     pub(crate) account: Option<String>,
     pub(crate) region: Option<String>,
     pub(crate) endpoint: Option<String>,
+    /// `virtual` puts the bucket into the host's name, and `path` into the path.
+    pub(crate) addressing: Option<String>,
+    /// `sha256` or `none`.
+    pub(crate) checksum: Option<String>,
+    /// The kind of server-side encryption, as S3's header names it.
+    pub(crate) sse: Option<String>,
+    pub(crate) kms_key: Option<String>,
     pub(crate) credentials: Option<Credentials>,
 }
 
@@ -76,26 +86,32 @@ impl Location {
         let is_server = Url::parse(value).is_ok_and(|it| {
             ["http", "https"].contains(&it.scheme()) && !has_login(&it) && it.query().is_none()
         });
-        let (slot, is_valid) = match (name, self.service) {
+        let is_key = !value.is_empty() && value.chars().all(|c| is_word(c) || ":/_".contains(c));
+        let valid_if = |is_valid: bool| {
+            is_valid
+                .then_some(())
+                .ok_or_else(|| format!("has an invalid {name}"))
+        };
+        let one_of = |values: &[&str]| {
+            valid_if(values.contains(&value))
+                .map_err(|why| format!("{why}; use {}", values.join(" or ")))
+        };
+        let (slot, verdict) = match (name, self.service) {
             ("endpoint", Service::S3 | Service::Azure | Service::Google) => {
-                (&mut self.endpoint, is_server)
+                let verdict =
+                    valid_if(is_server).map_err(|why| format!("{why}: it is no http or https URL"));
+                (&mut self.endpoint, verdict)
             }
-            ("region", Service::S3) => (&mut self.region, is_name),
-            ("account", Service::Azure) => (&mut self.account, is_name),
-            _ => {
-                return Err(
-                    "has an unknown parameter; s3 takes region and endpoint, azure takes \
-                            account and endpoint, and gs takes endpoint"
-                        .to_owned(),
-                );
-            }
+            ("region", Service::S3) => (&mut self.region, valid_if(is_name)),
+            ("addressing", Service::S3) => (&mut self.addressing, one_of(&["path", "virtual"])),
+            ("checksum", Service::S3) => (&mut self.checksum, one_of(&["sha256", "none"])),
+            ("sse", Service::S3) => (&mut self.sse, one_of(&["AES256", "aws:kms"])),
+            ("kms_key", Service::S3) => (&mut self.kms_key, valid_if(is_key)),
+            ("account", Service::Azure) => (&mut self.account, valid_if(is_name)),
+            _ => return Err(format!("has an unknown parameter; {PARAMETERS}")),
         };
         *slot = Some(value.trim_end_matches('/').to_owned());
-        match (is_valid, name) {
-            (true, _) => Ok(()),
-            (false, "endpoint") => Err("has an endpoint that is no http or https URL".to_owned()),
-            (false, _) => Err(format!("has an invalid {name}")),
-        }
+        verdict
     }
 }
 
@@ -138,6 +154,10 @@ impl FromStr for Location {
             account: None,
             region: None,
             endpoint: None,
+            addressing: None,
+            checksum: None,
+            sse: None,
+            kms_key: None,
             credentials: None,
         };
         for (name, value) in url.query_pairs() {
@@ -145,6 +165,9 @@ impl FromStr for Location {
         }
         if service == Service::Azure && location.account.is_none() {
             return Err("lacks the storage account; add ?account=NAME".to_owned());
+        }
+        if location.kms_key.is_some() && location.sse.as_deref() != Some("aws:kms") {
+            return Err("has a kms_key, which needs sse=aws:kms".to_owned());
         }
         Ok(location)
     }
@@ -161,6 +184,10 @@ impl fmt::Display for Location {
             ("account", &self.account),
             ("region", &self.region),
             ("endpoint", &self.endpoint),
+            ("addressing", &self.addressing),
+            ("checksum", &self.checksum),
+            ("sse", &self.sse),
+            ("kms_key", &self.kms_key),
         ];
         let given = given.map(|(name, value)| Some((name, value.as_ref()?)));
         for (at, (name, value)) in given.into_iter().flatten().enumerate() {
@@ -179,6 +206,7 @@ mod tests {
         for text in [
             "s3://b",
             "s3://b/a/c?region=eu-west-1&endpoint=http://127.0.0.1:9000",
+            "s3://b?addressing=virtual&checksum=none&sse=aws:kms&kms_key=alias/backups",
             "gs://b/100%25 ü%3F",
             "azure://c/p?account=a",
             "file:///var/backups",
@@ -199,6 +227,8 @@ mod tests {
             ("s3://b?secret=hush", "unknown parameter"),
             ("s3://b?endpoint=http://a:hush@h", "no http or https URL"),
             ("s3://b?region=a/hush", "invalid region"),
+            ("s3://b?sse=hush", "use AES256 or aws:kms"),
+            ("s3://b?kms_key=hush", "needs sse=aws:kms"),
             ("azure://c/hush", "?account="),
         ] {
             let error = text.parse::<Location>().unwrap_err();

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::{BoxFuture, FutureExt as _};
-use object_store::aws::{AmazonS3Builder, AwsCredential};
+use object_store::aws::{AmazonS3Builder, AwsCredential, Checksum};
 use object_store::azure::{AzureCredential, MicrosoftAzureBuilder};
 use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider};
-use quorate_providers::{AwsSource, Io, ResolveError};
+use quorate_providers::{AwsSource, Io, Query, ResolveError, StorageAccess};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -20,6 +20,7 @@ use super::innermost;
 use super::transport::Transport;
 use crate::backup::{Location, Service};
 use crate::host::propagate_panic;
+use crate::types::aws_domain;
 
 /// The clouds hand out credentials that last at least five minutes.
 const CREDENTIALS_TTL: Duration = Duration::from_mins(4);
@@ -28,17 +29,26 @@ type Store = Arc<dyn ObjectStore>;
 type Credentials<T> = Arc<dyn CredentialProvider<Credential = T>>;
 
 /// Returns the store, and the location's path in it.
-pub(super) async fn open(location: &Location, io: &Io) -> Result<(Store, Path), String> {
-    let transport = async || {
-        let route = quorate_providers::default_route(io).await.map_err(words)?;
-        let (io, route) = (io.clone(), Arc::new(route));
-        Ok::<_, String>(Transport { io, route })
+pub(super) async fn open(
+    location: &Location,
+    io: &Io,
+    queries: &[Query],
+) -> Result<(Store, Path), String> {
+    let provider = match location.service {
+        Service::Folder => return Ok((folder(location).await?, Path::default())),
+        Service::S3 => "aws",
+        Service::Azure => "azure",
+        Service::Google => "gce",
+    };
+    let access = StorageAccess::new(io, provider, queries).map_err(words)?;
+    let http = Transport {
+        io: io.clone(),
+        route: Arc::new(access.route().await.map_err(words)?),
     };
     let store = match location.service {
-        Service::Folder => return Ok((folder(location).await?, Path::default())),
-        Service::S3 => s3(location, transport().await?).await?,
-        Service::Azure => azure(location, transport().await?),
-        Service::Google => google(location, transport().await?),
+        Service::Azure => azure(location, http, access),
+        Service::Google => google(location, http, access),
+        _ => s3(location, http, access).await?,
     };
     let root = Path::parse(location.path.join("/")).map_err(|it| it.to_string())?;
     Ok((store.map_err(|it| innermost(&it))?, root))
@@ -63,7 +73,11 @@ fn retries() -> RetryConfig {
     }
 }
 
-async fn s3(location: &Location, http: Transport) -> Result<object_store::Result<Store>, String> {
+async fn s3(
+    location: &Location,
+    http: Transport,
+    access: StorageAccess,
+) -> Result<object_store::Result<Store>, String> {
     let (io, variable) = (http.io.clone(), |name| http.io.environment().value(name));
     let endpoint = location.endpoint.clone();
     let endpoint = endpoint
@@ -83,11 +97,27 @@ async fn s3(location: &Location, http: Transport) -> Result<object_store::Result
         .with_region(&region)
         .with_retry(retries())
         .with_disable_bulk_delete(true)
-        // Hashing a part would hold up a thread of the agent, and each upload is read back anyway.
+        // Each upload is read back, which shows more than a signed payload.
         .with_unsigned_payload(true)
         .with_http_connector(http);
-    if let Some(endpoint) = endpoint {
-        builder = builder.with_endpoint(endpoint);
+    let mut endpoint =
+        endpoint.unwrap_or_else(|| format!("https://s3.{region}.{}", aws_domain(&region)));
+    if location.addressing.as_deref() == Some("virtual") {
+        endpoint = endpoint.replacen("://", &format!("://{}.", location.bucket), 1);
+        builder = builder.with_virtual_hosted_style_request(true);
+    }
+    builder = builder.with_endpoint(endpoint);
+    // Amazon's Object Lock demands a checksum, which some other stores refuse.
+    let default = location.endpoint.is_none().then_some("sha256");
+    if location.checksum.as_deref().or(default) == Some("sha256") {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    if let Some(sse) = &location.sse {
+        let option = "aws_server_side_encryption".parse();
+        builder = builder.with_config(option.map_err(|error| innermost(&error))?, sse);
+    }
+    if let Some(key) = &location.kms_key {
+        builder = builder.with_sse_kms_encryption(key);
     }
     let credentials: Credentials<AwsCredential> = match &location.credentials {
         Some(given) => Arc::new(StaticCredentialProvider::new(AwsCredential {
@@ -95,13 +125,16 @@ async fn s3(location: &Location, http: Transport) -> Result<object_store::Result
             secret_key: given.key.expose().to_owned(),
             token: (given.session_token.as_ref()).map(|it| it.expose().to_owned()),
         })),
-        None => renewed(move || aws_credential(io.clone(), region.clone()).boxed()),
+        None => renewed(move || aws_credential(access.clone(), region.clone()).boxed()),
     };
     Ok(builder.with_credentials(credentials).build().map(shared))
 }
 
-async fn aws_credential(io: Io, region: String) -> Result<AwsCredential, ResolveError> {
-    let found = quorate_providers::aws_credentials(&io, AwsSource::Chain, &region).await?;
+async fn aws_credential(
+    access: StorageAccess,
+    region: String,
+) -> Result<AwsCredential, ResolveError> {
+    let found = access.aws_credentials(&region).await?;
     Ok(AwsCredential {
         key_id: found.access_key_id,
         secret_key: found.secret_access_key.reveal().to_owned(),
@@ -109,7 +142,11 @@ async fn aws_credential(io: Io, region: String) -> Result<AwsCredential, Resolve
     })
 }
 
-fn azure(location: &Location, http: Transport) -> object_store::Result<Store> {
+fn azure(
+    location: &Location,
+    http: Transport,
+    access: StorageAccess,
+) -> object_store::Result<Store> {
     let io = http.io.clone();
     let mut builder = MicrosoftAzureBuilder::new()
         .with_account(location.account.clone().unwrap_or_default())
@@ -123,17 +160,19 @@ fn azure(location: &Location, http: Transport) -> object_store::Result<Store> {
     let given = given.map(|it| it.key.expose().to_owned());
     builder = match given.or_else(|| io.environment().value("AZURE_STORAGE_KEY")) {
         Some(key) => builder.with_access_key(key),
-        None => builder.with_credentials(bearer(io, "azure", AzureCredential::BearerToken)),
+        None => builder.with_credentials(bearer(access, AzureCredential::BearerToken)),
     };
     builder.build().map(shared)
 }
 
-fn google(location: &Location, http: Transport) -> object_store::Result<Store> {
+fn google(
+    location: &Location,
+    http: Transport,
+    access: StorageAccess,
+) -> object_store::Result<Store> {
     let mut builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(&location.bucket)
-        .with_credentials(bearer(http.io.clone(), "gce", |bearer| GcpCredential {
-            bearer,
-        }))
+        .with_credentials(bearer(access, |bearer| GcpCredential { bearer }))
         .with_retry(retries())
         .with_disable_bulk_delete(true)
         .with_http_connector(http);
@@ -148,14 +187,13 @@ fn shared(store: impl ObjectStore) -> Store {
 }
 
 fn bearer<T: Send + Sync + 'static>(
-    io: Io,
-    provider: &'static str,
+    access: StorageAccess,
     wrap: fn(String) -> T,
 ) -> Credentials<T> {
     renewed(move || {
-        let io = io.clone();
+        let access = access.clone();
         Box::pin(async move {
-            let token = quorate_providers::storage_token(&io, provider).await?;
+            let token = access.token().await?;
             Ok(wrap(token.reveal().to_owned()))
         })
     })

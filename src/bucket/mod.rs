@@ -21,7 +21,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode};
-use quorate_providers::Io;
+use quorate_providers::{Io, Query};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -78,8 +78,17 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    pub(crate) async fn open(location: &Location, io: &Io) -> Result<Self, BucketError> {
-        let opened = timeout(RECORD_TIMEOUT, Box::pin(connect::open(location, io))).await;
+    /// `queries` are those of `retry_join`, which may have credentials for the same cloud.
+    pub(crate) async fn open(
+        location: &Location,
+        io: &Io,
+        queries: &[Query],
+    ) -> Result<Self, BucketError> {
+        let opened = timeout(
+            RECORD_TIMEOUT,
+            Box::pin(connect::open(location, io, queries)),
+        )
+        .await;
         let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
         let (store, root) =
             opened.map_err(|why| BucketError::Store(format!("cannot open {location}: {why}")))?;
@@ -275,8 +284,16 @@ impl Bucket {
         let json = serde_json::to_vec_pretty(it).unwrap_or_default();
         let writing = async {
             let path = self.path(name);
-            match self.store.put_opts(&path, json.into(), mode.into()).await {
+            match self
+                .store
+                .put_opts(&path, json.clone().into(), mode.into())
+                .await
+            {
                 Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+                // Such a store then counts as one that ignores the condition.
+                Err(error) if transport::lacks_conditions(&error) => {
+                    self.store.put(&path, json.into()).await.map(|_| true)
+                }
                 written => written.map(|_| true),
             }
         };

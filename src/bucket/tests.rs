@@ -56,7 +56,7 @@ impl Fake {
             ("GCE_METADATA_HOST", "metadata.example"),
         ]);
         let io = Io::new(variables, FakeDns::default()).with_http(fake.clone());
-        let bucket = Bucket::open(&url.parse().unwrap(), &io).await.unwrap();
+        let bucket = Bucket::open(&url.parse().unwrap(), &io, &[]).await.unwrap();
         (fake, bucket.below("dc1"))
     }
 
@@ -256,6 +256,71 @@ async fn probe_finds_a_store_that_ignores_the_condition() {
         _ => reply,
     });
     assert!(!bucket.refuses_second_create().await.unwrap());
+}
+
+#[tokio::test]
+async fn store_that_refuses_conditions_counts_as_one_that_ignores_them() {
+    let (fake, bucket) = Fake::s3().await;
+    fake.tamper(
+        |request, reply| match request.headers.get("if-none-match") {
+            Some(_) => store::refusal(501, "NotImplemented"),
+            None => reply,
+        },
+    );
+    assert!(!bucket.refuses_second_create().await.unwrap());
+}
+
+#[tokio::test]
+async fn url_decides_the_host_the_checksum_and_the_encryption() {
+    for (parameters, expected) in [
+        (
+            "region=cn-north-1",
+            "s3.cn-north-1.amazonaws.com.cn checksum",
+        ),
+        (
+            "region=r&checksum=none&sse=AES256",
+            "s3.r.amazonaws.com AES256",
+        ),
+        (
+            "endpoint=https://oss.example&addressing=virtual",
+            "backups.oss.example",
+        ),
+        (
+            "endpoint=http://h&checksum=sha256&sse=aws:kms&kms_key=k",
+            "h checksum aws:kms k",
+        ),
+    ] {
+        let (fake, bucket) = Fake::open(&format!("s3://backups?{parameters}")).await;
+        // The refusal repeats what the request has.
+        fake.tamper(|request, _| {
+            let header = |name| request.headers.get(name)?.to_str().ok();
+            let sent = [
+                request.url.host_str(),
+                header("x-amz-checksum-sha256").and(Some("checksum")),
+                header("x-amz-server-side-encryption"),
+                header("x-amz-server-side-encryption-aws-kms-key-id"),
+            ];
+            store::refusal(
+                400,
+                &sent.into_iter().flatten().collect::<Vec<_>>().join(" "),
+            )
+        });
+        let error = save(&bucket, 1, &key(1), 9).await.unwrap_err().to_string();
+        assert!(
+            error.ends_with(&format!(": {expected}: refused")),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn refusal_keeps_its_details_and_its_end() {
+    let long = "arn:aws:".repeat(100);
+    let body = format!("<Code>Denied</Code><Message>{long}</Message><Details>no scope</Details>");
+    assert_eq!(
+        transport::message(&body),
+        format!("Denied: {long}: no scope")
+    );
 }
 
 #[cfg(feature = "gce")]

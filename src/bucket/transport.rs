@@ -12,13 +12,23 @@ use quorate_providers::{Io, Request, Route};
 
 use super::transfer::PART_BYTES;
 
-/// How much of a store's error is shown.
-const MESSAGE_CHARS_MAX: usize = 300;
+/// How much of a store's error is shown. AWS names the policy that refuses last, after three ARNs.
+const MESSAGE_CHARS_MAX: usize = 1_500;
 
 #[derive(Debug, Clone)]
 pub(super) struct Transport {
     pub(super) io: Io,
     pub(super) route: Arc<Route>,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the store does not support conditional writes (If-None-Match)")]
+struct NoConditions;
+
+/// Whether the store has answered that it does not implement conditional writes.
+pub(super) fn lacks_conditions(error: &(dyn std::error::Error + 'static)) -> bool {
+    let mut causes = std::iter::successors(Some(error), |cause| cause.source());
+    causes.any(<dyn std::error::Error>::is::<NoConditions>)
 }
 
 impl HttpConnector for Transport {
@@ -31,6 +41,7 @@ impl HttpConnector for Transport {
 impl HttpService for Transport {
     async fn call(&self, req: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (head, body) = req.into_parts();
+        let is_conditional = head.headers.contains_key("if-none-match");
         let url = head.uri.to_string().parse();
         let sent = self.io.http().send(Request {
             method: head.method,
@@ -49,6 +60,9 @@ impl HttpService for Transport {
             };
             HttpError::new(kind, error)
         })?;
+        if is_conditional && reply.status == 501 {
+            return Err(HttpError::new(HttpErrorKind::Unknown, NoConditions));
+        }
         // rclone sends a range with the status of a whole object.
         let is_range = reply.status == 200 && reply.headers.contains_key("content-range");
         let status = if is_range { 206 } else { reply.status }.try_into();
@@ -62,13 +76,13 @@ impl HttpService for Transport {
     }
 }
 
-/// The code and the message of a refusal. The rest can repeat the request with its session token.
+/// The code, message and details of a refusal. The rest can repeat the request with its session token.
 pub(super) fn message(body: &str) -> String {
     let element = |name: &str| {
         let (_, rest) = body.split_once(&format!("<{name}>"))?;
         rest.split(['<', '\n']).next()
     };
-    let words: Vec<&str> = ["Code", "Message"]
+    let words: Vec<&str> = ["Code", "Message", "Details"]
         .into_iter()
         .filter_map(element)
         .collect();

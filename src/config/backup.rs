@@ -16,6 +16,8 @@ pub(crate) struct BackupConfig {
     /// `backup.restore_at_bootstrap`.
     pub(crate) restores: bool,
     pub(crate) of_consul: Destinations,
+    /// Why destinations of `snapshot_agent` get no backups.
+    pub(crate) ignored: Vec<String>,
 }
 
 /// The destinations of Consul's `snapshot_agent`.
@@ -39,6 +41,7 @@ impl Default for BackupConfig {
             old_keys: Vec::new(),
             restores: false,
             of_consul: Destinations::default(),
+            ignored: Vec::new(),
         }
     }
 }

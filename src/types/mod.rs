@@ -8,6 +8,7 @@ pub const CONSUL_VERSION: &str = "1.21.4";
 
 mod address;
 mod autopilot;
+mod aws;
 pub(crate) mod bytes;
 mod catalog;
 mod coordinate;
@@ -31,6 +32,7 @@ mod switch;
 
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
+pub(crate) use aws::aws_domain;
 pub(crate) use catalog::{CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 pub use catalog::{Check, Health, HealthError, Locality, Service, ServiceAddress, Weights};
 pub use coordinate::{Coordinate, Real};

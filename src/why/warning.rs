@@ -74,6 +74,7 @@ codes! {
     SecureJoinDiffers, "secure-join-differs";
     ClientsHeld, "clients-held";
     BackupFailed, "backup-failed";
+    BackupSettingIgnored, "backup-setting-ignored";
     RestoreWaiting, "restore-waiting";
     RestoreNeedsOperator, "restore-needs-operator";
     ClusterReplaced, "cluster-replaced";

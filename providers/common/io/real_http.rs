@@ -84,6 +84,7 @@ impl RealHttp {
             Some(proxy) => format!("through the proxy {proxy}: {cause}"),
             None => cause,
         };
+        let is_head = request.method == reqwest::Method::HEAD;
         let call = if let Some((_, name)) = sni_override(&request.route, &mode) {
             let mut url = request.url.clone();
             url.set_host(Some(name))
@@ -102,7 +103,7 @@ impl RealHttp {
                     cause: through(cause),
                 })
             }
-            Ok(response) => read(response, request.body_bytes_max).await,
+            Ok(response) => read(response, request.body_bytes_max, is_head).await,
             Err(error) if error.is_connect() || error.is_builder() => Err(HttpError::Connect {
                 cause: through(causes(error)),
             }),
@@ -225,9 +226,13 @@ fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
     builder.build().map_err(|error| invalid("the route", error))
 }
 
-async fn read(mut response: Response, bytes_max: usize) -> Result<Reply, HttpError> {
+async fn read(mut response: Response, bytes_max: usize, is_head: bool) -> Result<Reply, HttpError> {
     let too_large = || HttpError::TooLarge { bytes_max };
-    let announced = response.content_length().unwrap_or_default();
+    // Over HTTP/2, the answer to a HEAD announces the length of a body that it does not have.
+    let announced = response
+        .content_length()
+        .filter(|_| !is_head)
+        .unwrap_or_default();
     if announced > u64::try_from(bytes_max).unwrap_or(u64::MAX) {
         return Err(too_large());
     }

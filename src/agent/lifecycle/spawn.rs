@@ -30,6 +30,7 @@ use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::rpc::Listener;
 use crate::serve::{limits, session_timers};
+use crate::why::{Warning, WarningCode};
 
 /// Starts the tasks that run on both servers and clients.
 pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
@@ -208,6 +209,17 @@ pub(super) fn backups(
     queries: &[quorate_providers::Query],
     evidence: watch::Receiver<Evidence>,
 ) {
+    let ignored = parts.config.backup.ignored.first();
+    let warning = ignored.map(|why| {
+        Warning::new(
+            why,
+            "Correct or remove that block, and restart this server.",
+        )
+    });
+    parts
+        .why
+        .warnings
+        .set(WarningCode::BackupSettingIgnored, warning);
     let (Some(stores), Some(raft)) = (parts.stores.clone(), parts.raft.clone()) else {
         return;
     };

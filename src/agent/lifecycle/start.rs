@@ -218,6 +218,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
             Arc::new(Joiner::new(client, gossip.clone(), stored))
         });
     let access = Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host));
+    let queries: Vec<_> = sources.queries().cloned().collect();
     let parts = Arc::new(Parts {
         access,
         denied_lookup: DeniedLookup::default(),
@@ -233,7 +234,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         registered: services.listed(),
         services,
         machine,
-        stores: Stores::new(&config, &io),
+        stores: Stores::new(&config, &io, &queries),
         backups,
         end,
         settings: Arc::new(settings),
@@ -264,7 +265,6 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     spawn::common(&parts, &tasks, evidence.subscribe());
     spawn::prober(&parts, &tasks, prober);
     spawn::why(&parts, &tasks, publisher, evidence.subscribe());
-    let queries: Vec<_> = sources.queries().cloned().collect();
     spawn::backups(&parts, &tasks, gate, &queries, evidence.subscribe());
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&parts, &tasks, sources, evidence, source_statuses);

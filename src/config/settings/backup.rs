@@ -82,11 +82,14 @@ fn old_keys(it: &mut Reader<'_>) -> Option<Vec<GossipKey>> {
 fn snapshot_agent(it: &mut Reader<'_>) -> Option<crate::config::Destinations> {
     let block = it.value().filter(|_| it.config.mode == Mode::Server)?;
     let read = read_block(it, serde_json::to_value(block).unwrap_or_default());
-    let read = read.map_err(|why| {
-        it.report
-            .warn(format!("snapshot_agent has no effect: {why}"));
-    });
+    let read = read.map_err(|why| ignore(it, format!("snapshot_agent has no effect: {why}")));
     read.ok().map(crate::config::Destinations)
+}
+
+/// Reports a destination that gets no backups, now and for as long as the agent runs.
+fn ignore(reader: &mut Reader<'_>, why: String) {
+    reader.report.warn(why.clone());
+    reader.config.backup.ignored.push(why);
 }
 
 fn read_block(it: &mut Reader<'_>, block: Value) -> Result<Vec<Location>, Box<dyn Error>> {
@@ -110,7 +113,13 @@ fn read_block(it: &mut Reader<'_>, block: Value) -> Result<Vec<Location>, Box<dy
                     it.report
                         .warn(format!("snapshot_agent: {unused} of {kind} has no effect"));
                 }
-                all.push(found.map_err(|why| format!("{kind} {why}"))?);
+                match found {
+                    Ok(location) => all.extend(location),
+                    Err(why) => ignore(
+                        it,
+                        format!("{kind} of snapshot_agent has no effect: it {why}"),
+                    ),
+                }
             }
         }
     }
@@ -140,9 +149,24 @@ fn read_block(it: &mut Reader<'_>, block: Value) -> Result<Vec<Location>, Box<dy
     Ok(all)
 }
 
-fn destination(kind: &str, fields: &mut Loose) -> Result<Location, Box<dyn Error>> {
+/// `None` if the block names no bucket or folder, as in a sample that lists every kind of store.
+fn destination(kind: &str, fields: &mut Loose) -> Result<Option<Location>, Box<dyn Error>> {
     // Each store is addressed by path.
     fields.take("s3_force_path_style");
+    let sse = match (
+        fields.flag("s3_enable_kms")?,
+        fields.flag("s3_server_side_encryption")?,
+    ) {
+        (true, _) => "aws:kms",
+        (false, true) => "AES256",
+        (false, false) => "",
+    };
+    let place = fields.text(match kind {
+        "aws_storage" => "s3_bucket",
+        "azure_blob_storage" => "container_name",
+        "google_storage" => "bucket",
+        _ => "path",
+    })?;
     let mut text = |name| fields.text(name);
     let (mut credentials, mut options) = (Credentials::default(), Vec::new());
     let url = match kind {
@@ -158,7 +182,11 @@ fn destination(kind: &str, fields: &mut Loose) -> Result<Location, Box<dyn Error
             options.extend([("region", text("s3_region")?), ("endpoint", endpoint)]);
             let prefix = Some(text("s3_key_prefix")?).filter(|it| !it.is_empty());
             let prefix = prefix.unwrap_or_else(|| "consul-snapshot".to_owned());
-            format!("s3://{}/{prefix}", text("s3_bucket")?)
+            options.push(("sse", sse.to_owned()));
+            if sse == "aws:kms" {
+                options.push(("kms_key", text("s3_kms_key_id")?));
+            }
+            format!("s3://{place}/{prefix}")
         }
         "azure_blob_storage" => {
             credentials.key = text("account_key")?.as_str().into();
@@ -171,20 +199,21 @@ fn destination(kind: &str, fields: &mut Loose) -> Result<Location, Box<dyn Error
             options
                 .extend(domain.map(|it| ("endpoint", format!("https://{account}.blob.core.{it}"))));
             options.push(("account", account));
-            format!("azure://{}", text("container_name")?)
+            format!("azure://{place}")
         }
-        "google_storage" => format!("gs://{}", text("bucket")?),
-        _ => match text("path")? {
-            path if path.starts_with('/') => format!("file://{path}"),
-            _ => return Err("needs an absolute path".into()),
-        },
+        "google_storage" => format!("gs://{place}"),
+        _ if place.is_empty() || place.starts_with('/') => format!("file://{place}"),
+        _ => return Err("needs an absolute path".into()),
     };
+    if place.is_empty() {
+        return Ok(None);
+    }
     let options = options.iter().filter(|it| !it.1.is_empty());
     let options: Vec<_> = options.map(|(name, it)| format!("{name}={it}")).collect();
-    Ok(Location {
+    Ok(Some(Location {
         credentials: Some(credentials).filter(|it| !it.key.expose().is_empty()),
         ..format!("{url}?{}", options.join("&")).parse()?
-    })
+    }))
 }
 
 /// Checks that the backups can be encrypted, and that a restore has something to restore from.
@@ -206,10 +235,12 @@ pub(super) fn check(it: &mut Reader<'_>) {
     let lacks_key = backup.key.is_none() && !has_secret;
     let add_key = "set backup.key to the output of `quorate keygen`, and keep a copy elsewhere";
     if lacks_key && !std::mem::take(&mut backup.of_consul.0).is_empty() {
-        it.report.warn(format!(
-            "snapshot_agent has no effect without a key; {add_key}"
-        ));
+        ignore(
+            it,
+            format!("snapshot_agent has no effect without a key; {add_key}"),
+        );
     }
+    let backup = &it.config.backup;
     let conflicts = [
         (
             backup.url.is_some() && lacks_key,

@@ -12,13 +12,13 @@ const SNAPSHOT_AGENT: &str = r#"--hcl=snapshot_agent {
     backup_destinations {
         aws_storage = [{
             access_key_id = "id" secret_access_key = "hush" s3_bucket = "b" s3_key_prefix = "p"
-            s3_endpoint = "store.example:9000" s3_force_path_style = true s3_enable_kms = true
+            s3_endpoint = "store.example:9000" s3_force_path_style = true s3_enable_kms = true s3_acl = "x"
         }]
         azure_blob_storage = [{
             account_name = "a" account_key = "hush" container_name = "c" environment = "AZURECHINACLOUD"
         }]
-        google_storage = [{ bucket = "g" }]
-        local_storage = [{ path = "/var/backups" }]
+        google_storage = [{ bucket = "g" }, { bucket = "" }]
+        local_storage = [{ path = "relative" }, { path = "/var/backups" }]
     }
 }"#;
 
@@ -34,13 +34,14 @@ fn snapshot_agent_names_destinations_and_a_schedule_and_shows_no_secret() {
     let config = config(&words);
     let urls: Vec<String> = config.backup.locations().map(ToString::to_string).collect();
     let expected = [
-        "s3://b/p?endpoint=https://store.example:9000",
+        "s3://b/p?endpoint=https://store.example:9000&sse=aws:kms",
         "s3://old/consul-snapshot?region=eu-west-1",
         "azure://c?account=a&endpoint=https://a.blob.core.chinacloudapi.cn",
         "gs://g",
         "file:///var/backups",
     ];
     assert_eq!(urls, expected);
+    assert_eq!(config.backup.ignored.len(), 1, "only the relative path");
     assert_eq!(
         (config.backup.interval, config.backup.retain),
         (Duration::from_mins(30), 3)
@@ -48,7 +49,7 @@ fn snapshot_agent_names_destinations_and_a_schedule_and_shows_no_secret() {
     assert!(!format!("{} {config:?}", config.describe()).contains("hush"));
     let warnings = load(&words).unwrap().warnings.concat();
     assert!(
-        warnings.contains("s3_enable_kms of aws_storage has no effect"),
+        warnings.contains("s3_acl of aws_storage has no effect"),
         "{warnings}"
     );
 }

@@ -170,20 +170,6 @@ async fn send(fetcher: &Fetcher, request: Request) -> Result<Document, Failure> 
     Err(unavailable(&url, reason))
 }
 
-/// The domain of a region's endpoints, as in the table of partitions of Amazon's SDKs.
-fn domain(region: &str) -> &'static str {
-    let partitions = [
-        ("cn-", "amazonaws.com.cn"),
-        ("eusc-", "amazonaws.eu"),
-        ("us-iso-", "c2s.ic.gov"),
-        ("us-isob-", "sc2s.sgov.gov"),
-        ("us-isof-", "csp.hci.ic.gov"),
-        ("eu-isoe-", "cloud.adc-e.uk"),
-    ];
-    let own = partitions.into_iter().find(|it| region.starts_with(it.0));
-    own.map_or("amazonaws.com", |(_, domain)| domain)
-}
-
 /// Sets the claims that STS gives, and returns the ARN of the user or role.
 fn read_caller(document: &Document, claims: &mut Claims) -> Option<String> {
     let one = |name| {

@@ -12,9 +12,10 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Url;
 use serde_json::json;
 
-use super::{CHALLENGE_HEADER, SERVER_ID_HEADER, domain, read_caller, send};
+use super::{CHALLENGE_HEADER, SERVER_ID_HEADER, read_caller, send};
 use crate::login::fetch::Fetcher;
 use crate::login::{Claims, Failure, refused};
+use crate::types::aws_domain;
 
 const CALLER_IDENTITY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 const UNSIGNABLE: &str = "the AWS credentials or the server id are not valid in an HTTP header";
@@ -82,7 +83,7 @@ impl Signer {
         let is_valid = region
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || c == '-');
-        let regional = Url::parse(&format!("https://sts.{region}.{}/", domain(region)));
+        let regional = Url::parse(&format!("https://sts.{region}.{}/", aws_domain(region)));
         let url = self.sts_endpoint.clone().or_else(|| regional.ok());
         url.filter(|_| is_valid)
             .ok_or_else(|| refused("the AWS region is invalid"))

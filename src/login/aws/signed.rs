@@ -37,7 +37,7 @@ fn is_official(host: &str) -> bool {
     let parts = FORM.as_ref().and_then(|it| it.captures(host));
     parts.is_some_and(|parts| {
         let part = |index| parts.get(index).map_or("", |it| it.as_str());
-        part(2) == super::domain(part(1))
+        part(2) == crate::types::aws_domain(part(1))
     })
 }
 

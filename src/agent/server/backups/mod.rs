@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::join_all;
-use quorate_providers::Io;
+use quorate_providers::{Io, Query};
 use tokio::sync::watch;
 
 use crate::agent::membership::cluster_id::Membership;
@@ -32,12 +32,14 @@ pub(crate) struct Stores {
     pub(crate) config: BackupConfig,
     pub(crate) keys: Keys,
     pub(crate) io: Io,
+    /// The provider strings of `retry_join`.
+    pub(crate) queries: Vec<Query>,
     datacenter: String,
 }
 
 impl Stores {
     /// `None` if the agent takes no backups.
-    pub(crate) fn new(config: &AgentConfig, io: &Io) -> Option<Self> {
+    pub(crate) fn new(config: &AgentConfig, io: &Io, queries: &[Query]) -> Option<Self> {
         let (backup, secret) = (&config.backup, config.secret.content.as_ref());
         backup.locations().next()?;
         let key = backup.key.as_ref().map(GossipKey::as_bytes);
@@ -45,12 +47,13 @@ impl Stores {
             keys: Keys::new(key, secret, backup.old_keys.iter().map(GossipKey::as_bytes))?,
             config: backup.clone(),
             io: io.clone(),
+            queries: queries.to_vec(),
             datacenter: config.datacenter.to_string(),
         })
     }
 
     async fn open(&self, location: &Location) -> Result<Bucket, BucketError> {
-        let bucket = Bucket::open(location, &self.io).await?;
+        let bucket = Bucket::open(location, &self.io, &self.queries).await?;
         Ok(bucket.below(&self.datacenter))
     }
 

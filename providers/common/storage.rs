@@ -1,0 +1,94 @@
+//! What a program needs to reach a cloud's object storage as a lookup reaches that cloud's API.
+
+use crate::common::{instance, options};
+use crate::{
+    AwsCredentials, AwsSource, Io, Kind, Limits, Lookup, PROVIDERS, Query, ResolveError, Route,
+    Secret, aws_credentials, tables,
+};
+
+/// The credentials, proxies and root certificates for the object storage of one cloud.
+#[derive(Debug, Clone)]
+pub struct StorageAccess {
+    query: Query,
+    io: Io,
+    limits: Limits,
+}
+
+impl StorageAccess {
+    /// Takes the settings of the first of `queries` for `provider`, which is `aws`, `azure` or `gce`.
+    /// Without such a query, the vendor's variables and the machine's identity count.
+    ///
+    /// # Errors
+    /// The default settings are invalid.
+    pub fn new(io: &Io, provider: &str, queries: &[Query]) -> Result<Self, ResolveError> {
+        let pairs = vec![("provider".to_owned(), provider.to_owned())];
+        let query = match queries.iter().find(|query| query.provider() == provider) {
+            Some(query) => query.clone(),
+            // S3 also works in a build without the provider.
+            None => {
+                Query::from_pairs(pairs, &tables(PROVIDERS)).or_else(|_| instance::own_query())?
+            }
+        };
+        Ok(Self {
+            query,
+            io: io.clone(),
+            limits: Limits::default(),
+        })
+    }
+
+    /// The proxies and root certificates.
+    ///
+    /// # Errors
+    /// A file of certificates cannot be read.
+    pub async fn route(&self) -> Result<Route, ResolveError> {
+        options::route(self.lookup()).await
+    }
+
+    /// The credentials for S3. A key in the environment comes before that of the query, because it is
+    /// the only way to give the store a key of its own. The query's `role_arn` is not assumed,
+    /// because that usually leads into another account.
+    ///
+    /// # Errors
+    /// There are no credentials.
+    pub async fn aws_credentials(&self, region: &str) -> Result<AwsCredentials, ResolveError> {
+        let lookup = self.lookup();
+        if self.io.environment().value("AWS_ACCESS_KEY_ID").is_none()
+            && let Some(id) = self.query.value("access_key_id")
+            && let Some(secret_access_key) = lookup.secret("secret_access_key").await?
+        {
+            return Ok(AwsCredentials {
+                access_key_id: id.to_owned(),
+                secret_access_key,
+                session_token: lookup.secret("session_token").await?,
+            });
+        }
+        aws_credentials(&self.io, AwsSource::Chain, region).await
+    }
+
+    /// Fetches a token for Azure's or Google's storage.
+    ///
+    /// # Errors
+    /// There are no credentials, they are refused, or this build lacks the provider.
+    pub async fn token(&self) -> Result<Secret, ResolveError> {
+        let lookup = self.lookup();
+        match self.query.provider() {
+            #[cfg(feature = "azure")]
+            "azure" => Box::pin(crate::azure::storage_token(lookup)).await,
+            #[cfg(feature = "gce")]
+            "gce" => Box::pin(crate::gce::storage_token(lookup)).await,
+            _ => {
+                let error = lookup.error(Kind::Query, "get a token for storage");
+                let error = error.with("cause", "this build has no such provider");
+                std::future::ready(Err(error)).await
+            }
+        }
+    }
+
+    const fn lookup(&self) -> Lookup<'_> {
+        Lookup {
+            query: &self.query,
+            io: &self.io,
+            limits: &self.limits,
+        }
+    }
+}
