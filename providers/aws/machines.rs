@@ -11,7 +11,7 @@ use time::{PrimitiveDateTime, UtcDateTime};
 
 use crate::common::machine::{Cloud, Metadata, own_metadata};
 use crate::{
-    BoxFuture, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notice, Place,
+    BoxFuture, Io, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notice, Place,
     ResolveError, Seen,
 };
 
@@ -79,8 +79,11 @@ impl Machines for Instances {
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
             let metadata = &own_metadata(lookup, Cloud::Aws).await?;
-            let (spot, scale_in, events) =
-                tokio::join!(spot(metadata), scale_in(metadata), maintenance(metadata));
+            let (spot, scale_in, events) = tokio::join!(
+                spot(metadata),
+                scale_in(metadata),
+                maintenance(metadata, lookup.io)
+            );
             let all = [spot, scale_in, events].map(|part| part.map(|it| found.extend(it)));
             all.into_iter().collect()
         })
@@ -165,20 +168,27 @@ async fn scale_in(metadata: &Metadata<'_>) -> Result<Vec<Notice>, ResolveError> 
     let state = metadata.text(path).await?.unwrap_or_default();
     let is_final = match state.as_str() {
         "Terminated" | "Warmed:Terminated" => true,
-        "Warmed:Stopped" | "Warmed:Hibernated" => false,
+        "Standby" | "Warmed:Running" | "Warmed:Stopped" | "Warmed:Hibernated" => false,
         _ => return Ok(Vec::new()),
     };
     let what = format!("scale-in ({state})");
-    Ok(vec![Notice::new(&what, SCALE_IN_LEAD, is_final)])
+    Ok(vec![Notice {
+        has_time: false,
+        is_standby: !is_final,
+        ..Notice::new(&what, SCALE_IN_LEAD, is_final)
+    }])
 }
 
-async fn maintenance(metadata: &Metadata<'_>) -> Result<Vec<Notice>, ResolveError> {
+/// AWS marks an event as completed up to an hour late. So an event also counts as over after its
+/// window, and a reboot once the machine has booted in that window.
+async fn maintenance(metadata: &Metadata<'_>, io: &Io) -> Result<Vec<Notice>, ResolveError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Event {
         code: String,
         state: String,
         not_before: String,
+        not_after: Option<String>,
     }
     let Some((mut events, now)) = metadata.dated::<Vec<Event>>(MAINTENANCE).await? else {
         return Ok(Vec::new());
@@ -187,11 +197,26 @@ async fn maintenance(metadata: &Metadata<'_>) -> Result<Vec<Notice>, ResolveErro
     let format = format_description!(
         "[day padding:none] [month repr:short] [year] [hour]:[minute]:[second] GMT"
     );
-    let notice = |event: Event| {
-        let time = PrimitiveDateTime::parse(&event.not_before, format);
-        let time = time.map_err(|_other| metadata.malformed(MAINTENANCE, "an unknown time"))?;
-        let what = format!("scheduled event ({})", event.code);
-        Ok(Notice::new(&what, until(time.as_utc(), now), false))
-    };
-    events.into_iter().map(notice).collect()
+    let parse = |text: &str| Some(PrimitiveDateTime::parse(text, format).ok()?.as_utc());
+    let mut notices = Vec::new();
+    for event in events {
+        let start = parse(&event.not_before);
+        let start = start.ok_or_else(|| metadata.malformed(MAINTENANCE, "an unknown time"))?;
+        let end = event.not_after.as_deref().and_then(parse);
+        let since_start = now.duration_since(start.into()).unwrap_or_default();
+        let has_rebooted = event.code.ends_with("reboot")
+            && uptime(io).await.is_some_and(|uptime| uptime < since_start);
+        if !has_rebooted && end.is_none_or(|end| now <= SystemTime::from(end)) {
+            let what = format!("scheduled event ({})", event.code);
+            notices.push(Notice::new(&what, until(start, now), false));
+        }
+    }
+    Ok(notices)
+}
+
+/// The time since this machine has booted.
+async fn uptime(io: &Io) -> Option<Duration> {
+    let file = io.files().read("/proc/uptime".as_ref(), 100).await.ok()?;
+    let (seconds, _) = str::from_utf8(&file.bytes).ok()?.split_once('.')?;
+    seconds.parse().ok().map(Duration::from_secs)
 }

@@ -74,10 +74,12 @@ impl Machines for VirtualMachines {
                 .await?
                 .json(COMPUTE)
                 .await?;
+            // Some regions are spelt like `CanadaCentral` here, and in lower case everywhere else.
+            let region = own.location.to_lowercase();
             if !own.zone.is_empty() {
-                place.zone = format!("{}-{}", own.location, own.zone);
+                place.zone = format!("{region}-{}", own.zone);
             }
-            (place.region, place.name) = (own.location, own.name);
+            (place.region, place.name) = (region, own.name);
             (place.machine.scope, place.machine.id) = (own.resource_id, own.vm_id);
             Ok(())
         })

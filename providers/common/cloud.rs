@@ -102,6 +102,10 @@ pub struct Notice {
     /// Whether the machine's programs end for certain, and at that time. That is not so if they
     /// may resume, or if the time is only the earliest one.
     pub is_final: bool,
+    /// Whether the cloud has named the time. Otherwise `ends_in` is the least that it usually grants.
+    pub has_time: bool,
+    /// Whether the cloud has put the machine out of service, as in a warm pool, until further notice.
+    pub is_standby: bool,
 }
 
 impl Notice {
@@ -112,6 +116,8 @@ impl Notice {
             what: what.collect(),
             ends_in,
             is_final,
+            has_time: true,
+            is_standby: false,
         }
     }
 }

@@ -2,12 +2,14 @@
 //!
 //! Notices: <https://cloud.google.com/compute/docs/metadata/getting-live-migration-notice>.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
+use time::UtcDateTime;
+use time::format_description::well_known::Rfc3339;
 
 use crate::common::cloud::{one_by_one, parts_of};
-use crate::common::machine::{Cloud, own_metadata};
+use crate::common::machine::{Cloud, Metadata, own_metadata};
 use crate::{
     BoxFuture, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notice, Place,
     ResolveError, escape,
@@ -15,7 +17,7 @@ use crate::{
 
 use super::session::Session;
 
-/// The notices name no time. These are the shortest that Google documents.
+/// For notices that name no time: the shortest that Google documents.
 const PREEMPTION_LEAD: Duration = Duration::from_secs(30);
 const MAINTENANCE_LEAD: Duration = Duration::from_mins(1);
 
@@ -26,7 +28,7 @@ pub(super) struct Instances;
 
 impl Machines for Instances {
     fn permissions(&self) -> &'static str {
-        "`compute.instances.get`, for servers"
+        "`compute.instances.get` and the scope `compute.readonly`, for servers"
     }
 
     fn place<'a>(
@@ -67,18 +69,21 @@ impl Machines for Instances {
             let metadata = own_metadata(lookup, Cloud::Google).await?;
             let preempted = metadata.text(&format!("{INSTANCE}/preempted")).await?;
             if preempted.as_deref() == Some("TRUE") {
-                found.push(Notice::new("preemption", PREEMPTION_LEAD, true));
+                found.push(Notice {
+                    has_time: false,
+                    ..Notice::new("preemption", PREEMPTION_LEAD, true)
+                });
             }
             let event = metadata
                 .text(&format!("{INSTANCE}/maintenance-event"))
                 .await?;
             if event.as_deref() == Some("TERMINATE_ON_HOST_MAINTENANCE") {
-                // An instance with a GPU has an hour.
-                found.push(Notice::new(
-                    "stop for host maintenance",
-                    MAINTENANCE_LEAD,
-                    false,
-                ));
+                let left = until_maintenance(&metadata).await;
+                let lead = left.unwrap_or(MAINTENANCE_LEAD);
+                found.push(Notice {
+                    has_time: left.is_some(),
+                    ..Notice::new("stop for host maintenance", lead, false)
+                });
             }
             Ok(())
         })
@@ -95,6 +100,23 @@ impl Machines for Instances {
             one_by_one(machines.iter().map(|it| state(&session, it)).collect()).await
         })
     }
+}
+
+/// The time until the maintenance window, which may be days. Only some kinds of machine learn it.
+async fn until_maintenance(metadata: &Metadata<'_>) -> Option<Duration> {
+    #[derive(Deserialize)]
+    struct Upcoming {
+        #[serde(alias = "windowStartTime")]
+        window_start_time: String,
+    }
+    let path = format!("{INSTANCE}/upcoming-maintenance?alt=json");
+    let (upcoming, now) = metadata.dated::<Upcoming>(&path).await.ok()??;
+    let start = UtcDateTime::parse(&upcoming.window_start_time, &Rfc3339).ok()?;
+    Some(
+        SystemTime::from(start)
+            .duration_since(now)
+            .unwrap_or_default(),
+    )
 }
 
 /// The status does not matter: Google calls a stopped instance `TERMINATED`.

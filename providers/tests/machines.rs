@@ -181,7 +181,7 @@ async fn aws_counts_absence_only_in_the_own_account_and_region() {
 
 #[cfg(feature = "azure")]
 const AZURE_COMPUTE: &str =
-    r#"{"location": "westeurope", "zone": "2", "name": "set_3", "resourceId": "/r", "vmId": "A"}"#;
+    r#"{"location": "WestEurope", "zone": "2", "name": "set_3", "resourceId": "/r", "vmId": "A"}"#;
 #[cfg(feature = "azure")]
 const AZURE_EVENTS: &str = r#"{"DocumentIncarnation": 2, "Events": [
         {"EventType": "Preempt", "Resources": ["set_30"], "NotBefore": ""},
@@ -348,4 +348,48 @@ async fn machine_outside_a_cloud_sends_no_request() {
         error.to_string().contains("no cloud was detected"),
         "{error}"
     );
+}
+
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn aws_event_is_over_after_its_window_or_its_reboot() {
+    let events = r#"[{"Code": "system-reboot", "State": "active", "NotBefore": "18 Sep 2017 08:00:00 GMT"},
+        {"Code": "instance-reboot", "State": "active", "NotBefore": "18 Sep 2017 08:20:00 GMT"},
+        {"Code": "system-maintenance", "State": "active", "NotBefore": "18 Sep 2017 06:00:00 GMT",
+         "NotAfter": "18 Sep 2017 08:00:00 GMT"}]"#;
+    let pages = vec![
+        ("scheduled", 200, events),
+        ("lifecycle-state", 200, "Standby"),
+    ];
+    let files = crate::FakeFiles::default();
+    files.put("/proc/uptime", "300.52 580.11\n");
+    let io = Io::new(
+        Environment::fixed([("AWS_REGION", "eu-west-1")]),
+        FakeDns::default(),
+    );
+    let io = io.with_http(Vendor(pages)).with_files(files);
+    let cloud = OwnCloud::find(&io, Some("aws"), &[]).await.unwrap();
+    let (found, _) = notices(&cloud, &Place::default()).await;
+    assert_eq!(
+        found,
+        [
+            "scale-in (Standby), 30, false",
+            "scheduled event (instance-reboot), 0, false"
+        ]
+    );
+}
+
+#[cfg(feature = "gce")]
+#[tokio::test]
+async fn google_maintenance_has_the_time_of_its_window() {
+    let pages = [
+        ("maintenance-event", 200, "TERMINATE_ON_HOST_MAINTENANCE"),
+        (
+            "upcoming-maintenance",
+            200,
+            r#"{"window_start_time": "2017-09-18T09:21:00+00:00"}"#,
+        ),
+    ];
+    let (found, _) = notices(&cloud("provider=gce", &pages).await, &Place::default()).await;
+    assert_eq!(found, ["stop for host maintenance, 3600, false"]);
 }

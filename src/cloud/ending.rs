@@ -8,7 +8,8 @@ const DRAIN_LEAD: Duration = Duration::from_secs(150);
 /// The agent leaves this long before the end, which is what a leave may take. Until then, the
 /// machine's programs keep DNS and their sessions.
 const LEAVE_LEAD: Duration = Duration::from_secs(15);
-/// A notice without a time has the same lead at every reading. So a smaller delay is not believed.
+/// A provider cuts a lead that is implausibly long, so that time moves with each reading. A smaller
+/// delay than this is therefore no postponement.
 const POSTPONEMENT_MIN: Duration = Duration::from_mins(3);
 /// Clouds give times in whole seconds, so two readings of one time differ by up to this much.
 const PRECISION: Duration = Duration::from_secs(2);
@@ -21,6 +22,10 @@ pub(crate) struct Announced {
     /// Whether the agent's process ends for certain. An agent that has left does not come back by
     /// itself, so it leaves only then.
     pub(crate) is_final: bool,
+    /// Whether the cloud has named the time. Otherwise `at` is the earliest that is usual.
+    pub(crate) has_time: bool,
+    /// Whether the machine is out of service, rather than about to end.
+    pub(crate) is_standby: bool,
 }
 
 /// How far an agent has to withdraw.
@@ -44,29 +49,53 @@ impl Announced {
 
 /// The notices that are in force.
 #[derive(Debug, Default)]
-pub(crate) struct Ending(Vec<Announced>);
+pub(crate) struct Ending {
+    notices: Vec<Announced>,
+    /// The notices whose drain an operator has ended.
+    dismissed: Vec<String>,
+}
 
 impl Ending {
-    /// Takes a reading. Only a complete one withdraws the notices that it lacks.
-    pub(crate) fn observe(&mut self, mut found: Vec<Announced>, is_complete: bool) {
+    /// Takes a reading from the time `now`. Only a complete one withdraws the notices that it lacks.
+    pub(crate) fn observe(&mut self, now: Duration, mut found: Vec<Announced>, is_complete: bool) {
         for new in &mut found {
             let is_same = |old: &&Announced| {
                 let near =
                     old.at.saturating_sub(PRECISION)..old.at.saturating_add(POSTPONEMENT_MIN);
-                old.what == new.what && near.contains(&new.at)
+                let are_overdue = old.at <= now && new.at <= now;
+                old.what == new.what && (!new.has_time || are_overdue || near.contains(&new.at))
             };
-            new.at = self.0.iter().find(is_same).map_or(new.at, |old| old.at);
+            new.at = self
+                .notices
+                .iter()
+                .find(is_same)
+                .map_or(new.at, |old| old.at);
         }
-        self.0
-            .retain(|old| !is_complete && found.iter().all(|new| new.what != old.what));
-        self.0.extend(found);
+        let is_found = |what: &String| found.iter().any(|new| new.what == *what);
+        self.dismissed.retain(|what| !is_complete || is_found(what));
+        self.notices
+            .retain(|old| !is_complete && !is_found(&old.what));
+        self.notices.extend(found);
+    }
+
+    /// Disregards a notice for as long as the cloud announces it.
+    pub(crate) fn dismiss(&mut self, notice: &Announced) {
+        self.dismissed.push(notice.what.clone());
     }
 
     /// The notice that asks for the most, and of those a final and then the earliest one.
     pub(crate) fn urgent(&self, now: Duration) -> Option<&Announced> {
-        self.0
+        let heeded = self
+            .notices
             .iter()
-            .max_by_key(|it| (it.stage(now), it.is_final, std::cmp::Reverse(it.at)))
+            .filter(|notice| !self.dismissed.contains(&notice.what));
+        heeded.max_by_key(|notice| {
+            (
+                notice.stage(now),
+                notice.is_final,
+                std::cmp::Reverse(notice.at),
+            )
+        })
     }
 }
 
@@ -76,7 +105,32 @@ mod tests {
 
     fn notice(what: &str, at: u64, is_final: bool) -> Announced {
         let (what, at) = (what.to_owned(), Duration::from_secs(at));
-        Announced { what, at, is_final }
+        Announced {
+            what,
+            at,
+            is_final,
+            has_time: true,
+            is_standby: false,
+        }
+    }
+
+    fn ending(notices: Vec<Announced>) -> Ending {
+        Ending {
+            notices,
+            ..Ending::default()
+        }
+    }
+
+    #[test]
+    fn dismissed_notice_counts_again_once_it_is_announced_anew() {
+        let reboot = notice("reboot", 0, false);
+        let mut ending = Ending::default();
+        ending.dismiss(&reboot);
+        ending.observe(Duration::ZERO, vec![reboot.clone()], true);
+        assert_eq!(stage(&ending, 0), None);
+        ending.observe(Duration::ZERO, Vec::new(), true);
+        ending.observe(Duration::ZERO, vec![reboot], true);
+        assert_eq!(stage(&ending, 0), Some(Stage::Drain));
     }
 
     fn stage(ending: &Ending, now: u64) -> Option<Stage> {
@@ -88,7 +142,7 @@ mod tests {
     fn agent_drains_near_the_end_and_leaves_only_if_that_is_final() {
         use Stage::{Drain, Leave, Serve};
         for (is_final, last) in [(true, Leave), (false, Drain)] {
-            let ending = Ending(vec![
+            let ending = ending(vec![
                 notice("far", 90_000, true),
                 notice("near", 1_000, is_final),
             ]);
@@ -101,19 +155,19 @@ mod tests {
     fn time_that_moves_with_each_reading_stays_and_a_real_postponement_counts() {
         let mut ending = Ending::default();
         for now in (0..=105).step_by(5) {
-            ending.observe(vec![notice("spot", now + 120, true)], true);
+            ending.observe(Duration::ZERO, vec![notice("spot", now + 120, true)], true);
         }
         assert_eq!(stage(&ending, 105), Some(Stage::Leave));
-        ending.observe(vec![notice("spot", 900, true)], true);
+        ending.observe(Duration::ZERO, vec![notice("spot", 900, true)], true);
         assert_eq!(stage(&ending, 105), Some(Stage::Serve));
     }
 
     #[test]
     fn only_a_complete_reading_withdraws_a_notice() {
-        let mut ending = Ending(vec![notice("spot", 120, true)]);
-        ending.observe(vec![notice("reboot", 9_000, false)], false);
+        let mut ending = ending(vec![notice("spot", 120, true)]);
+        ending.observe(Duration::ZERO, vec![notice("reboot", 9_000, false)], false);
         assert_eq!(stage(&ending, 0), Some(Stage::Drain));
-        ending.observe(Vec::new(), true);
+        ending.observe(Duration::ZERO, Vec::new(), true);
         assert_eq!(stage(&ending, 0), None);
     }
 }

@@ -11,7 +11,7 @@ use crate::api::{
     ApiCaller, Consistency, NodeError, Outcome, Reader, Select, Source, Workers, select_by_queries,
 };
 use crate::state::{Answer, Instance, Query};
-use crate::types::Locality;
+use crate::types::{Health, Locality};
 
 /// The result of a catalog query, with its staleness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(crate) struct Backend {
 pub(crate) struct ZonePreference {
     /// The agent's place, once it is known.
     pub(crate) own: Arc<dyn Fn() -> Option<Locality> + Send + Sync>,
-    /// How many instances that zone needs.
+    /// How many nodes with a passing instance that zone needs.
     pub(crate) least: usize,
 }
 
@@ -63,7 +63,12 @@ impl ZonePreference {
             let place = it.service.service.locality.as_ref();
             place.or(it.node.info.locality.as_ref()) == Some(&own)
         };
-        if instances.iter().filter(|it| is_near(it)).count() >= self.least.max(1) {
+        let passing = instances
+            .iter()
+            .filter(|instance| is_near(instance) && instance.health() == Health::Passing);
+        let nodes: std::collections::HashSet<_> =
+            passing.map(|instance| &instance.node.info.name).collect();
+        if nodes.len() >= self.least.max(1) {
             instances.retain(|it| is_near(it));
         }
     }

@@ -190,9 +190,21 @@ impl Responder {
     ) -> impl Iterator<Item = &'a Instance> {
         let mut left: Vec<&Instance> = answer.value().into_iter().flatten().collect();
         let only_passing = self.settings.only_passing;
+        let is_served = move |instance: &Instance, health| {
+            records::is_served(instance, health, tag, only_passing)
+        };
+        // A machine that is about to end is better than no answer.
+        let health = if left
+            .iter()
+            .any(|instance| is_served(instance, instance.health()))
+        {
+            Instance::health
+        } else {
+            records::health_without_drain
+        };
         (0..left.len())
             .map(move |_| left.swap_remove(rand::random_range(..left.len())))
-            .filter(move |instance| records::is_served(instance, tag, only_passing))
+            .filter(move |instance| is_served(instance, health(instance)))
     }
 
     const fn consistency(&self) -> Consistency {

@@ -10,7 +10,7 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 
 use super::zone::{Zone, host_name};
 use crate::state::{Instance, NodeInfo};
-use crate::types::Health;
+use crate::types::{CLOUD_NOTICE, Check, Health, STANDBY};
 
 /// Maximum length of one string in a TXT record, in bytes. Longer values are split.
 const TEXT_BYTES_MAX: usize = 255;
@@ -107,9 +107,27 @@ impl<'a> Endpoint<'a> {
     }
 }
 
-/// Whether an instance is healthy enough to be returned and has the requested tag.
-pub(super) fn is_served(instance: &Instance, tag: Option<&str>, only_passing: bool) -> bool {
-    let is_healthy = match instance.health() {
+/// The health that an instance would have if its machine did not drain.
+pub(super) fn health_without_drain(instance: &Instance) -> Health {
+    let is_drain = |check: &Check| check.id == CLOUD_NOTICE && check.kind != STANDBY;
+    let others = instance
+        .checks
+        .iter()
+        .filter(|entry| !is_drain(&entry.check));
+    others
+        .map(|entry| entry.check.status)
+        .max()
+        .unwrap_or(Health::Passing)
+}
+
+/// Whether an instance of this `health` may be returned, and has the requested tag.
+pub(super) fn is_served(
+    instance: &Instance,
+    health: Health,
+    tag: Option<&str>,
+    only_passing: bool,
+) -> bool {
+    let is_healthy = match health {
         Health::Passing => true,
         Health::Warning => !only_passing,
         Health::Critical => false,
@@ -236,7 +254,7 @@ fn targets<'a>(instances: impl Iterator<Item = &'a Instance>, question: &Questio
 /// The SRV weight of an instance, capped at 16 bits. The catalog can hold larger weights.
 fn weight(instance: &Instance) -> u16 {
     let weights = instance.service.service.weights;
-    let weight = match instance.health() {
+    let weight = match health_without_drain(instance) {
         Health::Passing => weights.passing,
         Health::Warning => weights.warning,
         Health::Critical => 0,

@@ -11,7 +11,7 @@ use super::table::{Moment, Origin, Table};
 use super::{Services, run};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
-use crate::types::{CLOUD_NOTICE, Check, Health, Service};
+use crate::types::{CLOUD_NOTICE, Check, Health, STANDBY, Service};
 
 /// Id of the check that marks a node in maintenance mode.
 pub const NODE_MAINTENANCE: &str = crate::types::NODE_MAINTENANCE;
@@ -199,22 +199,26 @@ impl Services {
         self.persist(FileChange::no_check(&id).into()).await
     }
 
+    /// Whether the check of [`Self::set_cloud_notice`] exists. An operator may have deregistered it.
+    pub(crate) fn has_cloud_notice(&self) -> bool {
+        self.read(|table| table.checks.contains_key(CLOUD_NOTICE))
+    }
+
     /// Takes all services out of DNS because of a notice, or with `None` puts them back. The check
     /// has its own id, so that an operator's maintenance is left alone. It is not stored, because
     /// the next start asks the cloud again.
-    pub(crate) fn set_cloud_notice(&self, notice: Option<&str>) {
-        let shown = self.read(|table| Some(table.checks.get(CLOUD_NOTICE)?.check.notes.clone()));
-        if shown.as_deref() == notice {
-            return;
-        }
+    pub(crate) fn set_cloud_notice(&self, notice: Option<&str>, is_standby: bool) {
         self.change(|table, at| {
             table.remove_check(CLOUD_NOTICE, at);
             if let Some(notice) = notice {
-                let check = Check {
+                let mut check = Check {
                     id: CLOUD_NOTICE.to_owned(),
                     name: "Cloud Notice".to_owned(),
                     ..maintenance(None, notice)
                 };
+                if is_standby {
+                    STANDBY.clone_into(&mut check.kind);
+                }
                 table.set_check(
                     check,
                     None,

@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) const NODE_MAINTENANCE: &str = "_node_maintenance";
 /// Id of the check that takes a node's services out of DNS before its machine goes down.
 pub(crate) const CLOUD_NOTICE: &str = "_cloud_notice";
+/// The type of that check on a machine that its cloud has put out of service. DNS never returns such
+/// a machine, whereas one that drains is the last resort.
+pub(crate) const STANDBY: &str = "standby";
 pub(crate) const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// An instance of a service on a node.

@@ -59,6 +59,15 @@ impl Imds {
         ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &self.url)
     }
 
+    /// Sets the state that the instance's scaling group moves it to.
+    pub(crate) fn set_target_state(&self, state: &str) {
+        let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);
+        pages.insert(
+            "/latest/meta-data/autoscaling/target-lifecycle-state",
+            state.to_owned(),
+        );
+    }
+
     /// Announces that the instance is terminated after this time, or withdraws the notice.
     pub(crate) fn set_spot_notice(&self, lead: Option<Duration>) {
         let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);

@@ -268,9 +268,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     spawn::backups(&parts, &tasks, gate, &queries, evidence.subscribe());
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&parts, &tasks, sources, evidence, source_statuses);
-    if parts.raft.is_some() || parts.config.cloud.enabled {
-        tasks.spawn("cloud", cloud::run(Arc::clone(&parts), io, queries));
-    }
+    tasks.spawn("cloud", cloud::run(Arc::clone(&parts), io, queries));
     Ok(Agent {
         parts,
         tasks,

@@ -69,7 +69,8 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
             }
         }
         seen = roster;
-        if sweeper.inquiry.failed(now).next().is_some() && parts.raft_view.borrow().is_leader {
+        let leads = parts.raft_view.borrow().is_leader && raft.contact().leader.is_some();
+        if leads && sweeper.inquiry.failed(now).next().is_some() {
             Box::pin(sweeper.sweep(cloud)).await;
         } else {
             parts.why.warnings.set(WarningCode::CloudLookupFailed, None);
@@ -92,6 +93,19 @@ impl Sweeper<'_> {
         if let Some(cloud) = cloud {
             let gone = self.ask(cloud).await;
             self.remove_all(gone, Cause::Terminated).await;
+        } else {
+            let mut failed = self.inquiry.failed(self.began.elapsed());
+            let instance = failed.find_map(|(node, _)| state.node_meta(node, META_INSTANCE));
+            let warning = instance.map(|instance| {
+                Warning::new(
+                    format!("the client on {instance} has failed, and this leader has no cloud to ask about it"),
+                    "Set `cloud.enabled` on all servers. Until then, terminated clients stay listed.",
+                )
+            });
+            self.parts
+                .why
+                .warnings
+                .set(WarningCode::CloudLookupFailed, warning);
         }
     }
 

@@ -72,12 +72,14 @@ impl Notices<'_> {
             self.parts.machine.location(),
         );
         let read = self.cloud.notices(&own.place, &mut found).await;
-        let found = found.into_iter().map(|it| Announced {
-            at: now.saturating_add(it.ends_in),
-            is_final: it.is_final,
-            what: it.what,
+        let found = found.into_iter().map(|notice| Announced {
+            at: now.saturating_add(notice.ends_in),
+            is_final: notice.is_final,
+            has_time: notice.has_time,
+            is_standby: notice.is_standby,
+            what: notice.what,
         });
-        lock(&self.ending).observe(found.collect(), read.is_ok());
+        lock(&self.ending).observe(now, found.collect(), read.is_ok());
         self.read.notify_one();
         let warning = read.err().map(|error| {
             let effect = "The agent keeps trying. Until then it learns of no new notice, and a notice \
@@ -92,21 +94,28 @@ impl Notices<'_> {
 
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     async fn act(&self) {
-        let (parts, mut shown, mut line) = (self.parts, None, String::new());
+        let parts = self.parts;
+        let mut shown = None;
         let mut compare_at = Duration::ZERO;
         loop {
             let _read_or_ticked = timeout(TICK, self.read.notified()).await;
+            if let Some((notice, Stage::Drain | Stage::Leave)) = &shown
+                && !parts.services.has_cloud_notice()
+            {
+                lock(&self.ending).dismiss(notice);
+            }
             let now = self.began.elapsed();
             let notice = lock(&self.ending).urgent(now).cloned();
-            let stage = notice.as_ref().map_or(Stage::Serve, |it| it.stage(now));
-            let is_ending = stage > Stage::Serve && notice.as_ref().is_some_and(|it| it.is_final);
-            let current = notice.clone().map(|it| (it, stage > Stage::Serve));
+            let stage = notice
+                .as_ref()
+                .map_or(Stage::Serve, |notice| self.stage(notice, now));
+            let is_ending =
+                stage > Stage::Serve && notice.as_ref().is_some_and(|notice| notice.is_final);
+            let current = notice.clone().map(|notice| (notice, stage));
             if shown != current {
-                (line, shown) = (self.report(notice.as_ref(), now), current);
+                shown = current;
+                self.show(notice.as_ref(), now);
             }
-            parts
-                .services
-                .set_cloud_notice((stage > Stage::Serve).then_some(&line));
             if stage > Stage::Serve && now >= compare_at {
                 compare_at = now + COMPARE_EVERY.at(parts.peers.fleet());
                 parts.services.look_again();
@@ -123,35 +132,66 @@ impl Notices<'_> {
         }
     }
 
-    /// Logs a new notice, or the withdrawal of the last one. Returns the line that describes it.
-    fn report(&self, notice: Option<&Announced>, now: Duration) -> String {
-        let warnings = &self.parts.why.warnings;
-        let Some(notice) = notice else {
-            info!(target: "agent.cloud", "the cloud has withdrawn its notice, serving again");
-            warnings.set(WarningCode::CloudNotice, None);
-            return String::new();
+    /// A lifecycle hook may give a machine's programs many minutes, in which they need DNS and the
+    /// API. So a client that is told no time leaves only at SIGTERM.
+    fn leaves_by_itself(&self, notice: &Announced) -> bool {
+        notice.is_final && (notice.has_time || self.parts.raft.is_some())
+    }
+
+    fn stage(&self, notice: &Announced, now: Duration) -> Stage {
+        let last = if self.leaves_by_itself(notice) {
+            Stage::Leave
+        } else {
+            Stage::Drain
         };
-        let left = millis(notice.at.saturating_sub(now));
-        let at = rfc3339(self.parts.host.now_ms().saturating_add(left) / 1_000 * 1_000);
+        notice.stage(now).min(last)
+    }
+
+    /// Brings the log, the warning and the check in line with a notice, or with the end of the last.
+    fn show(&self, notice: Option<&Announced>, now: Duration) {
+        let Parts {
+            why,
+            services,
+            host,
+            ..
+        } = self.parts;
+        let Some(notice) = notice else {
+            info!(target: "agent.cloud", "the notice is over, or was dismissed; serving again");
+            why.warnings.set(WarningCode::CloudNotice, None);
+            return services.set_cloud_notice(None, false);
+        };
+        let at_ms = host
+            .now_ms()
+            .saturating_add(millis(notice.at))
+            .saturating_sub(millis(now));
+        let event = if notice.is_standby {
+            "is out of service".to_owned()
+        } else if notice.has_time {
+            format!("goes down at {}", rfc3339(at_ms / 1_000 * 1_000))
+        } else {
+            "goes down soon".to_owned()
+        };
         let line = format!(
-            "the cloud has announced that this machine goes down at {at}: {}",
+            "the cloud has announced that this machine {event}: {}",
             notice.what
         );
-        let drain = match notice.stage(now) {
-            Stage::Serve => "The agent takes its services out of DNS 150 s before that time.",
-            Stage::Drain | Stage::Leave => "The agent has taken its services out of DNS.",
-        };
-        let end = if notice.is_final {
-            "It leaves the cluster 15 s before the end, unless that would cost the quorum."
+        let drains = notice.stage(now) > Stage::Serve;
+        let drain = if drains {
+            "The agent has taken its services out of DNS."
         } else {
-            "It stays a member, and serves again once the event is over."
+            "The agent takes its services out of DNS 150 s before that time."
         };
-        info!(target: "agent.cloud", notice = notice.what, %at, "{drain}");
-        warnings.set(
-            WarningCode::CloudNotice,
-            Some(Warning::new(&line, format!("{drain} {end}"))),
-        );
-        line
+        let end = if self.leaves_by_itself(notice) {
+            "It leaves the cluster shortly before the end, unless that would cost the quorum."
+        } else if notice.is_final {
+            "It leaves the cluster when the machine shuts down."
+        } else {
+            "It serves again once the event is over, or once you deregister the check `_cloud_notice`."
+        };
+        info!(target: "agent.cloud", notice = line, "{drain}");
+        let warning = Warning::new(&line, format!("{drain} {end}"));
+        why.warnings.set(WarningCode::CloudNotice, Some(warning));
+        services.set_cloud_notice(drains.then_some(&line), notice.is_standby);
     }
 
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
