@@ -16,6 +16,7 @@
 )]
 mod ec2;
 #[path = "../tests/support/imds.rs"]
+#[expect(dead_code, reason = "the demo has no scaling group")]
 mod imds;
 #[path = "../tests/support/manual.rs"]
 mod manual;

@@ -361,8 +361,7 @@ async fn aws_event_is_over_after_its_window_or_its_reboot() {
         ("scheduled", 200, events),
         ("lifecycle-state", 200, "Standby"),
     ];
-    let files = crate::FakeFiles::default();
-    files.put("/proc/uptime", "300.52 580.11\n");
+    let files = crate::FakeFiles::default().with("/proc/uptime", "300.52 580.11\n");
     let io = Io::new(
         Environment::fixed([("AWS_REGION", "eu-west-1")]),
         FakeDns::default(),

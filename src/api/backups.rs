@@ -3,8 +3,19 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::backup::Machine;
-use crate::types::RaftId;
+use crate::backup::{Machine, Name};
+use crate::types::{ClusterId, RaftId};
+
+/// An operator's `replace-cluster`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Replacement {
+    pub(crate) old: ClusterId,
+    /// The backup to restore instead of the newest.
+    pub(crate) backup: Option<Name>,
+    pub(crate) clients_follow: bool,
+    /// Whether to go on although the cloud still has the old machines.
+    pub(crate) is_forced: bool,
+}
 
 /// What one server tells another about itself and its backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,10 +18,8 @@ use super::{
     AccessControl, ApiCaller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
 };
 use crate::acl::Authorizer;
-use crate::backup::Name;
 use crate::gossip::{KeyChange, KeyringReport};
 use crate::state::PreparedAnswer;
-use crate::types::ClusterId;
 
 /// How to read.
 #[derive(Debug, Clone, Copy, Default)]
@@ -155,13 +153,9 @@ impl Reader {
     /// See [`Source::replace_from_backup`].
     pub(crate) async fn replace_from_backup(
         &self,
-        old: ClusterId,
-        backup: Option<Name>,
-        clients_follow: bool,
+        replacement: crate::api::backups::Replacement,
     ) -> Result<Option<String>, NodeError> {
-        self.source
-            .replace_from_backup(old, backup, clients_follow)
-            .await
+        self.source.replace_from_backup(replacement).await
     }
 
     /// Lists or changes the gossip keys of the members.

@@ -15,11 +15,9 @@ use super::{
     AccessControl, ApiCaller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers,
     filter,
 };
-use crate::backup::Name;
 use crate::gossip::{KeyChange, KeyringReport};
 use crate::state::acl::View;
 use crate::state::{Answer, Query};
-use crate::types::ClusterId;
 use crate::types::encoded_len;
 
 /// A read, as a server gets it.
@@ -97,9 +95,7 @@ pub(crate) trait Source: Send + Sync + 'static {
     /// Returns `None`, and does nothing, on any other agent.
     fn replace_from_backup(
         &self,
-        _old: ClusterId,
-        _backup: Option<Name>,
-        _clients_follow: bool,
+        _replacement: crate::api::backups::Replacement,
     ) -> BoxFuture<'_, Result<Option<String>, NodeError>> {
         std::future::ready(Ok(None)).boxed()
     }

@@ -16,11 +16,15 @@ use crate::types::{ClusterId, RaftId};
 /// JavaScript number still holds the index after 100,000 restores.
 pub(crate) const INDEX_GAP: u64 = 1 << 36;
 
+/// How many clusters back a client may be and still follow. A group that is scaled to zero each night
+/// makes a cluster a day, and an agent records only 64 predecessors.
+const ANCESTORS_MAX: usize = 32;
+
 /// The name of a backup below its datacenter: `CLUSTER/INDEX-RANDOM.backup`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
     pub(crate) cluster: ClusterId,
-    /// Grows with each backup of the cluster, and is at least the index of the state.
+    /// The index of the state, unless a recovery has set that below an earlier backup's.
     pub(crate) index: u64,
     /// Keeps an upload from overwriting a verified one.
     pub(crate) random: u32,
@@ -88,6 +92,36 @@ pub(crate) struct Choice {
     pub(crate) instead_of: Name,
 }
 
+/// What the store says about the servers of one cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Records {
+    /// The servers that are lost. One without a machine has given up its data itself.
+    pub(crate) gone: Vec<Server>,
+    /// The list that the leader has stored.
+    pub(crate) servers: Option<Vec<Server>>,
+    /// The provider strings of the leader's `retry_join`, without secrets.
+    pub(crate) sources: Vec<String>,
+}
+
+impl Records {
+    /// A record about a machine says nothing once the server's disk has moved to another.
+    pub(crate) fn is_gone(&self, server: &Server) -> bool {
+        let is_current = |gone: &Server| gone.machine.is_none() || gone.machine == server.machine;
+        self.gone
+            .iter()
+            .any(|gone| gone.raft_id == server.raft_id && is_current(gone))
+    }
+}
+
+/// Tells operators that a cluster has begun from a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Restored {
+    pub(crate) backup_taken_ms: u64,
+    pub(crate) restored_ms: u64,
+    /// Names the first of the backup's sessions that never expire.
+    pub(crate) sessions_without_ttl: String,
+}
+
 /// What the folder of one datacenter holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct History {
@@ -95,6 +129,8 @@ pub(crate) struct History {
     pub(crate) backups: Vec<Name>,
     /// By the cluster that was replaced.
     pub(crate) claims: BTreeMap<ClusterId, Claim>,
+    /// The clusters that have stored a list of their servers.
+    pub(crate) listed: BTreeSet<ClusterId>,
 }
 
 impl History {
@@ -109,10 +145,10 @@ impl History {
 
     /// The name for the next backup of a state with this index. A recovery can set that back.
     pub(crate) fn next_name(&self, cluster: ClusterId, index: u64, random: u32) -> Name {
-        let after = self.newest(cluster).map(|it| it.index.saturating_add(1));
+        let ahead = self.newest(cluster).filter(|newest| newest.index > index);
         Name {
             cluster,
-            index: index.max(after.unwrap_or_default()),
+            index: ahead.map_or(index, |newest| newest.index.saturating_add(1)),
             random,
         }
     }
@@ -148,10 +184,26 @@ impl History {
         if last.is_empty() { all } else { last }
     }
 
+    /// The index that a state needs, so that its backup displaces no newer data of the cluster.
+    pub(crate) fn least_index(&self, cluster: ClusterId) -> u64 {
+        let first = self.origin(cluster).map(|claim| claim.index);
+        let newest = self.newest(cluster).map(|name| name.index);
+        newest.max(first).unwrap_or_default()
+    }
+
+    /// A cluster that has stored a backup after another was restored in its place, as when a drill
+    /// has used the store of production.
+    pub(crate) fn contested(&self) -> Option<ClusterId> {
+        self.claims.iter().find_map(|(old, claim)| {
+            let is_later = self.newest(*old)?.index.saturating_add(INDEX_GAP) > claim.index;
+            (claim.restores.is_some() && is_later).then_some(*old)
+        })
+    }
+
     /// The clusters that this one has replaced, directly or not. Clients may belong to any of them.
     pub(crate) fn ancestors(&self, cluster: ClusterId) -> BTreeSet<ClusterId> {
         let (mut found, mut open) = (BTreeSet::new(), vec![cluster]);
-        while let Some(next) = open.pop() {
+        while let Some(next) = open.pop().filter(|_| found.len() < ANCESTORS_MAX) {
             let replaced = self.claims.iter().filter(|it| it.1.successor == next);
             let replaced = replaced.map(|it| *it.0);
             open.extend(replaced.filter(|it| *it != cluster && found.insert(*it)));
@@ -165,24 +217,6 @@ impl History {
         let all = self.backups.iter().map(|it| it.index).chain(claimed);
         all.max().unwrap_or_default().saturating_add(INDEX_GAP)
     }
-}
-
-/// Returns the servers of a cluster whose machines have to be gone before it may be replaced, and
-/// those that have to agree instead.
-///
-/// `listed` is what its leader has stored. Without that, the cluster may be a proposal that failed
-/// after its `claim`. A server of it that is `blank` shows so by agreeing to the next proposal.
-pub(crate) fn unaccounted(
-    listed: Option<Vec<Server>>,
-    claim: Option<&Claim>,
-    blank: &BTreeSet<RaftId>,
-) -> Option<[Vec<Server>; 2]> {
-    let of_claim = || {
-        let servers = claim?.servers.iter().cloned();
-        Some(servers.partition(|it| !blank.contains(&it.raft_id)).into())
-    };
-    let found = listed.map(|it| [it, Vec::new()]).or_else(of_claim);
-    found.filter(|[gone, agreeing]| !gone.is_empty() || !agreeing.is_empty())
 }
 
 impl Serialize for Name {

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::tls::ClusterSecret;
 
-const MAGIC: &[u8] = b"QRBACKUP1\n";
+pub(crate) const MAGIC: &[u8] = b"QRBACKUP1\n";
 /// A header with the longest name of a datacenter has less than half of this.
 pub(super) const HEADER_BYTES_MAX: u64 = 1_024;
 const SEGMENT_BYTES: usize = 64 << 10;

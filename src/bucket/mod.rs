@@ -3,6 +3,9 @@
 //! ```text
 //! DATACENTER/CLUSTER/INDEX-RANDOM.backup   an encrypted snapshot
 //! DATACENTER/CLUSTER/servers.json          the cluster's servers and their machines
+//! DATACENTER/CLUSTER/sources.json          the provider strings by which they find each other
+//! DATACENTER/CLUSTER/gone/RAFT-ID.json     a server that is lost
+//! DATACENTER/CLUSTER/restored.json         when the cluster has begun from a backup
 //! DATACENTER/CLUSTER/successor.json        the cluster that has replaced it
 //! DATACENTER/CLUSTER/choice.json           the backup that an operator prefers to the newest
 //! DATACENTER/probe                         shows whether the store refuses a second create
@@ -26,12 +29,15 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use crate::backup::{Choice, Claim, History, Location, Name, Server};
+use crate::backup::{Choice, Claim, History, Location, Name, Records, Restored, Server};
 use crate::types::ClusterId;
 
-pub(crate) use encryption::{Header, Keys};
+pub(crate) use encryption::{Header, Keys, MAGIC};
 
 const SERVERS: &str = "servers.json";
+const SOURCES: &str = "sources.json";
+const GONE: &str = "gone";
+const RESTORED: &str = "restored.json";
 const SUCCESSOR: &str = "successor.json";
 const CHOICE: &str = "choice.json";
 const PROBE: &str = "probe";
@@ -158,22 +164,99 @@ impl Bucket {
         Ok(listed.into_iter().filter_map(object).collect())
     }
 
+    /// The backups of the datacenter at this place, without its successions. This reads no object, so
+    /// no damaged or archived one can make it fail.
+    pub(crate) async fn backups(&self) -> Result<History, BucketError> {
+        Ok(backups_among(&self.objects().await?))
+    }
+
     /// The backups and successions of the datacenter at this place.
     pub(crate) async fn history(&self) -> Result<History, BucketError> {
-        let (mut backups, mut history) = (Vec::new(), History::default());
-        for object in self.objects().await? {
-            if let Ok(name) = object.path.parse::<Name>() {
-                backups.push((name.index, object.stored_ms, name));
-            } else if let Some((cluster, SUCCESSOR)) = object.path.split_once('/')
-                && let Ok(cluster) = cluster.parse()
-                && let Some(claim) = self.read(cluster, SUCCESSOR).await?
+        let objects = self.objects().await?;
+        let mut history = backups_among(&objects);
+        for object in &objects {
+            let (folder, file) = object.path.split_once('/').unwrap_or_default();
+            let Ok(cluster) = folder.parse() else {
+                continue;
+            };
+            if file == SERVERS {
+                history.listed.insert(cluster);
+            } else if file == SUCCESSOR
+                && let Some(claim) = self.successor(cluster).await?
             {
                 history.claims.insert(cluster, claim);
             }
         }
-        backups.sort_unstable();
-        history.backups = backups.into_iter().map(|it| it.2).collect();
         Ok(history)
+    }
+
+    pub(crate) async fn successor(&self, cluster: ClusterId) -> Result<Option<Claim>, BucketError> {
+        self.read(cluster, SUCCESSOR).await
+    }
+
+    /// The list is read after the lost servers, so that it shows a disk that has returned (ADR 58).
+    pub(crate) async fn records(&self, cluster: ClusterId) -> Result<Records, BucketError> {
+        Ok(Records {
+            gone: self.gone(cluster).await?,
+            servers: self.servers(cluster).await?,
+            sources: self.read(cluster, SOURCES).await?.unwrap_or_default(),
+        })
+    }
+
+    pub(crate) async fn gone(&self, cluster: ClusterId) -> Result<Vec<Server>, BucketError> {
+        let mut gone = Vec::new();
+        for Object { path, .. } in self.below(&format!("{cluster}/{GONE}")).objects().await? {
+            gone.extend(
+                self.read::<Server>(cluster, &format!("{GONE}/{path}"))
+                    .await?,
+            );
+        }
+        Ok(gone)
+    }
+
+    pub(crate) async fn set_gone(
+        &self,
+        cluster: ClusterId,
+        server: &Server,
+    ) -> Result<(), BucketError> {
+        let name = format!("{cluster}/{GONE}/{}.json", server.raft_id);
+        self.write(&name, server, PutMode::Overwrite)
+            .await
+            .map(drop)
+    }
+
+    /// Writes only if the store has other sources, or none that can be read.
+    pub(crate) async fn set_sources(
+        &self,
+        cluster: ClusterId,
+        sources: &[String],
+    ) -> Result<(), BucketError> {
+        let stored = self.read::<Vec<String>>(cluster, SOURCES).await;
+        if stored.is_ok_and(|stored| stored.unwrap_or_default() == sources) {
+            return Ok(());
+        }
+        let name = format!("{cluster}/{SOURCES}");
+        self.write(&name, &sources, PutMode::Overwrite)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn restored(
+        &self,
+        cluster: ClusterId,
+    ) -> Result<Option<Restored>, BucketError> {
+        self.read(cluster, RESTORED).await
+    }
+
+    pub(crate) async fn set_restored(
+        &self,
+        cluster: ClusterId,
+        restored: &Restored,
+    ) -> Result<(), BucketError> {
+        let name = format!("{cluster}/{RESTORED}");
+        self.write(&name, restored, PutMode::Overwrite)
+            .await
+            .map(drop)
     }
 
     /// The backup that continues a cluster: its [latest](History::source), unless an operator has
@@ -298,6 +381,19 @@ impl Bucket {
             }
         };
         self.call(("write", name, RECORD_TIMEOUT), writing).await
+    }
+}
+
+fn backups_among(objects: &[Object]) -> History {
+    let dated = |object: &Object| {
+        let name: Name = object.path.parse().ok()?;
+        Some((name.index, object.stored_ms, name))
+    };
+    let mut backups: Vec<_> = objects.iter().filter_map(dated).collect();
+    backups.sort_unstable();
+    History {
+        backups: backups.into_iter().map(|(.., name)| name).collect(),
+        ..History::default()
     }
 }
 

@@ -25,8 +25,8 @@ pub(crate) struct AclConfig {
     /// `acl.enable_token_replication`.
     pub(crate) replicates_tokens: bool,
     pub(crate) initial_management: Option<Secret>,
-    /// Whether `initial_management` comes from a secret file that has been rotated. Only its digest
-    /// is stored then, so that the holder of an older management token cannot read it.
+    /// Whether `initial_management` comes from a secret file. Only its digest is stored then, so that
+    /// neither another management token nor a restored copy gives away the key of the backups.
     pub(crate) hides_initial_management: bool,
     /// From the secret file: the tokens that servers accept from each other, this server's first.
     pub(crate) server_tokens: Vec<Secret>,

@@ -155,13 +155,7 @@ pub fn write_snapshot(
     let dir = &Location::real(dir);
     let data = Data::read(dir, own)?;
     let end = data.end(dir, upto)?;
-    let mut replay = data.start.clone();
-    data.scan
-        .for_each_after(&log_dir(dir), data.start.applied, |entry| {
-            if Some(entry.log_id) <= end {
-                replay.apply(entry);
-            }
-        })?;
+    let mut replay = data.replay(dir, end)?;
     if !peers.iter().any(|peer| peer.is_voter) {
         let reason = "it has no voter".to_owned();
         return Err(OfflineError::Refused { reason });
@@ -182,6 +176,13 @@ pub fn write_snapshot(
         last_membership: StoredMembership::new(end, membership),
     };
     Ok(snapshot::replace(&snapshot_dir(dir), &meta, &replay.state)?)
+}
+
+/// The state after the whole log. Its last entries may have been acknowledged, although this server
+/// does not know that they are committed. This only reads, so it also works beside an idle node. Blocks.
+pub(crate) fn last_state(dir: &Location, own: RaftId) -> Result<State, OfflineError> {
+    let data = Data::read(dir, own)?;
+    Ok(data.replay(dir, data.last())?.state)
 }
 
 /// Purges the log entries that the newest snapshot covers, and keeps the vote. Blocks.
@@ -253,6 +254,17 @@ impl Data {
             None => Replay::default(),
         };
         Ok(Self { scan, start })
+    }
+
+    fn replay(&self, dir: &Location, end: Option<LogId>) -> Result<Replay, OfflineError> {
+        let mut replay = self.start.clone();
+        self.scan
+            .for_each_after(&log_dir(dir), self.start.applied, |entry| {
+                if Some(entry.log_id) <= end {
+                    replay.apply(entry);
+                }
+            })?;
+        Ok(replay)
     }
 
     fn last(&self) -> Option<LogId> {

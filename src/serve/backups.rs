@@ -1,7 +1,7 @@
 //! What a server's tasks for backups share with the handlers of its requests.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::time::Instant;
 
@@ -17,6 +17,12 @@ use crate::types::RaftId;
 pub(crate) struct BackupStatus {
     /// Whether this server's cluster may have begun as the successor that restores a backup.
     is_successor: AtomicBool,
+    /// Whether this server's disk may have outlived its machine, and so its cluster (ADR 58).
+    may_be_replaced: AtomicBool,
+    /// How often a backup was asked for out of turn.
+    requests: AtomicU64,
+    /// The old cluster's machines that still existed when the cloud was last asked.
+    pub(crate) existing_machines: Mutex<Vec<String>>,
     /// This server's machine, once its cloud has named it.
     pub(crate) machine: Mutex<Option<Machine>>,
     pub(crate) restores: bool,
@@ -42,6 +48,9 @@ impl BackupStatus {
         });
         Self {
             is_successor: AtomicBool::new(false),
+            may_be_replaced: AtomicBool::new(false),
+            requests: AtomicU64::new(0),
+            existing_machines: Mutex::default(),
             machine: Mutex::default(),
             finding: Mutex::default(),
             verified: Mutex::default(),
@@ -68,6 +77,24 @@ impl BackupStatus {
 
     pub(crate) fn set_successor(&self, is_successor: bool) {
         self.is_successor.store(is_successor, Ordering::Relaxed);
+    }
+
+    pub(crate) fn may_be_replaced(&self) -> bool {
+        self.may_be_replaced.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_may_be_replaced(&self, may_be_replaced: bool) {
+        self.may_be_replaced
+            .store(may_be_replaced, Ordering::Relaxed);
+    }
+
+    /// Makes this server take a backup now, or as soon as it leads.
+    pub(crate) fn request(&self) {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn requests(&self) -> u64 {
+        self.requests.load(Ordering::Relaxed)
     }
 
     /// Whether the state is still the empty one that a backup is about to replace.

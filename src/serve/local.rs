@@ -329,7 +329,7 @@ impl Local {
         caller: &ApiCaller,
         request: &Request,
     ) -> Result<Arc<Authorizer>, Rejection> {
-        if self.backups.awaits_restore(&self.raft) {
+        if self.backups.awaits_restore(&self.raft) || self.backups.may_be_replaced() {
             // The caller waits as for an election. The backup may have a token that is unknown now.
             let is_unknown = !is_open(caller, request) && self.guard.authorizer(caller).is_err();
             if request.needs_data() || is_unknown {

@@ -322,7 +322,7 @@ impl State {
         }
     }
 
-    pub(super) fn sessions(&self, of: &SessionsOf) -> Vec<SessionEntry> {
+    pub(crate) fn sessions(&self, of: &SessionsOf) -> Vec<SessionEntry> {
         let sessions = &self.tables.sessions;
         match of {
             SessionsOf::All => sessions.all().cloned().collect(),

@@ -212,6 +212,11 @@ impl State {
         }
     }
 
+    /// The index of the last change of a key or an ACL object, which no agent could write again.
+    pub(crate) fn keys_and_acls_index(&self) -> u64 {
+        self.kv.index().max(self.acls.index())
+    }
+
     /// The index of the last restore; 0 if there was none.
     pub(crate) const fn restore_index(&self) -> u64 {
         self.tables.restores.index

@@ -397,11 +397,6 @@ impl ClusterSecret {
         Ok(())
     }
 
-    /// Whether the cluster may have had another management token before the active one.
-    pub(crate) const fn is_rotated(&self) -> bool {
-        self.previous.is_some() || !self.retired_tokens.is_empty()
-    }
-
     fn undo(&mut self) -> Result<(), String> {
         if let Some(previous) = self.previous.take() {
             self.next = Some(std::mem::replace(&mut self.active, previous));

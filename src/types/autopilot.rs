@@ -21,7 +21,7 @@ pub struct AutopilotConfig {
     pub min_quorum: u64,
     /// How long a new server has to be healthy before it is promoted to voter. Default 10 s.
     pub server_stabilization_time: Duration,
-    /// The node metadata that holds a server's zone. If empty, the zone from `cloud.enabled` counts.
+    /// The node metadata that holds a server's zone. If empty, every server votes.
     pub redundancy_zone_tag: String,
     /// Stored for compatibility with Consul's tools, but ignored. Default false.
     pub disable_upgrade_migration: bool,

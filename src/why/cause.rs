@@ -196,6 +196,17 @@ fn restore(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
     let code = WarningCode::RestoreWaiting;
     let warning = signs.warnings.get(&code)?;
     let reason = match said.reason {
+        Reason::QuorumLost => {
+            let line = format!("most voters are missing; {}", warning.line);
+            return Some((
+                Said {
+                    line,
+                    ..said.clone()
+                },
+                code,
+                warning.advice.clone(),
+            ));
+        }
         // The clients of the lost cluster are refused until the restore is done.
         Reason::Ready | Reason::Formed | Reason::ClusterConflict if facts.cluster.is_some() => {
             Reason::Formed

@@ -75,6 +75,8 @@ codes! {
     ClientsHeld, "clients-held";
     BackupFailed, "backup-failed";
     BackupSettingIgnored, "backup-setting-ignored";
+    BackupsNotPruned, "backups-not-pruned";
+    BackupRestored, "backup-restored";
     RestoreWaiting, "restore-waiting";
     RestoreNeedsOperator, "restore-needs-operator";
     ClusterReplaced, "cluster-replaced";

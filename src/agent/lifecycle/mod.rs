@@ -16,6 +16,7 @@ mod systemd;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use quorate_providers::Io;
 use tokio::sync::mpsc;
 use tracing::info;
@@ -184,21 +185,26 @@ impl Agent {
 
     /// Stops without leaving the cluster: hands leadership over, then closes everything. The other
     /// agents see this one as failed until it is back. A server gives up its vote until then, if
-    /// `bootstrap_expect` others vote.
+    /// `bootstrap_expect` others vote. The last servers to stop take a backup, for up to 20 s.
     ///
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
         self.parts.why.leave();
         self.parts.step_down().await;
-        if !self.comes_back {
-            Box::pin(self.parts.announce_stop()).await;
-        }
+        let confirmed_term = if self.comes_back {
+            None
+        } else {
+            self.parts.announce_stop().boxed().await
+        };
         self.tasks.stop().await;
         if let Some(raft) = &self.parts.raft {
             rejoin_age::note(&self.parts.dir, self.parts.clock.latest_ms()).await;
             raft.shutdown().await;
         }
         self.parts.gossip.stop().await;
+        if !self.comes_back {
+            self.parts.take_last_backup(confirmed_term).boxed().await;
+        }
         if let Some(path) = &self.parts.config.pid_file {
             // Best effort: the file may already be gone.
             drop(std::fs::remove_file(path));

@@ -64,7 +64,7 @@ pub(super) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentEr
     }
     if let Some(secret) = &config.secret.content {
         let (acl, management) = (&mut config.acl, &secret.active.management_token);
-        acl.hides_initial_management = acl.initial_management.is_none() && secret.is_rotated();
+        acl.hides_initial_management = acl.initial_management.is_none();
         acl.initial_management
             .get_or_insert_with(|| management.clone());
         acl.server_tokens = secret.server_tokens();

@@ -206,7 +206,6 @@ pub(super) fn backups(
     parts: &Arc<Parts>,
     tasks: &Tasks,
     gate: watch::Sender<Gate>,
-    queries: &[quorate_providers::Query],
     evidence: watch::Receiver<Evidence>,
 ) {
     let ignored = parts.config.backup.ignored.first();
@@ -223,14 +222,15 @@ pub(super) fn backups(
     let (Some(stores), Some(raft)) = (parts.stores.clone(), parts.raft.clone()) else {
         return;
     };
-    let restore = succession::restore::run(Arc::clone(parts), gate, queries.to_vec(), evidence);
+    let restore = succession::restore::run(Arc::clone(parts), gate, evidence);
     tasks.spawn("restore", Box::pin(restore));
     let backups = Backups {
         stores,
         raft,
         status: Arc::clone(&parts.backups),
         raft_view: parts.raft_view.clone(),
-        membership: Arc::clone(&parts.membership),
+        cluster: parts.membership.watch(),
+        predecessors: parts.membership.watch_predecessors(),
         gossip: parts.gossip.clone(),
         pool: parts.router.pool().clone(),
         clock: Arc::clone(&parts.clock),

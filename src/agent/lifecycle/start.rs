@@ -27,6 +27,7 @@ use crate::agent::running::cloud::{self, OwnMachine};
 use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
+use crate::agent::running::succession::moved_disk::last_machine;
 use crate::agent::running::tokens::Tokens;
 use crate::agent::server::backups::Stores;
 use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
@@ -175,6 +176,8 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         // A blank server may be about to join a successor that has not restored its backup yet.
         let is_blank = base.membership.cluster().is_none();
         backups.set_successor(is_blank || base.membership.predecessors().held().is_some());
+        let has_served = !is_blank && base.dir.work(last_machine).await?.is_some();
+        backups.set_may_be_replaced(has_served && config.cloud.enabled);
     }
     let server_parts = server.map(|server| {
         let deps = Dependencies {
@@ -265,7 +268,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     spawn::common(&parts, &tasks, evidence.subscribe());
     spawn::prober(&parts, &tasks, prober);
     spawn::why(&parts, &tasks, publisher, evidence.subscribe());
-    spawn::backups(&parts, &tasks, gate, &queries, evidence.subscribe());
+    spawn::backups(&parts, &tasks, gate, evidence.subscribe());
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&parts, &tasks, sources, evidence, source_statuses);
     tasks.spawn("cloud", cloud::run(Arc::clone(&parts), io, queries));

@@ -14,7 +14,7 @@ use crate::types::{ClusterId, Member, chain};
 /// Name of the record that stores the cluster id in the data directory.
 pub(crate) const RECORD: &str = "cluster";
 /// Name of the record of the clusters that this agent's cluster replaces.
-const PREDECESSORS: &str = "predecessors";
+pub(crate) const PREDECESSORS: &str = "predecessors";
 
 /// Adds to the stored predecessors, and returns all of them. Does blocking I/O.
 pub(crate) fn store_predecessors(

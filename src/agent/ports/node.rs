@@ -198,13 +198,9 @@ impl Source for AgentNode {
 
     fn replace_from_backup(
         &self,
-        old: crate::types::ClusterId,
-        backup: Option<crate::backup::Name>,
-        clients_follow: bool,
+        replacement: crate::api::backups::Replacement,
     ) -> BoxFuture<'_, Result<Option<String>, NodeError>> {
-        self.parts
-            .replace_from_backup(old, backup, clients_follow)
-            .boxed()
+        self.parts.replace_from_backup(replacement).boxed()
     }
 
     fn enrolment<'a>(

@@ -97,7 +97,7 @@ impl ServerPort {
             }
             Request::Predecessors => reply(ready(Ok(Response::Predecessors(Offer {
                 cluster: self.membership.cluster(),
-                has_leader: self.raft.status().leader.is_some(),
+                has_leader: self.serves_with_leader(),
                 predecessors: self.membership.predecessors(),
             })))),
             Request::Time => reply(ready(Ok(self.time()))),
@@ -257,6 +257,12 @@ impl ServerPort {
         let local = local.ok_or_else(|| Refusal::new("this agent is no server"))?;
         let view = local.backups.view(self.raft.status().id);
         Ok(Response::BackupView(Box::new(view)))
+    }
+
+    /// A server that may have been replaced must keep no client from following its successor.
+    fn serves_with_leader(&self) -> bool {
+        let may_serve = |local: &Local| !local.backups.may_be_replaced();
+        self.raft.status().leader.is_some() && self.router.local().is_none_or(may_serve)
     }
 
     async fn note_stop(&self, server: RaftId) -> Response {

@@ -1,11 +1,13 @@
-//! What a server does before it stops: it hands leadership over, and gives up its vote if enough
-//! others vote.
+//! What a server does before it stops: it hands leadership over, gives up its vote if enough others
+//! vote, and takes a last backup unless another server goes on leading.
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tracing::warn;
 
 use super::{Parts, handed_over};
+use crate::agent::server::backups::upload::Upload;
 use crate::autopilot::voters_to_keep;
 use crate::gossip::members::alive_servers;
 use crate::protocol::{call, upgrade};
@@ -16,6 +18,8 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 const ATTEMPTS: usize = 3;
 /// How long a server waits for the next leader if the last one has not confirmed its stop.
 const NEXT_LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time for the last backup. Kubernetes grants 30 s for the whole stop.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Parts {
     /// Hands leadership over, if this server leads and another one is alive.
@@ -64,5 +68,37 @@ impl Parts {
             self.step_down().await;
         }
         None
+    }
+
+    /// Stores the state of a server that has stopped serving. A leader that has confirmed the stop has
+    /// all that this server has, and does the same in its turn. So the last one to stop saves it.
+    pub(crate) async fn take_last_backup(&self, confirmed_term: Option<u64>) {
+        let (Some(raft), Some(stores), Some(cluster)) =
+            (&self.raft, &self.stores, self.membership.cluster())
+        else {
+            return;
+        };
+        let term = raft.status().term;
+        let is_held = self.membership.predecessors().held().is_some();
+        if confirmed_term == Some(term) || is_held || self.backups.may_be_replaced() {
+            return;
+        }
+        let storing = async {
+            let upload = Upload::new(raft.state(), term, self.clock.now_ms(), &stores.keys).await?;
+            let each = stores.config.locations().map(async |location| {
+                let bucket = stores.open(location).await?;
+                upload
+                    .store_if_newer(&bucket, cluster, upload.index())
+                    .await
+            });
+            let results = join_all(each.collect::<Vec<_>>()).await;
+            results.into_iter().collect::<Result<(), _>>()
+        };
+        let error = match tokio::time::timeout(BACKUP_TIMEOUT, storing).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("it takes more than {} s", BACKUP_TIMEOUT.as_secs()),
+        };
+        warn!(target: "agent.backup", error, "cannot take a last backup before the stop");
     }
 }

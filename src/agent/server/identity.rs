@@ -1,19 +1,46 @@
-//! Gives a starting server its raft id: the stored one, or a new one if its node id has changed or
-//! its log is gone. [`Found`] decides.
+//! Gives a starting server its raft id: the stored one, or a new one if its node id has changed, its
+//! log is gone, or its data has become a backup.
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use super::bootstrap::{EMPTY_LOG_MARKER, RECORD as LEDGER};
 use super::rejoin_age;
-use crate::agent::membership::cluster_id::RECORD as CLUSTER;
+use crate::agent::membership::cluster_id::{PREDECESSORS, RECORD as CLUSTER};
 use crate::bootstrap::{Ledger, Seat};
 use crate::config::Config;
 use crate::datadir::owner::{Found, Log, Owner, Progress};
 use crate::datadir::{DataDir, DataDirError};
 use crate::raft::offline;
-use crate::types::{NodeId, RaftId};
+use crate::types::{ClusterId, NodeId, RaftId};
+
+/// Records that a server has stored its data as a backup, and starts without it (ADR 58). The methods
+/// do blocking I/O.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HandedOver {
+    pub(crate) cluster: ClusterId,
+    pub(crate) raft_id: RaftId,
+}
+
+impl HandedOver {
+    const RECORD: &str = "handed-over";
+
+    pub(crate) fn load(dir: &DataDir) -> Result<Option<Self>, DataDirError> {
+        dir.load(Self::RECORD)
+    }
+
+    pub(crate) fn store(self, dir: &DataDir) -> Result<(), DataDirError> {
+        // The successor takes its predecessors from the store, and holds their clients at first.
+        dir.remove(PREDECESSORS)?;
+        dir.store(Self::RECORD, &self)
+    }
+
+    pub(crate) fn remove(dir: &DataDir) -> Result<(), DataDirError> {
+        dir.remove(Self::RECORD)
+    }
+}
 
 /// The server that starts.
 #[derive(Debug, Clone, Copy)]
@@ -59,7 +86,9 @@ impl Starting {
         ledger: &Ledger,
     ) -> Result<RaftId, DataDirError> {
         let found = self.survey(dir, id, ledger)?;
-        let Some(detail) = found.renewal(self.node_id) else {
+        let handed_over = HandedOver::load(dir)?.filter(|record| record.raft_id == id);
+        let detail = handed_over.map(|_| "its data has become a backup");
+        let Some(detail) = detail.or_else(|| found.renewal(self.node_id)) else {
             return Ok(id);
         };
         let kept_in = dir.retire_raft_id(id, found.log, &[LEDGER, CLUSTER])?;

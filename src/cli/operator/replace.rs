@@ -27,6 +27,10 @@ pub(in crate::cli) struct ReplaceCluster {
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
 
+    /// With `backup.restore_at_bootstrap`: go on although the cloud still has the old machines
+    #[arg(long)]
+    force: bool,
+
     #[command(flatten)]
     agent: AgentOptions,
 }
@@ -36,6 +40,7 @@ impl ReplaceCluster {
         let client = self.agent.client(&world.env)?;
         let mut params = vec![("id", self.old.as_str())];
         params.extend(self.hold_clients.then_some(("hold-clients", "")));
+        params.extend(self.force.then_some(("force", "")));
         let backup = self.backup.as_deref().map(name_in).transpose()?;
         params.extend(backup.as_deref().map(|it| ("backup", it)));
         let path = "/v1/operator/raft/replace-cluster";

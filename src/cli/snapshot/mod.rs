@@ -162,7 +162,11 @@ async fn fetch(
 fn open(path: &Path) -> Result<BufReader<File>, Failure> {
     let opened = File::open(path).and_then(|file| {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
-        file.fill_buf()?;
+        if file.fill_buf()?.starts_with(crate::bucket::MAGIC) {
+            let url = format!("file://{}", std::path::absolute(path)?.display());
+            let advice = format!("it is an encrypted backup; give it as {url}, with its key");
+            return Err(std::io::Error::other(advice));
+        }
         Ok(file)
     });
     opened.map_err(|error| {

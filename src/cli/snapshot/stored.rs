@@ -192,10 +192,17 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<String, Failure
             .history()
             .await
             .map_err(failed)?;
-        let sources = history
-            .latest()
+        let mut clusters = history.latest();
+        // A cluster that has replaced another by hand may still be empty, and want that one's backup.
+        let by_hand = history.claims.iter().filter(|(_, claim)| {
+            wanted.is_some()
+                && claim.restores.is_none()
+                && history.latest().contains(&claim.successor)
+        });
+        clusters.extend(by_hand.map(|(old, _)| *old));
+        let sources = clusters
             .into_iter()
-            .filter_map(|it| history.source(it));
+            .filter_map(|cluster| history.source(cluster));
         found.extend(sources.map(|name| format!("{folder}{name}")));
     }
     let place = &bucket.location;

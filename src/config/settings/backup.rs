@@ -19,7 +19,7 @@ settings! {
     /// gs://BUCKET/PREFIX, azure://CONTAINER/PREFIX?account=NAME and file:///FOLDER.
     "backup.url" => backup.url = url, flag("backup-url"), never_empty;
 
-    /// Time between two backups. An unchanged state is not uploaded again.
+    /// Time between two backups. An unchanged state is uploaded only once a day.
     "backup.interval" => backup.interval = |it| it.parse_required(interval), default("1h");
 
     /// How many of its own backups a cluster keeps. 0 keeps all.
@@ -32,7 +32,8 @@ settings! {
     "backup.old_keys" => backup.old_keys = old_keys, secret;
 
     /// New servers restore the newest backup before they serve, once the servers of its cluster are
-    /// known to be gone. They create no cluster while the store cannot be read.
+    /// known to be gone. A server that outlives its quorum first stores its data as a backup. No
+    /// cluster is created while the store cannot be read.
     "backup.restore_at_bootstrap" => backup.restores, default("false");
 
     /// Consul's settings for its snapshot agent. The leader also stores its backups in these

@@ -11,7 +11,7 @@ use crate::types::chain;
 
 settings! {
     /// Learn the zone and the instance from the machine, and act on the cloud's notices. On servers,
-    /// also spread the voters over the zones, and remove the members whose machines are terminated.
+    /// also remove the members whose machines are terminated.
     "cloud.enabled" => cloud.enabled, default("false");
 
     /// The cloud of this machine: aws, azure, gce or k8s. By default it is recognised from the

@@ -47,7 +47,7 @@ settings! {
     /// Answer for a service only with its instances in this agent's zone, if enough are healthy.
     "dns_config.prefer_zone" => cloud.prefers_zone, default("false");
 
-    /// How many healthy instances this agent's zone needs. With fewer, all zones are used.
+    /// How many nodes with a passing instance this agent's zone needs. With fewer, all zones are used.
     "dns_config.prefer_zone_min" => cloud.preferred_min, default("2");
 
     /// Maximum number of records in a UDP response to a client without EDNS.

@@ -81,11 +81,14 @@ pub(in crate::http) async fn replace_cluster(
     let clients_follow = !request.params.has("hold-clients");
     let backup = request.params.value("backup").map(str::parse).transpose();
     let backup = backup.map_err(|why| Refusal::bad(format!("?backup {why}")))?;
-    if let Some(url) = context
-        .reader
-        .replace_from_backup(old, backup, clients_follow)
-        .await?
-    {
+    let is_forced = request.params.has("force");
+    let replacement = crate::api::backups::Replacement {
+        old,
+        backup,
+        clients_follow,
+        is_forced,
+    };
+    if let Some(url) = context.reader.replace_from_backup(replacement).await? {
         let restoring = serde_json::json!({"Success": true, "Backup": url});
         return Reply::json(&request.params, &restoring);
     }

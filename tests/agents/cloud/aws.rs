@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{WEB, warns, web_is};
 use crate::support::imds::Imds;
-use crate::support::{Agent, World, eventually, quorate};
+use crate::support::{Agent, World, eventually, quorate, throughout};
 
 pub(in crate::agents) const IN_AWS: &str = r#"-hcl=cloud { enabled = true provider = "aws" }"#;
 
@@ -113,4 +113,35 @@ async fn notice_drains_and_is_undone_beside_maintenance_and_a_final_one_ends_in_
         (server.members(3).await == ["n2"]).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+#[ignore = "waits for several readings of the notices, and for the time of a leave"]
+async fn last_instance_stays_in_dns_until_sigterm_unless_it_is_on_standby() {
+    let world = World::new();
+    let imds = Imds::start("i-2", "eu-west-1b").await.unwrap();
+    let server = &world.servers(1, &[])[0];
+    let join = format!("-retry-join={}", server.addr());
+    let mut client = world.agent_in(2, &[&join, IN_AWS, WEB], env(&imds));
+    web_is(server, &[&client]).await;
+    imds.set_target_state("Standby");
+    web_is(server, &[]).await;
+    let dismissed = client
+        .put("/v1/agent/check/deregister/_cloud_notice", "")
+        .await;
+    assert_eq!(dismissed.0, 200);
+    warns(&client, "cloud-notice", false).await;
+
+    imds.set_target_state("Terminated");
+    eventually("the catalog has the drain", || async {
+        let (_, critical) = server.get("/v1/health/state/critical").await;
+        critical.contains("goes down soon").then_some(())
+    })
+    .await;
+    throughout(Duration::from_secs(20), || async {
+        web_is(&client, &[&client]).await
+    })
+    .await;
+    client.signal("TERM").await;
+    assert_eq!(client.ended().await, Some(0));
 }

@@ -132,3 +132,30 @@ async fn vote_moves_to_a_new_zone_and_a_spare_replaces_a_dead_voter() {
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "waits for the warning of too few voters"]
+async fn stopped_voters_give_up_their_votes_down_to_bootstrap_expect() {
+    let world = World::new();
+    let flags = [
+        "-server",
+        "-bootstrap-expect=3",
+        STEADY,
+        r#"-hcl=autopilot { server_stabilization_time = "1s" }"#,
+        &format!("-retry-join={}", world.addr(1)),
+    ];
+    let mut servers = [1, 2, 3, 4, 5].map(|n| world.agent(n, &flags));
+    vote(&servers.each_ref()).await;
+    // Three of five would be a majority.
+    for server in &mut servers[2..] {
+        server.signal("TERM").await;
+        server.ended().await;
+    }
+    eventually("the other two take a write", || async {
+        (servers[0].try_put("/v1/kv/after", "x").await? == 200).then_some(())
+    })
+    .await;
+    warns(&servers[0], "dead-voters", true).await;
+    assert_eq!(servers[0].put("/v1/agent/force-leave/n5", "").await.0, 200);
+    warns(&servers[0], "few-voters", true).await;
+}

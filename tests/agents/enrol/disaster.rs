@@ -202,6 +202,10 @@ async fn cluster_returns_within_a_minute_after_all_servers_are_terminated() {
     region.lose_servers("terminated").await;
     region.launch([4, 5, 6]).await;
     region.returns_within(Duration::from_mins(1)).await;
+    // A restored copy must not give away the token from which the backups' key comes.
+    let list = format!("/v1/acl/tokens?token={}", region.token);
+    let (_, tokens) = region.servers[0].get(&list).await;
+    assert!(tokens.contains(APPLICATION) && !tokens.contains(&region.token));
 }
 
 #[tokio::test]
@@ -228,11 +232,26 @@ async fn group_of_new_servers_that_is_lost_too_does_not_block_the_next() {
 #[ignore = "waits for longer than a restore would take"]
 async fn nothing_is_restored_while_the_old_machines_are_stopped_or_cut_off() {
     let mut region = Region::start().await;
+    let own = format!("/v1/agent/why?token={}", region.token);
+    let why = region.servers[0].get(&own).await.1;
+    let old: String = why
+        .split_once("in cluster ")
+        .unwrap()
+        .1
+        .chars()
+        .take(36)
+        .collect();
     region.lose_servers("stopped").await;
     // To the new servers, a machine that is cut off runs and does not answer.
     "running".clone_into(&mut region.instances[0].state);
     region.launch([4, 5, 6]).await;
     region.waits("these machines still exist").await;
+    let replace = format!(
+        "/v1/operator/raft/replace-cluster?id={old}&token={}",
+        region.token
+    );
+    let (_, refusal) = region.servers[0].put(&replace, "").await;
+    assert!(refusal.contains("Add -force only if"), "{refusal}");
     says(&region.clients[0], "no-leader", "are in no cluster yet").await;
 }
 

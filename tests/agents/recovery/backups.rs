@@ -187,7 +187,7 @@ async fn leader_keeps_its_newest_backups_and_uploads_only_a_changed_state() {
 
     // The leader notices that the newest has been damaged, and stores the same state again.
     std::fs::write(file(&last), "damaged").unwrap();
-    server.logged("the newest backup is damaged").await;
+    server.logged("the newest backup cannot be used").await;
     eventually("there is another", || async {
         site.run(1, "snapshot inspect KEY URL")
             .await
@@ -594,5 +594,63 @@ async fn destinations_of_consuls_snapshot_agent_each_get_backups() {
             .await
             .1
             .contains("a-consul-token")
+    );
+}
+
+#[tokio::test]
+async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting_for_its_time() {
+    let site = Site::new();
+    let hourly = r#"-hcl=backup { interval = "1h" }"#;
+    let mut old = site.server_with(1, &[RESTORES, "-bootstrap-expect=1", hourly]);
+    verified(&old, "", 0).await;
+    // With this second backup, the cluster has all that it retains, and is no longer young.
+    back_up(&old, "k", "first").await;
+    old.write("k", "undone").await;
+    site.succeeds(1, "snapshot restore KEY URL").await;
+    let restored = old.header("/v1/kv/?keys", "x-consul-index").await;
+    verified(&old, "", restored.parse().unwrap()).await;
+
+    old.write("k", "last").await;
+    let id = old.cluster_id().await;
+    old.signal("TERM").await;
+    old.ended().await;
+    let new = site.server(2);
+    explains(&new, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    assert_eq!(first_answer(&new, "k").await, "last");
+    explains(&new, &["backup-restored", "restored the backup of 20"]).await;
+}
+
+#[tokio::test]
+async fn store_whose_backups_have_expired_is_not_empty() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    for backup in site.list().await {
+        std::fs::remove_file(file(&backup)).unwrap();
+    }
+    let new = site.server(2);
+    explains(&new, &["founding-blocked", "has no backup of it"]).await;
+    site.succeeds(2, &format!("operator raft replace-cluster {id}"))
+        .await;
+    explains(&new, &["\"ready\""]).await;
+}
+
+#[tokio::test]
+async fn restore_asks_which_backup_after_a_cluster_was_replaced_by_hand() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    let empty = site.server_with(2, &["-bootstrap-expect=1"]);
+    verified(&empty, "", 0).await;
+    site.succeeds(2, &format!("operator raft replace-cluster {id}"))
+        .await;
+    eventually("the store has the succession", || async {
+        let listed = site.succeeds(2, "snapshot list URL").await;
+        listed.contains("replaced").then_some(())
+    })
+    .await;
+    let refused = site.run(2, "snapshot restore KEY URL").await;
+    assert!(
+        refused.code == Some(1) && refused.stderr.contains(&id),
+        "{refused:?}"
     );
 }

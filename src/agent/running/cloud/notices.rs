@@ -115,6 +115,9 @@ impl Notices<'_> {
             if shown != current {
                 shown = current;
                 self.show(notice.as_ref(), now);
+                if stage > Stage::Serve {
+                    parts.backups.request();
+                }
             }
             if stage > Stage::Serve && now >= compare_at {
                 compare_at = now + COMPARE_EVERY.at(parts.peers.fleet());

@@ -8,18 +8,20 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::advice::{doubt, unreadable, unusable};
 use super::lost::Witness;
 use super::partners::{left_out, missed_backup, partners, stand_aside};
 use crate::agent::running::Parts;
 use crate::agent::server::backups::Stores;
 use crate::agent::server::bootstrap::{Gate, Plan};
 use crate::api::backups::Finding;
-use crate::backup::{History, Name, Server, unaccounted};
+use crate::backup::Name;
+use crate::backup::decide::{Observed, Own, Stage};
 use crate::bootstrap::Predecessors;
 use crate::bucket::{Bucket, BucketError};
 use crate::gossip::members::alive_servers;
 use crate::host::lock;
-use crate::types::{ClusterId, RaftId, chain, short_list};
+use crate::types::{ClusterId, RaftId, chain};
 use crate::why::{Warning, WarningCode};
 
 /// The pause between two rounds. Each reads the store.
@@ -39,10 +41,10 @@ pub(super) struct Blank<'a> {
 }
 
 impl<'a> Blank<'a> {
-    pub(super) const fn new(stores: &'a Stores, witness: Witness<'a>) -> Self {
+    pub(super) const fn new(witness: Witness<'a>) -> Self {
         Self {
             parts: witness.parts,
-            stores,
+            stores: witness.stores,
             witness,
             verdict: None,
         }
@@ -91,26 +93,23 @@ impl<'a> Blank<'a> {
     /// Returns the open gate, or why it stays closed.
     async fn examine(&mut self, blank: &BTreeSet<RaftId>) -> Result<Gate, Warning> {
         let bucket = self.stores.first().await.map_err(unreadable)?;
-        let history = bucket.history().await.map_err(unreadable)?;
-        let is_exclusive = bucket.refuses_second_create().await.map_err(unreadable)?;
-        let replaced = self.parts.membership.predecessors();
-        if !history.latest().is_empty() {
-            self.parts.backups.note_backup();
-        }
-        let Some(old) = choose(&history, &replaced, &bucket)? else {
+        let advanced = self
+            .witness
+            .advance(&bucket, Own::Blank(blank.clone()))
+            .await;
+        let (
+            stage,
+            Observed {
+                history,
+                is_exclusive,
+                ..
+            },
+        ) = advanced.map_err(|wait| wait.for_blank(&bucket.location))?;
+        let Stage::Ready { old, agreeing } = stage else {
             return missed_backup(self.parts).await.map_or(Ok(Gate::Open), Err);
         };
-        check_unreleased(&replaced, old)?;
+        check_unreleased(&self.parts.membership.predecessors(), old)?;
         let partners = partners(self.parts).await?;
-        let mut agreeing = Vec::new();
-        if !replaced.contains(old) {
-            let listed = bucket.servers(old).await.map_err(|it| doubt(old, &it))?;
-            let servers = unaccounted(listed, history.origin(old), blank);
-            let gone;
-            [gone, agreeing] =
-                servers.ok_or_else(|| doubt(old, &"its servers are not recorded"))?;
-            self.confirm(old, gone, is_exclusive).await?;
-        }
         let backup = bucket.source(&history, old).await.map_err(unreadable)?;
         let backup = backup.ok_or_else(|| doubt(old, &"it has no backup"))?;
         self.verify(&bucket, backup)
@@ -136,37 +135,6 @@ impl<'a> Blank<'a> {
         })))
     }
 
-    async fn confirm(
-        &mut self,
-        old: ClusterId,
-        servers: Vec<Server>,
-        is_exclusive: bool,
-    ) -> Result<(), Warning> {
-        if servers.is_empty() {
-            return Ok(());
-        } else if !is_exclusive {
-            let why = "the store ignores the condition of a create, so it cannot keep two groups \
-                       of servers from restoring";
-            return Err(doubt(old, &why));
-        }
-        match self.witness.time_left(old, servers).await {
-            Ok(Duration::ZERO) => Ok(()),
-            Ok(left) => Err(Warning::new(
-                format!("the cloud reports all servers of cluster {old} as gone; confirming that"),
-                if left > PAUSE * 2 {
-                    format!(
-                        "The cloud no longer lists them, which it can also say of new machines. The \
-                         restore begins within five minutes, or at once after {}.",
-                        command(old)
-                    )
-                } else {
-                    "Nothing is needed: the restore begins within seconds.".to_owned()
-                },
-            )),
-            Err(why) => Err(doubt(old, &why)),
-        }
-    }
-
     async fn verify(&mut self, bucket: &Bucket, backup: Name) -> Verdict {
         let known = self.verdict.take();
         let known = known.filter(|it| it.0 == backup && it.2.elapsed() < VERDICT_TTL);
@@ -180,29 +148,6 @@ impl<'a> Blank<'a> {
         self.verdict = Some((backup, verdict.clone(), at));
         verdict
     }
-}
-
-/// The cluster to replace; `None` if there is no backup.
-fn choose(
-    history: &History,
-    replaced: &Predecessors,
-    bucket: &Bucket,
-) -> Result<Option<ClusterId>, Warning> {
-    let mut latest = history.latest();
-    if latest.iter().any(|it| replaced.contains(*it)) {
-        latest.retain(|it| replaced.contains(*it));
-    }
-    if latest.len() <= 1 {
-        return Ok(latest.pop_first());
-    }
-    let (place, all) = (&bucket.location, short_list(latest));
-    Err(Warning::new(
-        format!("{place} has backups of several clusters, and none has replaced the others: {all}"),
-        format!(
-            "Compare them with `quorate snapshot list '{place}'`. Once the servers of the right one \
-             are gone for good, run `quorate operator raft replace-cluster ID` here."
-        ),
-    ))
 }
 
 /// Fails if an operator has let the clients of `old` in without a restore. A server that does not
@@ -229,55 +174,4 @@ fn slow(parts: &Parts) -> Warning {
         "A large backup takes a while to verify. Otherwise check that this server reaches the store \
          and the cloud's API; it keeps trying.",
     )
-}
-
-fn command(old: ClusterId) -> String {
-    format!("`quorate operator raft replace-cluster {old}`")
-}
-
-fn doubt(old: ClusterId, why: &dyn std::fmt::Display) -> Warning {
-    Warning::new(
-        format!(
-            "the backup of cluster {old} is restored only once its servers are gone, and {why}"
-        ),
-        format!(
-            "If they can come back, start or reconnect them. If they are gone for good, run {} \
-             here; should they still run, there would then be two clusters. If the store or the \
-             cloud's API is at fault, it is enough to repair that.",
-            command(old)
-        ),
-    )
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
-fn unreadable(error: BucketError) -> Warning {
-    let advice = if matches!(error, BucketError::Damaged(_)) {
-        "Put back an earlier version of that record. If there is none, delete it, but only once \
-         you are sure that no other cluster of this datacenter runs or can come back."
-    } else {
-        "Repair the store, backup.url or this server's rights there; it keeps trying. To start \
-         without data, turn off backup.restore_at_bootstrap on all new servers."
-    };
-    let line = format!("it is unknown whether there is a backup to restore: {error}");
-    Warning::new(line, advice)
-}
-
-/// The warning for a backup of `old` that cannot be read.
-pub(super) fn unusable(error: &BucketError, old: ClusterId) -> Warning {
-    let older = format!(
-        "To restore an older backup, choose one with `quorate snapshot list`, and run `quorate \
-         operator raft replace-cluster -backup=URL {old}` here."
-    );
-    let advice = match error {
-        BucketError::Store(_) => {
-            "Repair the store or this server's rights there; it keeps trying.".into()
-        }
-        BucketError::Damaged(_) => older,
-        BucketError::OtherKey(_) => {
-            format!(
-                "Give the servers that cluster's current secret file, or its backup.key. {older}"
-            )
-        }
-    };
-    Warning::new(format!("the backup cannot be restored: {error}"), advice)
 }

@@ -1,4 +1,4 @@
-//! Decides whether the cluster that a backup belongs to is lost, so that blank servers may replace it.
+//! Decides whether the cluster that a backup belongs to is lost, so that new servers may replace it.
 //!
 //! Silence proves nothing. The cloud has to report every listed server as gone, twice. The list may be
 //! out of date, so neither gossip nor the join sources may know of another server.
@@ -6,23 +6,24 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_providers::{Fate, Host, Instance, MachineId, OwnCloud, Query};
+use quorate_providers::{Fate, Host, Instance, MachineId, OwnCloud};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
+use crate::agent::server::backups::Stores;
 use crate::backup::Server;
 use crate::cloud::{CONFIRMATION, ROUND_PAUSE, Report};
 use crate::gossip::members::alive;
+use crate::host::lock;
 use crate::types::{ClusterId, MemberStatus, chain, short_list};
 
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {
     pub(super) parts: &'a Parts,
-    io: quorate_providers::Io,
-    queries: Vec<Query>,
+    pub(super) stores: &'a Stores,
     evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
     gone: Option<(Vec<Server>, Instant)>,
@@ -33,8 +34,7 @@ pub(super) struct Witness<'a> {
 impl<'a> Witness<'a> {
     pub(super) fn new(
         parts: &'a Parts,
-        io: quorate_providers::Io,
-        queries: Vec<Query>,
+        stores: &'a Stores,
         evidence: watch::Receiver<Evidence>,
     ) -> Self {
         // A blank server restarts itself when it records a predecessor, which may follow a call.
@@ -45,28 +45,37 @@ impl<'a> Witness<'a> {
         }
         Self {
             parts,
-            io,
-            queries,
+            stores,
             evidence,
             gone: None,
             next_call,
         }
     }
 
-    /// Returns how much longer the cloud has to say that all `servers` of `old` are gone.
+    /// Returns how much longer the cloud has to say that all `servers` of `old` are gone. `listed`
+    /// also has those that are accounted for.
     ///
     /// # Errors
     /// Says why the cluster may still exist.
     pub(super) async fn time_left(
         &mut self,
         old: ClusterId,
-        servers: Vec<Server>,
+        servers: &[Server],
+        listed: &[Server],
     ) -> Result<Duration, String> {
         sleep_until(self.next_call).await;
-        let before = self.gone.take().filter(|it| it.0 == servers);
+        let before = self
+            .gone
+            .take()
+            .filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
         let (asked_at, known) = (Instant::now(), self.parts.gossip.servers());
         let unlisted = known.iter().filter(|it| {
-            let is_listed = |id| servers.iter().any(|it| it.raft_id == id);
+            let is_listed = |id| {
+                servers
+                    .iter()
+                    .chain(listed)
+                    .any(|server| server.raft_id == id)
+            };
             it.says.cluster == Some(old)
                 && it.status == MemberStatus::Failed
                 && it.says.server().is_some_and(|it| !is_listed(it.raft_id))
@@ -77,11 +86,17 @@ impl<'a> Witness<'a> {
                 "its clients know servers that its list lacks: {unlisted}"
             ));
         }
-        let lag = Box::pin(self.ask_cloud(&servers)).await?;
+        let lag = Box::pin(self.ask_cloud(servers)).await?;
         Box::pin(self.find_others()).await?;
         let since = before.map_or(asked_at, |it| it.1);
-        self.gone = Some((servers, since));
+        self.gone = Some((servers.to_vec(), since));
         Ok(lag.max(CONFIRMATION).saturating_sub(asked_at - since))
+    }
+
+    /// Asks the cloud only so that `replace-cluster` can refuse while the machines exist.
+    pub(super) async fn look_for_machines(&mut self, servers: &[Server]) {
+        sleep_until(self.next_call).await;
+        drop(Box::pin(self.ask_cloud(servers)).await);
     }
 
     /// Fails unless all are gone. Returns for how long the cloud may say that of one that exists.
@@ -91,7 +106,12 @@ impl<'a> Witness<'a> {
             return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
         }
         let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
-        let cloud = OwnCloud::find(&self.io, config.provider.as_deref(), &self.queries).await;
+        let cloud = OwnCloud::find(
+            &self.stores.io,
+            config.provider.as_deref(),
+            &self.stores.queries,
+        )
+        .await;
         let (cloud, own) = (cloud.map_err(unasked)?, self.parts.machine.id());
         if own.id.is_empty() {
             return Err("this server has not learnt its own machine yet".to_owned());
@@ -126,6 +146,7 @@ impl<'a> Witness<'a> {
                 }
             }
         }
+        lock(&self.parts.backups.existing_machines).clone_from(&existing);
         if existing.is_empty() {
             return Ok(longest);
         }
@@ -137,8 +158,8 @@ impl<'a> Witness<'a> {
 
     /// Fails if a join source has a machine, even a stopped one, at which no agent has answered.
     async fn find_others(&self) -> Result<(), String> {
-        let (io, mut others) = (self.io.clone().with_stopped_machines(), Vec::new());
-        for query in &self.queries {
+        let (io, mut others) = (self.stores.io.clone().with_stopped_machines(), Vec::new());
+        for query in &self.stores.queries {
             let unread = |error: String| format!("retry_join cannot list all machines: {error}");
             let answer = quorate_providers::resolve(query, &io).await;
             let answer = answer.map_err(|it| unread(chain(&it)))?;

@@ -4,10 +4,14 @@
 //! An agent that drops a cluster restarts itself, so that no member list, cache or blocking query
 //! of that cluster remains. Its services are on disk.
 
+mod advice;
 mod blank;
 mod lost;
+pub(crate) mod moved_disk;
+mod observe;
 mod partners;
 pub(crate) mod restore;
+mod survivor;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -24,6 +28,7 @@ use super::Parts;
 use crate::agent::common::End;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{cluster_id, conflicts};
+use crate::api::backups::Replacement;
 use crate::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
 use crate::datadir::{DataDirError, Home};
 use crate::gossip::ConflictKind;
@@ -86,7 +91,12 @@ impl Parts {
         clients_follow: bool,
     ) -> Result<(), NodeError> {
         self.check_replacement(old)?;
-        let restoring = self.replace_from_backup(old, None, clients_follow);
+        let restoring = self.replace_from_backup(Replacement {
+            old,
+            backup: None,
+            clients_follow,
+            is_forced: false,
+        });
         if Box::pin(restoring).await?.is_some() {
             return Ok(());
         }

@@ -17,7 +17,7 @@ use crate::why::Warning;
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The views of the other servers that answer.
-async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
+pub(super) async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
     let members = parts.gossip.servers();
     let others = other_servers(&members, parts.gossip.own().node_id)
         .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)))

@@ -6,31 +6,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use quorate_providers::Query;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::blank::{Blank, check_unreleased, unusable};
+use super::advice::unusable;
+use super::blank::{Blank, check_unreleased};
 use super::lost::Witness;
 use super::partners::{found_by_others, missed_backup};
+use super::{moved_disk, survivor};
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::server::backups::Stores;
 use crate::agent::server::bootstrap::Gate;
-use crate::backup::{Choice, Name};
+use crate::api::backups::Replacement;
+use crate::backup::{Choice, Restored};
 use crate::bootstrap::Predecessors;
 use crate::bucket::BucketError;
 use crate::datadir::DataDirError;
-use crate::host::{chunked, propagate_panic};
+use crate::host::{chunked, lock, propagate_panic};
 use crate::http::{Archive, NodeError};
 use crate::protocol::cluster_version::cluster_version;
 use crate::protocol::upgrade;
 use crate::raft::{Raft, Status};
-use crate::state::{Applied, Command, RestoreStep, State};
+use crate::state::{Applied, Command, RestoreStep, SessionsOf, State};
 use crate::types::{ClusterId, chain, short_list};
 use crate::why::{Warning, WarningCode};
 
@@ -45,42 +47,47 @@ const HOLD_REFUSED: &str = "these servers restore the backup by themselves, and 
 /// As in a restore through the API.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// Runs until this server's cluster has its data. `queries` are those of `retry_join`.
+/// Runs until the agent stops.
 pub(crate) async fn run(
     parts: Arc<Parts>,
     gate: watch::Sender<Gate>,
-    queries: Vec<Query>,
     evidence: watch::Receiver<Evidence>,
 ) {
     let (Some(stores), Some(raft)) = (parts.restoring_stores(), &parts.raft) else {
         return parts.backups.set_successor(false);
     };
-    let witness = Witness::new(&parts, stores.io.clone(), queries, evidence.clone());
     let blank = async {
-        conflicts::sources_tried(evidence).await;
-        Blank::new(stores, witness).run(&gate).await;
+        survivor::record_hand_over(&parts, stores).await;
+        conflicts::sources_tried(evidence.clone()).await;
+        let witness = Witness::new(&parts, stores, evidence.clone());
+        Blank::new(witness).run(&gate).await;
     };
     let mut cluster = parts.membership.watch();
     let cluster = tokio::select! {
         biased;
         Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
-        () = blank => None,
+        () = Box::pin(blank) => None,
     };
-    if let Some(cluster) = cluster
-        && parts.backups.is_successor()
-        && Box::pin(holds_clients(&parts)).await
-    {
-        let successor = Successor {
-            parts: &parts,
-            stores,
-            raft,
-            cluster,
-        };
-        Box::pin(successor.run()).await;
-    }
-    parts.backups.set_successor(false);
-    parts.why.warnings.set(WarningCode::RestoreWaiting, None);
-    parts.services.look_again();
+    let Some(cluster) = cluster else { return };
+    let restore = async {
+        if parts.backups.is_successor() && holds_clients(&parts).await {
+            let successor = Successor {
+                parts: &parts,
+                stores,
+                raft,
+                cluster,
+            };
+            successor.run().await;
+        }
+        parts.backups.set_successor(false);
+        parts.why.warnings.set(WarningCode::RestoreWaiting, None);
+        parts.services.look_again();
+    };
+    tokio::join!(
+        Box::pin(restore),
+        Box::pin(moved_disk::run(&parts, stores, raft, cluster)),
+        Box::pin(survivor::run(&parts, stores, raft, cluster, evidence))
+    );
 }
 
 /// Whether the cluster that this server has just entered holds the clients of another. A server that
@@ -216,6 +223,15 @@ impl Successor<'_> {
             return Ok(());
         };
         let state = state.map_err(|error| BucketError::Damaged(format!("{url}: {error}")))?;
+        let mut sessions = state.sessions(&SessionsOf::All);
+        sessions.retain(|entry| entry.session.ttl.is_none());
+        let (header, ..) = bucket.header(&name).await?;
+        let restored = Restored {
+            backup_taken_ms: header.taken_ms,
+            restored_ms: self.parts.clock.now_ms(),
+            sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
+        };
+        bucket.set_restored(self.cluster, &restored).await?;
         let replicated = self.replicate(state).await;
         let is_leading = self.raft.status().is_leader() && self.raft.contact().leader.is_some();
         if replicated.is_err() && !is_leading {
@@ -299,10 +315,14 @@ impl Parts {
     /// it will restore; `None` if it will restore none, so that the command has its usual meaning.
     pub(crate) async fn replace_from_backup(
         &self,
-        old: ClusterId,
-        wanted: Option<Name>,
-        clients_follow: bool,
+        replacement: Replacement,
     ) -> Result<Option<String>, NodeError> {
+        let Replacement {
+            old,
+            backup: wanted,
+            clients_follow,
+            is_forced,
+        } = replacement;
         let (own, invalid) = (self.membership.cluster(), |text| {
             Err(NodeError::Invalid(text))
         });
@@ -340,6 +360,13 @@ impl Parts {
             return invalid(HOLD_REFUSED.to_owned());
         }
         check_unreleased(&self.membership.predecessors(), old).or_else(refuse)?;
+        let existing = short_list(lock(&self.backups.existing_machines).iter());
+        if !existing.is_empty() && !is_forced && !self.membership.predecessors().contains(old) {
+            return invalid(format!(
+                "the cloud still has machines of cluster {old}: {existing}. For a drill, use a copy of \
+                 the backups. Add -force only if they will never serve again, or there are two clusters"
+            ));
+        }
         let mut related = history.ancestors(last);
         related.insert(last);
         if wanted.is_some_and(|it| !related.contains(&it.cluster)) {

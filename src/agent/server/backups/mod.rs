@@ -2,8 +2,11 @@
 //! delays nothing else.
 
 mod follower;
+mod prune;
 mod schedule;
 pub(crate) mod servers;
+pub(crate) mod successions;
+pub(crate) mod upload;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,8 +15,8 @@ use futures_util::future::join_all;
 use quorate_providers::{Io, Query};
 use tokio::sync::watch;
 
-use crate::agent::membership::cluster_id::Membership;
 use crate::backup::Location;
+use crate::bootstrap::Predecessors;
 use crate::bucket::{Bucket, BucketError, Keys};
 use crate::config::{AgentConfig, BackupConfig, GossipKey};
 use crate::gossip::Gossip;
@@ -52,7 +55,12 @@ impl Stores {
         })
     }
 
-    async fn open(&self, location: &Location) -> Result<Bucket, BucketError> {
+    /// The provider strings without their secrets.
+    pub(crate) fn sources(&self) -> Vec<String> {
+        self.queries.iter().map(Query::to_string).collect()
+    }
+
+    pub(crate) async fn open(&self, location: &Location) -> Result<Bucket, BucketError> {
         let bucket = Bucket::open(location, &self.io, &self.queries).await?;
         Ok(bucket.below(&self.datacenter))
     }
@@ -72,7 +80,8 @@ pub(crate) struct Backups {
     pub(crate) status: Arc<BackupStatus>,
     pub(crate) raft: Raft,
     pub(crate) raft_view: watch::Receiver<RaftView>,
-    pub(crate) membership: Arc<Membership>,
+    pub(crate) cluster: watch::Receiver<Option<ClusterId>>,
+    pub(crate) predecessors: watch::Receiver<Predecessors>,
     pub(crate) gossip: Gossip,
     pub(crate) pool: Pool,
     pub(crate) clock: Arc<Clock>,
@@ -90,7 +99,8 @@ impl Backups {
         tokio::join!(
             schedules,
             servers::keep_stored(&self),
-            follower::watch_leader(&self)
+            follower::watch_leader(&self),
+            Box::pin(successions::show_restore(&self))
         );
     }
 
@@ -100,7 +110,7 @@ impl Backups {
 
     /// Waits until this server leads, and returns its cluster.
     async fn leading(&self) -> Option<ClusterId> {
-        let (mut view, mut cluster) = (self.raft_view.clone(), self.membership.watch());
+        let (mut view, mut cluster) = (self.raft_view.clone(), self.cluster.clone());
         let cluster = *cluster.wait_for(Option::is_some).await.ok()?;
         view.wait_for(|it| it.is_leader).await.ok()?;
         cluster

@@ -1,294 +1,222 @@
-//! Takes, verifies and prunes the backups of one destination.
+//! Decides when the leader takes a backup for one destination, and takes it.
 
-use std::collections::btree_map::{BTreeMap, Entry};
-use std::io;
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
-use tokio::time::sleep;
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
 
-use super::Backups;
+use super::prune::Pruner;
+use super::upload::Upload;
+use super::{Backups, successions};
 use crate::api::backups::Verified;
-use crate::backup::{Claim, History, Location, Name};
+use crate::backup::{Location, Name};
 use crate::bucket::{Bucket, BucketError};
-use crate::host::{Hashed, propagate_panic};
-use crate::http::Archive;
 use crate::raft::Freshness;
-use crate::state::State;
-use crate::types::{ClusterId, short_list};
-use crate::why::{Warning, WarningCode};
+use crate::types::ClusterId;
+use crate::why::WarningCode;
 
 /// The pause after a failure. It doubles, up to the interval.
 const RETRY_MIN: Duration = Duration::from_secs(2);
 const RETRY_MAX: Duration = Duration::from_mins(1);
+/// How often the leader looks whether a backup is needed before its time.
+const TICK: Duration = Duration::from_millis(500);
+/// An unchanged state is stored again after this time, because a bucket's rules may expire objects.
+const RENEWAL: Duration = Duration::from_hours(24);
+/// A cluster is young while it has fewer backups than this, and than it may keep.
+const YOUNG_BELOW: usize = 10;
+/// The least time between two backups of a young cluster.
+const YOUNG_PAUSE: Duration = Duration::from_secs(5);
 
-/// One round at one destination.
-struct Round<'a> {
+/// One destination on one server.
+struct Schedule<'a> {
     backups: &'a Backups,
+    /// The position among the destinations.
     at: usize,
-    cluster: ClusterId,
-    bucket: Bucket,
-    history: History,
-    known: &'a mut Known,
+    location: &'a Location,
+    pruner: Pruner,
+    /// The index up to which the verified backup has the state.
+    saved_index: u64,
+    /// How many requests for a backup have been met.
+    met_requests: u64,
+    is_young: bool,
 }
 
-/// What a server remembers about the backups that the store lists.
-#[derive(Default)]
-struct Known {
-    /// The uploads that were not verified.
-    unverified: Vec<Name>,
-    /// For each backup whose header it has read, whether it lacks the key.
-    has_other_key: BTreeMap<Name, bool>,
+/// A backup that was just read back.
+struct Saved {
+    name: Name,
+    bytes: u64,
+    /// How long ago it was taken, if the state has changed since.
+    age: Option<Duration>,
 }
 
 /// Runs until the agent stops. A backup that has begun goes on if the leader changes.
 pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
-    let (mut view, interval) = (backups.raft_view.clone(), backups.stores.config.interval);
-    let mut predecessors = backups.membership.watch_predecessors();
-    let mut known = Known::default();
-    while let Some(cluster) = backups.leading().await {
-        let (mut is_early, mut retry) = (true, RETRY_MIN);
-        while backups.is_leader() {
-            // The empty state of a successor that waits for its restore must not become the newest.
-            let mut pause = interval;
-            if predecessors.borrow_and_update().held().is_none() {
-                let done = round(backups, (at, location), cluster, is_early, &mut known);
-                let done = Box::pin(done).await;
-                backups.note(Some(at), done.as_ref().err());
-                is_early = done.is_err();
-                (pause, retry) = match done {
-                    Ok(age) => (interval.saturating_sub(age), RETRY_MIN),
-                    Err(_) => (retry.min(interval), RETRY_MAX.min(retry * 2)),
-                };
-            }
-            tokio::select! {
-                () = sleep(pause) => {}
-                Ok(()) = predecessors.changed() => {}
-                _ = view.wait_for(|it| !it.is_leader) => break,
-            }
-        }
-        backups.note(Some(at), None);
-        backups.status.set_verified(at, None);
-        for code in [
-            WarningCode::ClusterReplaced,
-            WarningCode::RestoreNeedsOperator,
-        ] {
-            backups.warnings.set(code, None);
-        }
-    }
-}
-
-/// Returns the age of the verified backup.
-async fn round(
-    backups: &Backups,
-    (at, location): (usize, &Location),
-    cluster: ClusterId,
-    is_early: bool,
-    known: &mut Known,
-) -> Result<Duration, BucketError> {
-    let bucket = backups.stores.open(location).await?;
-    // The list comes before the state, so that no listed backup is newer than that.
-    let history = bucket.history().await?;
-    known.unverified.retain(|it| history.backups.contains(it));
-    let mut round = Round {
+    let mut schedule = Schedule {
         backups,
         at,
-        cluster,
-        bucket,
-        history,
-        known,
+        location,
+        pruner: Pruner::default(),
+        saved_index: 0,
+        met_requests: 0,
+        is_young: false,
     };
-    let (name, age) = round.back_up(is_early).await?;
-    if at == 0 {
-        round.record_succession().await?;
+    while let Some(cluster) = backups.leading().await {
+        schedule.lead(cluster).await;
+        backups.note(Some(at), None);
+        backups.status.set_verified(at, None);
+        schedule.pruner.warn(&backups.warnings, None);
+        backups.warnings.set(WarningCode::ClusterReplaced, None);
+        backups
+            .warnings
+            .set(WarningCode::RestoreNeedsOperator, None);
     }
-    // They go first, because they must not count among the backups that are kept.
-    for upload in &round.known.unverified {
-        round.bucket.delete(*upload).await?;
-        round.history.backups.retain(|it| it != upload);
-    }
-    let retain = backups.stores.config.retain;
-    if !round.history.expired(name, retain).is_empty() {
-        round.leave_out_other_keys().await?;
-    }
-    for expired in round.history.expired(name, retain) {
-        round.bucket.delete(expired).await?;
-        round.known.has_other_key.remove(&expired);
-    }
-    Ok(age)
 }
 
-impl Round<'_> {
-    /// Returns a backup that was just read back, and its age.
-    async fn back_up(&mut self, is_early: bool) -> Result<(Name, Duration), BucketError> {
-        let Backups { raft, stores, .. } = self.backups;
+impl Schedule<'_> {
+    async fn lead(&mut self, cluster: ClusterId) {
+        let backups = self.backups;
+        let interval = backups.stores.config.interval;
+        let mut view = backups.raft_view.clone();
+        let mut predecessors = backups.predecessors.clone();
+        let mut is_due = false;
+        let mut retry = RETRY_MIN;
+        while backups.is_leader() {
+            // The empty state of a successor that waits for its restore must not become the newest.
+            if predecessors.borrow_and_update().held().is_some() || backups.status.may_be_replaced()
+            {
+                sleep(TICK).await;
+                continue;
+            }
+            let done = Box::pin(self.round(cluster, is_due)).await;
+            backups.note(Some(self.at), done.as_ref().err());
+            is_due = done.is_ok();
+            let pause;
+            (pause, retry) = match done {
+                Ok(age) => (interval.saturating_sub(age), RETRY_MIN),
+                Err(_) => (retry.min(interval), RETRY_MAX.min(retry * 2)),
+            };
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = self.needed_early(), if is_due => {}
+                Ok(()) = predecessors.changed() => {}
+                _ = view.wait_for(|view| !view.is_leader) => break,
+            }
+        }
+    }
+
+    /// Returns after a restore, after a notice for this machine, and after a young cluster's writes.
+    async fn needed_early(&self) {
+        let began = Instant::now();
+        loop {
+            sleep(TICK).await;
+            let state = self.backups.raft.shared_state();
+            let has_writes = state.keys_and_acls_index() > self.saved_index;
+            if state.restore_index() > self.saved_index
+                || self.backups.status.requests() > self.met_requests
+                || self.is_young && has_writes && began.elapsed() >= YOUNG_PAUSE
+            {
+                return;
+            }
+        }
+    }
+
+    /// Returns the age of the verified backup.
+    async fn round(&mut self, cluster: ClusterId, is_due: bool) -> Result<Duration, BucketError> {
+        let Backups {
+            raft,
+            stores,
+            status,
+            clock,
+            warnings,
+            ..
+        } = self.backups;
+        let bucket = stores.open(self.location).await?;
+        // The list comes before the state, so that no listed backup is newer than that.
+        let mut history = bucket.backups().await?;
+        let requests = status.requests();
         let confirmed = raft.read_barrier(Freshness::Quorum).await;
         confirmed.map_err(|error| BucketError::Store(format!("cannot read the state: {error}")))?;
-        let (state, term, now_ms) = (
+        let upload = Upload::new(
             raft.state(),
             raft.status().term,
-            self.backups.clock.now_ms(),
-        );
-        let fingerprint = stores.keys.fingerprint(&digest(state.clone()).await?);
-        if let Some(newest) = self.history.newest(self.cluster) {
-            match self.keep(newest, &fingerprint, is_early).await {
-                Ok(Some(age)) => {
-                    self.known.unverified.retain(|it| *it != newest);
-                    return Ok((newest, age));
-                }
-                Ok(None) => {}
-                Err(BucketError::OtherKey(url)) => {
-                    warn!(target: "agent.backup", url, "the newest backup has another key; taking another");
-                }
-                Err(BucketError::Damaged(error)) => {
-                    warn!(target: "agent.backup", error, "the newest backup is damaged; taking another");
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        let name = (self.history).next_name(self.cluster, state.last_index(), rand::random());
-        let pack = move |to: &mut dyn io::Write| Archive::pack(&state, term, now_ms, to);
-        let (what, progress) = ((name, now_ms, fingerprint), &mut |_, _| {});
-        self.known.unverified.push(name);
-        let bytes = self
-            .bucket
-            .store(what, &stores.keys, pack, progress)
-            .await?;
-        self.known.unverified.pop();
-        self.history.backups.push(name);
-        let url = self.report(name, bytes, Duration::ZERO);
-        info!(target: "agent.backup", url, bytes, "saved and verified a backup");
-        Ok((name, Duration::ZERO))
-    }
+            clock.now_ms(),
+            &stores.keys,
+        )
+        .await?;
 
-    /// Verifies the newest backup and returns its age, unless a new one is needed. A new leader and
-    /// a retry are early, and keep one that is not due yet. Otherwise a series of elections or of
-    /// failures would push the older ones out.
-    async fn keep(
-        &self,
-        newest: Name,
-        fingerprint: &str,
-        is_early: bool,
-    ) -> Result<Option<Duration>, BucketError> {
-        let (stores, now_ms) = (&self.backups.stores, self.backups.clock.now_ms());
-        let (header, ..) = self.bucket.header(&newest.to_string()).await?;
-        let age = now_ms
-            .checked_sub(header.taken_ms)
-            .map(Duration::from_millis);
-        let age = age.filter(|it| is_early && *it < stores.config.interval);
-        let is_same = header.fingerprint == fingerprint;
-        let Some(age) = is_same.then_some(Duration::ZERO).or(age) else {
-            return Ok(None);
+        let kept = self
+            .keep(&bucket, history.newest(cluster), &upload, is_due)
+            .await;
+        let kept = kept.unwrap_or_else(|error| {
+            warn!(target: "agent.backup", %error, "the newest backup cannot be used; taking another");
+            None
+        });
+        let Saved { name, bytes, age } = if let Some(kept) = kept {
+            kept
+        } else {
+            let name = history.next_name(cluster, upload.index(), rand::random());
+            self.pruner.unverified.push(name);
+            let bytes = upload.store(&bucket, name).await?;
+            history.backups.push(name);
+            Saved {
+                name,
+                bytes,
+                age: None,
+            }
         };
-        let bytes = self.bucket.verify(newest, &stores.keys).await?;
-        self.report(newest, bytes, age);
-        Ok(Some(age))
-    }
-
-    /// Backups with another key are neither pruned nor counted among those that are kept, because
-    /// either key may be the wrong one.
-    async fn leave_out_other_keys(&mut self) -> Result<(), BucketError> {
-        let (keys, known) = (&self.backups.stores.keys, &mut self.known.has_other_key);
-        let own = self.history.backups.iter();
-        for name in own.filter(|it| it.cluster == self.cluster) {
-            if let Entry::Vacant(unread) = known.entry(*name) {
-                match self.bucket.check_start(&name.to_string(), keys).await {
-                    Err(error @ BucketError::Store(_)) => return Err(error),
-                    read => unread.insert(matches!(read, Err(BucketError::OtherKey(_)))),
-                };
-            }
+        if age.is_some() {
+            self.saved_index = name.index;
+        } else {
+            self.saved_index = upload.index();
+            self.met_requests = requests;
         }
-        (self.history.backups).retain(|it| known.get(it) != Some(&true));
-        Ok(())
-    }
-
-    /// Shows a verified backup to the operator, and returns its URL.
-    fn report(&self, name: Name, bytes: u64, age: Duration) -> String {
-        let url = self.bucket.location.below(&name.to_string()).to_string();
+        let age = age.unwrap_or_default();
         let verified = Verified {
-            url: url.clone(),
+            url: bucket.location.below(&name.to_string()).to_string(),
             bytes,
             age_seconds: age.as_secs(),
         };
-        self.backups
-            .status
-            .set_verified(self.at, Some((name, verified)));
-        url
+        status.set_verified(self.at, Some((name, verified)));
+        let count = history
+            .backups
+            .iter()
+            .filter(|name| name.cluster == cluster)
+            .count();
+        let retain = stores.config.retain;
+        self.is_young = count < YOUNG_BELOW && (retain == 0 || count < retain);
+
+        if self.at == 0 {
+            successions::review(self.backups, &bucket, cluster).await;
+        }
+        let pruned = self.pruner.prune(&bucket, history, name, stores).await;
+        self.pruner.warn(warnings, pruned.err());
+        Ok(age)
     }
 
-    /// Records the successions that an operator has made by hand, now that this cluster has a
-    /// backup. Then warns of what would keep new servers from restoring it.
-    async fn record_succession(&mut self) -> Result<(), BucketError> {
-        let (own, place) = (self.cluster, &self.bucket.location);
-        let replaced = self.backups.membership.predecessors();
-        let mut others = Vec::new();
-        for other in self.history.latest().into_iter().filter(|it| *it != own) {
-            let claim = Claim {
-                successor: own,
-                servers: Vec::new(),
-                restores: None,
-                index: 0,
-            };
-            if !replaced.contains(other) || self.bucket.claim(other, &claim).await? != own {
-                others.push(other);
-            }
+    /// Verifies the newest backup, unless a new one is needed. A new leader and a retry keep one that
+    /// is not due yet. Otherwise a series of elections or of failures would push the older ones out.
+    async fn keep(
+        &self,
+        bucket: &Bucket,
+        newest: Option<Name>,
+        upload: &Upload<'_>,
+        is_due: bool,
+    ) -> Result<Option<Saved>, BucketError> {
+        let Some(name) = newest else { return Ok(None) };
+        let stores = &self.backups.stores;
+        let (header, ..) = bucket.header(&name.to_string()).await?;
+        let age = upload
+            .now_ms
+            .checked_sub(header.taken_ms)
+            .map(Duration::from_millis);
+        let is_current =
+            header.fingerprint == upload.fingerprint && age.is_none_or(|age| age < RENEWAL);
+        let can_wait = !is_due && age.is_some_and(|age| age < stores.config.interval);
+        if !is_current && !can_wait {
+            return Ok(None);
         }
-        let successor = self.history.claims.get(&own).map(|it| it.successor);
-        let warning = successor.map(|successor| {
-            Warning::new(
-                format!("{place} records that cluster {successor} has replaced this cluster"),
-                format!(
-                    "Both may be serving. Stop the servers of one. To go on with this cluster, run \
-                     `quorate operator raft replace-cluster {successor}` here, and delete \
-                     {own}/successor.json there."
-                ),
-            )
-        });
-        let warnings = &self.backups.warnings;
-        warnings.set(WarningCode::ClusterReplaced, warning);
-        if self.backups.stores.config.restores && successor.is_none() {
-            let warning = self.obstacle(&others).await?;
-            warnings.set(WarningCode::RestoreNeedsOperator, warning);
-        }
-        Ok(())
+        let bytes = bucket.verify(name, &stores.keys).await?;
+        let age = age.filter(|_| !is_current);
+        Ok(Some(Saved { name, bytes, age }))
     }
-
-    async fn obstacle(&self, others: &[ClusterId]) -> Result<Option<Warning>, BucketError> {
-        let (place, effect) = (
-            &self.bucket.location,
-            "new servers would wait for an operator",
-        );
-        if let Some(first) = others.first() {
-            let others = short_list(others);
-            return Ok(Some(Warning::new(
-                format!("{place} also has backups of cluster {others}, so {effect}"),
-                format!(
-                    "If that cluster still runs, give it another backup.url, and move its folder there. \
-                     If it is gone for good, run `quorate operator raft replace-cluster {first}` here. \
-                     If this cluster should have its data, first find its last backup with `quorate \
-                     snapshot list`, and give that URL to `quorate snapshot restore`."
-                ),
-            )));
-        }
-        let is_safe = self.bucket.refuses_second_create().await?;
-        Ok((!is_safe).then(|| {
-            Warning::new(
-                format!("{place} ignores the condition of a create, so {effect}"),
-                "The backups are not affected. For a restore without an operator, use a store that \
-                 supports If-None-Match.",
-            )
-        }))
-    }
-}
-
-/// The digest of all that a backup should not lose.
-async fn digest(state: State) -> Result<Vec<u8>, BucketError> {
-    let hashing = spawn_blocking(move || {
-        let mut hashed = io::BufWriter::new(Hashed::new(io::sink()));
-        state.without_passing_data().export(&mut hashed)?;
-        io::Result::Ok(hashed.into_inner()?.finish().as_ref().to_vec())
-    });
-    let digest = propagate_panic(hashing.await).and_then(Result::ok);
-    digest.ok_or_else(|| BucketError::Store("cannot read the state".to_owned()))
 }

@@ -81,12 +81,20 @@ async fn store(
     let peers = peers.map(|it| (it.id, it.peer.name, it.peer.rpc_addr));
     let own = lock(&backups.status.machine).clone();
     let mut servers = describe(peers.collect(), own, (&backups.gossip, &backups.pool)).await;
-    let (known, read_at) = match stored.take().filter(|it| it.1.elapsed() < READ_INTERVAL) {
-        Some(fresh) => fresh,
-        None => match backups.stores.first().await?.servers(cluster).await {
+    let fresh = stored
+        .take()
+        .filter(|(_, read_at)| read_at.elapsed() < READ_INTERVAL);
+    let (known, read_at) = if let Some(fresh) = fresh {
+        fresh
+    } else {
+        let bucket = backups.stores.first().await?;
+        bucket
+            .set_sources(cluster, &backups.stores.sources())
+            .await?;
+        match bucket.servers(cluster).await {
             Err(BucketError::Damaged(_)) => (Vec::new(), Instant::now()),
             read => (read?.unwrap_or_default(), Instant::now()),
-        },
+        }
     };
     for server in servers.iter_mut().filter(|it| it.machine.is_none()) {
         let before = known.iter().find(|it| it.raft_id == server.raft_id);

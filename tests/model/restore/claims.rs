@@ -1,17 +1,11 @@
-//! The restore at bootstrap, over every order of events: a cluster takes backups and replaces a
-//! server, machines are terminated, and groups of new servers try to succeed it. Claims arrive late,
-//! and proposals fail at any step.
-//!
-//! What the bucket's content means is decided by the product's code. The order of the steps is that of
-//! `agent/running/succession` and `agent/server/bootstrap/gate.rs`.
-
-#[expect(dead_code, reason = "the model does not prune or choose")]
-#[path = "../../src/backup/history.rs"]
-mod history;
+//! A cluster takes backups and replaces a server, machines are terminated, and groups of new servers
+//! try to succeed it. Claims arrive late, and proposals fail at any step.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use history::{Claim, History, Name, Server, unaccounted};
+use super::decide::{Own, Stage, decide};
+use super::history::{Claim, History, Name, Records, Server};
+use super::observed;
 use quorate::types::{ClusterId, RaftId};
 
 /// Server 0 begins the first cluster, and this one may replace it.
@@ -108,18 +102,31 @@ impl World {
 
     /// What a blank server concludes. It may believe an answer that is out of date.
     fn plan(&self, group: usize, without: &[Without]) -> Option<Plan> {
-        let mut latest = self.history.latest();
-        let old = latest.pop_first().filter(|_| latest.is_empty())?;
         let blank = (2..5).filter(|at| self.seats[*at] != Seat::Terminated);
-        let blank = blank.map(|at| server(at).raft_id).collect();
-        let listed = self.listed.get(&old).cloned();
-        let [gone, agreeing] = unaccounted(listed, self.history.origin(old), &blank)?;
-        let are_gone = gone.iter().all(|it| self.seat(it) == Seat::Terminated);
-        let is_found = matches!(self.seats[REPLACEMENT], Seat::Member(_));
-        let is_lost = (are_gone || without.contains(&Without::Cloud))
-            && (!is_found || without.contains(&Without::Sources));
+        let own = Own::Blank(blank.map(|at| server(at).raft_id).collect());
+        let view = |gone: &[Server]| {
+            observed(own.clone(), &self.history, |cluster| Records {
+                gone: gone.to_vec(),
+                servers: self.listed.get(&cluster).cloned(),
+                sources: Vec::new(),
+            })
+        };
+        let mut stage = decide(&view(&[]));
+        // No disk returns here, so the record of a loss needs no step of its own.
+        if let Stage::AskCloud { servers, .. } = &stage {
+            let are_gone = servers
+                .iter()
+                .all(|server| self.seat(server) == Seat::Terminated);
+            let is_found = matches!(self.seats[REPLACEMENT], Seat::Member(_));
+            let is_lost = (are_gone || without.contains(&Without::Cloud))
+                && (!is_found || without.contains(&Without::Sources));
+            stage = is_lost.then(|| decide(&view(servers)))?;
+        }
+        let Stage::Ready { old, agreeing } = stage else {
+            return None;
+        };
         let backup = self.history.source(old)?;
-        (is_lost && self.seats[GROUPS[group][0]] == Seat::Blank).then(|| Plan {
+        (self.seats[GROUPS[group][0]] == Seat::Blank).then(|| Plan {
             index: if without.contains(&Without::Gap) {
                 backup.index + 1
             } else {
