@@ -59,6 +59,12 @@ impl Imds {
         ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &self.url)
     }
 
+    /// Sets the instance's private address.
+    pub(crate) fn set_address(&self, address: std::net::Ipv4Addr) {
+        let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);
+        pages.insert("/latest/meta-data/local-ipv4", address.to_string());
+    }
+
     /// Sets the state that the instance's scaling group moves it to.
     pub(crate) fn set_target_state(&self, state: &str) {
         let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);

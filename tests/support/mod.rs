@@ -21,6 +21,8 @@ pub(crate) mod manual;
 mod names;
 mod netns;
 mod preload;
+#[cfg(feature = "aws")]
+pub(crate) mod scaling_group;
 mod throughout;
 mod timing;
 mod world;

@@ -56,7 +56,7 @@ async fn write_noise(site: &Site) -> u64 {
 }
 
 /// Backs up a state of two parts, prunes, and restores on a new server, which first says `doubt`.
-async fn back_up_and_restore(site: &Site, doubt: &str) {
+pub(super) async fn back_up_and_restore(site: &Site, doubt: &str) {
     let mut old = site.server(1);
     old.led().await;
     let (id, first) = (old.cluster_id().await, back_up(&old, "k", "first").await);
@@ -142,7 +142,7 @@ async fn rclone_keeps_backups_but_cannot_choose_one_successor() {
     let words = format!("serve s3 --auth-key servers,a-secret-key --addr {ip}:9000 {folder}");
     let _store = spawn("rclone", &words, Env::new());
     listens(&site).await;
-    back_up_and_restore(&site, "ignores the condition").await;
+    back_up_and_restore(&site, "conditional writes").await;
 }
 
 #[tokio::test]
