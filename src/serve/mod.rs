@@ -18,7 +18,8 @@
 //! | ACL pull from a secondary | `acl/primary.rs` |
 //! | Session renewal | `session_timers.rs` |
 //! | Snapshot download | `snapshots.rs` |
-//! | Status of backups | `backups.rs` |
+//! | Status of backups | `backups/`, which also takes them |
+//! | Notice of a server's stop | `stopping.rs` |
 //! | Removal of a server, or transfer of leadership | `voters.rs` |
 //! | Enrolment | `enrolment.rs` |
 //!

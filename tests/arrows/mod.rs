@@ -133,7 +133,7 @@ const IMPURE: &[&str] = &[
 ];
 
 /// The only modules that know the providers crate.
-const KNOW_PROVIDERS: &[&str] = &["agent", "bucket", "cli", "config", "enrol"];
+const KNOW_PROVIDERS: &[&str] = &["agent", "bucket", "cli", "config", "enrol", "serve"];
 
 /// One source file.
 struct Source {

@@ -19,7 +19,6 @@ use crate::agent::ports::server_port::ServerPort;
 use crate::agent::route::secondaries;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
-use crate::agent::server::backups::Backups;
 use crate::agent::server::bootstrap::Gate;
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
@@ -29,6 +28,7 @@ use crate::protocol::generations::Generations;
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::rpc::Listener;
+use crate::serve::backups::Backups;
 use crate::serve::{limits, session_timers};
 use crate::why::{Warning, WarningCode};
 

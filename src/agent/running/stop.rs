@@ -7,10 +7,10 @@ use futures_util::future::join_all;
 use tracing::warn;
 
 use super::{Parts, handed_over};
-use crate::agent::server::backups::upload::Upload;
 use crate::autopilot::voters_to_keep;
 use crate::gossip::members::alive_servers;
 use crate::protocol::{call, upgrade};
+use crate::serve::backups::upload::Upload;
 
 /// How long the leader may take to confirm a stop.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,7 +1,6 @@
 //! What only a server does: the bootstrap, a leader's duties, and recovery.
 
 pub(crate) mod addresses;
-pub(crate) mod backups;
 pub(crate) mod bootstrap;
 pub(crate) mod identity;
 pub(crate) mod leader;

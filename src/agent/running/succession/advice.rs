@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::agent::server::backups::successions::contested;
 use crate::backup::Location;
 use crate::backup::decide::Cause;
 use crate::bucket::BucketError;
 use crate::cloud::CONFIRMATION;
+use crate::serve::backups::successions::contested;
 use crate::types::{ClusterId, short_list};
 use crate::why::Warning;
 

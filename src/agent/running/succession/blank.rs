@@ -12,7 +12,6 @@ use super::advice::{doubt, unreadable, unusable};
 use super::lost::Witness;
 use super::partners::{left_out, missed_backup, partners, stand_aside};
 use crate::agent::running::Parts;
-use crate::agent::server::backups::Stores;
 use crate::agent::server::bootstrap::{Gate, Plan};
 use crate::api::backups::Finding;
 use crate::backup::Name;
@@ -21,6 +20,7 @@ use crate::bootstrap::Predecessors;
 use crate::bucket::{Bucket, BucketError};
 use crate::gossip::members::alive_servers;
 use crate::host::lock;
+use crate::serve::backups::Stores;
 use crate::types::{ClusterId, RaftId, chain};
 use crate::why::{Warning, WarningCode};
 

@@ -13,11 +13,11 @@ use tokio::time::{Instant, sleep_until};
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
-use crate::agent::server::backups::Stores;
 use crate::backup::Server;
 use crate::cloud::{CONFIRMATION, ROUND_PAUSE, Report};
 use crate::gossip::members::alive;
 use crate::host::lock;
+use crate::serve::backups::Stores;
 use crate::types::{ClusterId, MemberStatus, chain, short_list};
 
 /// Asks the cloud about the servers of a cluster.

@@ -7,7 +7,6 @@ use tracing::warn;
 
 use super::TIMEOUT;
 use crate::agent::running::Parts;
-use crate::agent::server::backups::Stores;
 use crate::backup::decide::{Return, may_return};
 use crate::backup::{Machine, Server};
 use crate::bucket::BucketError;
@@ -15,6 +14,7 @@ use crate::datadir::{DataDir, DataDirError};
 use crate::host::lock;
 use crate::protocol::call;
 use crate::raft::Raft;
+use crate::serve::backups::Stores;
 use crate::types::{ClusterId, chain};
 use crate::why::{Warning, WarningCode};
 

@@ -13,8 +13,6 @@ use super::partners::{partners, views};
 use crate::agent::common::End;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
-use crate::agent::server::backups::Stores;
-use crate::agent::server::backups::upload::Upload;
 use crate::agent::server::identity::HandedOver;
 use crate::backup::decide::{Own, Stage, Survivor};
 use crate::backup::{Machine, Server};
@@ -22,6 +20,8 @@ use crate::bucket::Bucket;
 use crate::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
 use crate::raft::view::until;
 use crate::raft::{PeerStatus, Raft, Status, offline};
+use crate::serve::backups::Stores;
+use crate::serve::backups::upload::Upload;
 use crate::types::{ClusterId, chain};
 use crate::why::{Warning, WarningCode};
 

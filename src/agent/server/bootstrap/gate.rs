@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::BootstrapDriver;
-use crate::agent::server::backups::servers::describe;
 use crate::backup::{Claim, Machine, Name, Server};
 use crate::bootstrap::{self, Expectation, Peer, Proposal, Seat, Standing, Tally};
 use crate::bucket::Bucket;
+use crate::serve::backups::servers::describe;
 use crate::types::{ClusterId, MemberStatus, RaftId};
 
 /// Whether this server may propose a cluster, or agree to one. It may always join one.

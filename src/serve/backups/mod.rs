@@ -5,8 +5,11 @@ mod follower;
 mod prune;
 mod schedule;
 pub(crate) mod servers;
+mod status;
 pub(crate) mod successions;
 pub(crate) mod upload;
+
+pub(crate) use status::BackupStatus;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -24,7 +27,6 @@ use crate::host::{Clock, lock};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::rpc::Pool;
-use crate::serve::backups::BackupStatus;
 use crate::types::ClusterId;
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
