@@ -17,11 +17,13 @@ data "aws_partition" "current" {}
 data "aws_region" "current" {}
 
 data "aws_ami" "given" {
+  for_each = local.images
+
   include_deprecated = true
 
   filter {
     name   = "image-id"
-    values = [var.image_id]
+    values = [each.value]
   }
 }
 
@@ -32,6 +34,7 @@ data "aws_subnet" "given" {
 
 locals {
   region = data.aws_region.current.region
+  images = { server = var.image_id, client = coalesce(var.client_image_id, var.image_id) }
 
   # The agent converts the name too, and stores its backups under the result.
   datacenter = lower(var.datacenter)
@@ -106,7 +109,7 @@ resource "aws_launch_template" "agent" {
   for_each = local.groups
 
   name_prefix            = "${var.name}-${each.key}-"
-  image_id               = var.image_id
+  image_id               = local.images[each.key]
   instance_type          = each.value.type
   vpc_security_group_ids = [aws_security_group.agent[each.key].id]
 
@@ -119,7 +122,7 @@ resource "aws_launch_template" "agent" {
 
   # The data directory holds tokens and keys.
   block_device_mappings {
-    device_name = data.aws_ami.given.root_device_name
+    device_name = data.aws_ami.given[each.key].root_device_name
 
     ebs {
       encrypted   = true

@@ -81,6 +81,12 @@ variable "backup_retain" {
   default     = 96
 }
 
+variable "client_image_id" {
+  description = "The clients' AMI, if it is not image_id."
+  type        = string
+  default     = null
+}
+
 variable "client_instance_type" {
   description = "The clients' instance type."
   type        = string
