@@ -11,6 +11,7 @@ mod secret;
 mod server;
 mod spawn;
 mod start;
+mod stop;
 mod systemd;
 
 use std::net::SocketAddr;

@@ -10,7 +10,6 @@ pub(crate) mod register;
 pub(crate) mod reload;
 pub(crate) mod removal;
 pub(crate) mod service_store;
-mod stop;
 pub(crate) mod succession;
 pub(crate) mod tokens;
 

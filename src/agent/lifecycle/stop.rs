@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tracing::warn;
 
-use super::{Parts, handed_over};
+use crate::agent::running::{Parts, handed_over};
 use crate::autopilot::voters_to_keep;
 use crate::gossip::members::alive_servers;
 use crate::protocol::{call, upgrade};
