@@ -63,8 +63,7 @@ bootstrap_safety = "majority"
 
 cloud {
   # Learn the zone and the instance from the machine, and act on the cloud's notices. On
-  # servers, also spread the voters over the zones, and remove the members whose machines are
-  # terminated.
+  # servers, also remove the members whose machines are terminated.
   enabled = false
 
   # The cloud of this machine: aws, azure, gce or k8s. By default it is recognised from the
@@ -644,7 +643,8 @@ dns_config {
   # Answer for a service only with its instances in this agent's zone, if enough are healthy.
   prefer_zone = false
 
-  # How many healthy instances this agent's zone needs. With fewer, all zones are used.
+  # How many nodes with a passing instance this agent's zone needs. With fewer, all zones are
+  # used.
   prefer_zone_min = 2
 
   # Maximum number of records in a UDP response to a client without EDNS. Reloadable.
@@ -764,7 +764,8 @@ autopilot {
   server_stabilization_time = "10s"
 
   # The node_meta entry that holds a server's zone. The voters are spread over the zones, and
-  # further servers are spares. By default, the zone that cloud.enabled has learnt counts.
+  # further servers are spares. With cloud.enabled, name "quorate-zone". By default all servers
+  # vote.
   #redundancy_zone_tag = "rack"
 }
 
@@ -777,7 +778,7 @@ backup {
   # -backup-url.
   #url = "s3://example-backups/quorate"
 
-  # Time between two backups. An unchanged state is not uploaded again.
+  # Time between two backups. An unchanged state is uploaded only once a day.
   interval = "1h"
 
   # How many of its own backups a cluster keeps. 0 keeps all.
@@ -790,7 +791,8 @@ backup {
   #old_keys = ["..."]
 
   # New servers restore the newest backup before they serve, once the servers of its cluster are
-  # known to be gone. They create no cluster while the store cannot be read.
+  # known to be gone. A server that outlives its quorum first stores its data as a backup. No
+  # cluster is created while the store cannot be read.
   restore_at_bootstrap = false
 }
 
