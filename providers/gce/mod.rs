@@ -47,7 +47,7 @@ const NAME: &str = "gce";
 const ABOUT: About = About {
     finds: "running Compute Engine instances by network tag, label, filter or managed instance group, in all zones",
     credentials: "the file of `credentials_file` or `GOOGLE_APPLICATION_CREDENTIALS` (service account, user, workload identity, impersonation); gcloud's `application_default_credentials.json`; the metadata server",
-    permissions: "`compute.instances.list`; with `instance_group` also `compute.instanceGroupManagers.list` and `compute.instanceGroupManagers.get`; with `zone_pattern`, the optional `compute.zones.list` avoids reading the other zones",
+    permissions: "`compute.instances.list`; with `instance_group` also `compute.instanceGroupManagers.list` and `compute.instanceGroupManagers.get`; with `zone_pattern`, the optional `compute.zones.list` avoids reading the other zones; a VM also needs the access scope `compute.readonly`",
     link: "https://cloud.google.com/compute/docs/reference/rest/v1/instances/aggregatedList",
 };
 

@@ -82,9 +82,10 @@ impl Schedule<'_> {
         let mut retry = RETRY_MIN;
         while backups.is_leader() {
             // The empty state of a successor that waits for its restore must not become the newest.
-            if predecessors.borrow_and_update().held().is_some() || backups.status.may_be_replaced()
-            {
-                sleep(TICK).await;
+            let is_held = predecessors.borrow_and_update().held().is_some();
+            let has_quorum = backups.raft.contact().leader.is_some();
+            if is_held || !has_quorum || backups.status.may_be_replaced() {
+                sleep(TICK / 5).await;
                 continue;
             }
             let done = Box::pin(self.round(cluster, is_due)).await;

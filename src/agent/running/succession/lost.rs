@@ -87,9 +87,10 @@ impl<'a> Witness<'a> {
             ));
         }
         let lag = Box::pin(self.ask_cloud(servers)).await?;
-        Box::pin(self.find_others()).await?;
         let since = before.map_or(asked_at, |it| it.1);
         self.gone = Some((servers.to_vec(), since));
+        // Replacements that still boot do not set the confirmation back.
+        Box::pin(self.find_others()).await?;
         Ok(lag.max(CONFIRMATION).saturating_sub(asked_at - since))
     }
 
@@ -184,7 +185,8 @@ impl<'a> Witness<'a> {
         }
         let others = short_list(others);
         Err(format!(
-            "retry_join also finds machines that do not answer, running or stopped: {others}"
+            "retry_join also finds machines that do not answer, running or stopped: {others} \
+             (normal while replacements boot)"
         ))
     }
 }
