@@ -11,7 +11,6 @@ mod secret;
 mod server;
 mod spawn;
 mod start;
-mod stop;
 mod systemd;
 
 use std::net::SocketAddr;

@@ -10,8 +10,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{error, info};
 
-use super::Parts;
 use crate::agent::common::End;
+use crate::agent::running::Parts;
 use crate::agent::server::removed::{RECORD, Verdict, as_said};
 use crate::types::chain;
 

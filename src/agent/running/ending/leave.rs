@@ -12,8 +12,8 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::{Parts, handed_over};
 use crate::agent::common::End;
+use crate::agent::running::{Parts, handed_over};
 use crate::agent::server::leader::{peers, servers};
 use crate::api::ApiCaller;
 use crate::autopilot::{Peer, Server, breaks_quorum};

@@ -1,0 +1,5 @@
+//! The ways in which an agent ends in order: it leaves, it is removed, or it only stops.
+
+mod leave;
+pub(crate) mod removal;
+mod stop;
