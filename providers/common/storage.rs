@@ -1,6 +1,6 @@
 //! What a program needs to reach a cloud's object storage as a lookup reaches that cloud's API.
 
-use crate::common::{instance, options};
+use crate::common::options;
 use crate::{
     AwsCredentials, AwsSource, Io, Kind, Limits, Lookup, PROVIDERS, Query, ResolveError, Route,
     Secret, aws_credentials, tables,
@@ -21,14 +21,18 @@ impl StorageAccess {
     /// # Errors
     /// The default settings are invalid.
     pub fn new(io: &Io, provider: &str, queries: &[Query]) -> Result<Self, ResolveError> {
-        let pairs = vec![("provider".to_owned(), provider.to_owned())];
-        let query = match queries.iter().find(|query| query.provider() == provider) {
-            Some(query) => query.clone(),
-            // S3 also works in a build without the provider.
-            None => {
-                Query::from_pairs(pairs, &tables(PROVIDERS)).or_else(|_| instance::own_query())?
-            }
+        let bare = |name: &str| {
+            Query::from_pairs(
+                vec![("provider".to_owned(), name.to_owned())],
+                &tables(PROVIDERS),
+            )
         };
+        let query = match queries.iter().find(|query| query.provider() == provider) {
+            Some(query) => Ok(query.clone()),
+            // S3 also works in a build without the provider.
+            None => bare(provider).or_else(|_| bare("auto")),
+        };
+        let query = query.map_err(|error| ResolveError::query("auto", error))?;
         Ok(Self {
             query,
             io: io.clone(),

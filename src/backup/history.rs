@@ -117,7 +117,7 @@ impl Records {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Restored {
     pub(crate) backup_taken_ms: u64,
-    pub(crate) restored_ms: u64,
+    pub(crate) at_ms: u64,
     /// Names the first of the backup's sessions that never expire.
     pub(crate) sessions_without_ttl: String,
 }

@@ -84,7 +84,7 @@ const PROVIDER_MODULES: &[(&str, u8)] = &[
     ("registry", 10),
     ("instance", 12),
     ("own_cloud", 12),
-    ("storage", 13),
+    ("storage", 12),
     ("conformance", 12),
     ("watch", 12),
     ("lib", 12),

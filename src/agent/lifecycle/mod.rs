@@ -190,8 +190,8 @@ impl Agent {
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
         self.parts.why.leave();
-        self.parts.step_down().await;
         let confirmed_term = if self.comes_back {
+            self.parts.step_down().await;
             None
         } else {
             self.parts.announce_stop().boxed().await

@@ -236,6 +236,7 @@ pub(super) fn backups(
         pool: parts.router.pool().clone(),
         clock: Arc::clone(&parts.clock),
         warnings: parts.why.warnings.clone(),
+        has_conditional_writes: false.into(),
         errors: std::sync::Mutex::default(),
     };
     tasks.spawn("backups", backups.run());

@@ -270,7 +270,7 @@ impl ServerPort {
             self.raft.read_barrier(Freshness::Quorum).await,
             self.router.local(),
         ) {
-            (Ok(_), Some(local)) => {
+            (Ok(()), Some(local)) => {
                 local.stopping_servers.announce(server).await;
                 Response::Changed
             }

@@ -12,6 +12,7 @@ pub(crate) mod upload;
 pub(crate) use status::BackupStatus;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::join_all;
@@ -88,6 +89,8 @@ pub(crate) struct Backups {
     pub(crate) pool: Pool,
     pub(crate) clock: Arc<Clock>,
     pub(crate) warnings: Warnings,
+    /// Set once the first store has refused a second create.
+    pub(crate) has_conditional_writes: AtomicBool,
     /// The errors by destination. That of the list of servers has none.
     pub(crate) errors: Mutex<BTreeMap<Option<usize>, String>>,
 }

@@ -90,11 +90,11 @@ impl Schedule<'_> {
             }
             let done = Box::pin(self.round(cluster, is_due)).await;
             backups.note(Some(self.at), done.as_ref().err());
-            is_due = done.is_ok();
+            is_due = matches!(done, Ok(Some(_)));
             let pause;
             (pause, retry) = match done {
-                Ok(age) => (interval.saturating_sub(age), RETRY_MIN),
-                Err(_) => (retry.min(interval), RETRY_MAX.min(retry * 2)),
+                Ok(Some(age)) => (interval.saturating_sub(age), RETRY_MIN),
+                Ok(None) | Err(_) => (retry.min(interval), RETRY_MAX.min(retry * 2)),
             };
             tokio::select! {
                 () = sleep(pause) => {}
@@ -121,8 +121,12 @@ impl Schedule<'_> {
         }
     }
 
-    /// Returns the age of the verified backup.
-    async fn round(&mut self, cluster: ClusterId, is_due: bool) -> Result<Duration, BucketError> {
+    /// Returns the age of the verified backup; `None` without a quorum, which is no fault of the store.
+    async fn round(
+        &mut self,
+        cluster: ClusterId,
+        is_due: bool,
+    ) -> Result<Option<Duration>, BucketError> {
         let Backups {
             raft,
             stores,
@@ -135,8 +139,9 @@ impl Schedule<'_> {
         // The list comes before the state, so that no listed backup is newer than that.
         let mut history = bucket.backups().await?;
         let requests = status.requests();
-        let confirmed = raft.read_barrier(Freshness::Quorum).await;
-        confirmed.map_err(|error| BucketError::Store(format!("cannot read the state: {error}")))?;
+        if raft.read_barrier(Freshness::Quorum).await.is_err() {
+            return Ok(None);
+        }
         let upload = Upload::new(
             raft.state(),
             raft.status().term,
@@ -191,7 +196,7 @@ impl Schedule<'_> {
         }
         let pruned = self.pruner.prune(&bucket, history, name, stores).await;
         self.pruner.warn(warnings, pruned.err());
-        Ok(age)
+        Ok(Some(age))
     }
 
     /// Verifies the newest backup, unless a new one is needed. A new leader and a retry keep one that

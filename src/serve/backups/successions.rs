@@ -1,6 +1,7 @@
 //! What a serving cluster does about the successions in the store: the leader records those that an
 //! operator has made and warns of conflicts, and every server shows that a backup was restored.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -82,7 +83,9 @@ async fn obstacle(
             ),
         )));
     }
-    let is_exclusive = bucket.refuses_second_create().await?;
+    let known = &backups.has_conditional_writes;
+    let is_exclusive = known.load(Ordering::Relaxed) || bucket.refuses_second_create().await?;
+    known.store(is_exclusive, Ordering::Relaxed);
     Ok((!is_exclusive).then(|| {
         Warning::new(
             format!("{place} does not support conditional writes (If-None-Match), so {EFFECT}"),
@@ -108,15 +111,16 @@ pub(crate) fn contested(old: ClusterId, place: &Location) -> Warning {
 
 /// Shows that this cluster has begun from a backup, until the record is old or deleted.
 pub(super) async fn show_restore(backups: &Backups) -> Option<()> {
+    backups.stores.config.restores.then_some(())?;
     let mut cluster = backups.cluster.clone();
     let cluster = (*cluster.wait_for(Option::is_some).await.ok()?)?;
     while backups.status.is_successor() {
         sleep(Duration::from_millis(500)).await;
     }
     let is_recent = |restored: &Restored| {
-        backups.clock.now_ms().saturating_sub(restored.restored_ms) < millis(RESTORE_SHOWN_FOR)
+        backups.clock.now_ms().saturating_sub(restored.at_ms) < millis(RESTORE_SHOWN_FOR)
     };
-    while backups.stores.config.restores {
+    loop {
         if let Ok(bucket) = backups.stores.first().await
             && let Ok(restored) = bucket.restored(cluster).await
         {
@@ -146,7 +150,7 @@ fn notice(restored: &Restored, record: &Location) -> Warning {
     Warning::new(
         format!(
             "at {} the servers restored the backup of {}; later writes, if any, are lost",
-            rfc3339(restored.restored_ms),
+            rfc3339(restored.at_ms),
             rfc3339(restored.backup_taken_ms)
         ),
         format!(

@@ -141,7 +141,7 @@ async fn stopped_voters_give_up_their_votes_down_to_bootstrap_expect() {
         "-server",
         "-bootstrap-expect=3",
         STEADY,
-        r#"-hcl=autopilot { server_stabilization_time = "1s" }"#,
+        r#"-hcl=autopilot { server_stabilization_time = "1s" last_contact_threshold = "10s" }"#,
         &format!("-retry-join={}", world.addr(1)),
     ];
     let mut servers = [1, 2, 3, 4, 5].map(|n| world.agent(n, &flags));
@@ -158,4 +158,26 @@ async fn stopped_voters_give_up_their_votes_down_to_bootstrap_expect() {
     warns(&servers[0], "dead-voters", true).await;
     assert_eq!(servers[0].put("/v1/agent/force-leave/n5", "").await.0, 200);
     warns(&servers[0], "few-voters", true).await;
+}
+
+#[tokio::test]
+#[ignore = "needs six servers that answer in time"]
+async fn voters_that_stop_together_leave_their_votes_to_new_servers() {
+    let world = World::new();
+    let slow =
+        r#"-hcl=autopilot { server_stabilization_time = "1h" last_contact_threshold = "10s" }"#;
+    let join = format!("-retry-join={}", world.addr(1));
+    let start = |n| world.agent(n, &["-server", "-bootstrap-expect=3", STEADY, slow, &join]);
+    let mut old = [1, 2, 3].map(start);
+    vote(&old.each_ref()).await;
+    let new = [4, 5, 6].map(start);
+    for server in old.iter().chain(&new) {
+        ready(server).await;
+        server.sees(6).await;
+    }
+    futures_util::future::join_all(old.iter().map(|server| server.signal("TERM"))).await;
+    for server in &mut old {
+        server.ended().await;
+    }
+    vote(&new.each_ref()).await;
 }

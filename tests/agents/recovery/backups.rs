@@ -612,7 +612,11 @@ async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting
 
     old.write("k", "last").await;
     let id = old.cluster_id().await;
+    let (store, away) = (site.world.path("store"), site.world.path("away"));
+    std::fs::rename(&store, &away).unwrap();
     old.signal("TERM").await;
+    old.logged("cannot take a last backup, will retry").await;
+    std::fs::rename(&away, &store).unwrap();
     old.ended().await;
     let new = site.server(2);
     explains(&new, &["restore-waiting"]).await;

@@ -1,34 +1,54 @@
 //! What a server does before it stops: it hands leadership over, gives up its vote if enough others
 //! vote, and takes a last backup unless another server goes on leading.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 
 use crate::agent::running::{Parts, handed_over};
+use crate::agent::server::leader::peers;
 use crate::autopilot::voters_to_keep;
+use crate::bucket::BucketError;
 use crate::gossip::members::alive_servers;
 use crate::protocol::{call, upgrade};
+use crate::raft::Raft;
 use crate::serve::backups::upload::Upload;
 
-/// How long the leader may take to confirm a stop.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
-/// Servers that stop together may hand leadership to each other this often.
-const ATTEMPTS: usize = 3;
-/// How long a server waits for the next leader if the last one has not confirmed its stop.
-const NEXT_LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the leader may take to move the votes.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a server goes on asking. Servers that stop together hand leadership to each other.
+const ASKING_TIME: Duration = Duration::from_secs(2);
+const ASKING_PAUSE: Duration = Duration::from_millis(100);
+const BACKUP_PAUSE: Duration = Duration::from_secs(1);
 /// The time for the last backup. Kubernetes grants 30 s for the whole stop.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Parts {
-    /// Hands leadership over, if this server leads and another one is alive.
+    /// Hands leadership over, if this server leads and another one is alive. Servers that stop too are
+    /// the last choice.
     pub(crate) async fn step_down(&self) {
         let Some(raft) = &self.raft else { return };
         if !raft.status().is_leader() || alive_servers(&self.gossip.servers()).count() < 2 {
             return;
         }
-        match raft.step_down(None).await {
+        let stopping = self
+            .router
+            .local()
+            .map(|local| local.stopping_servers.ids());
+        let stopping = stopping.unwrap_or_default();
+        let mut staying = peers(&raft.status());
+        staying
+            .retain(|peer| peer.is_voter && peer.is_answering && !stopping.contains(&peer.raft_id));
+        let own = raft.status().id;
+        let others = staying.iter().filter(|peer| peer.raft_id != own);
+        let best = others.max_by_key(|peer| (peer.matched, Reverse(peer.last_answer)));
+        let successor = best
+            .filter(|_| !stopping.is_empty())
+            .map(|peer| peer.raft_id);
+        match raft.step_down(successor).await {
             Ok(is_settled) => handed_over(is_settled),
             Err(error) => {
                 warn!(target: "agent.server", error = %error, "cannot hand leadership over");
@@ -36,38 +56,51 @@ impl Parts {
         }
     }
 
-    /// Tells the leader of this server's stop, so that it can move the vote. Returns the term of the
-    /// leader that has confirmed it.
+    /// Steps down, and tells the leader of the stop, so that it can move the vote. Returns the term of
+    /// the leader that has confirmed the stop.
     pub(crate) async fn announce_stop(&self) -> Option<u64> {
         let raft = self.raft.as_ref()?;
+        let own = raft.status().id;
         let expected = self
             .config
             .bootstrap_expect
             .and_then(|count| count.try_into().ok());
-        let may_be_spared = raft.status().peers.len() > voters_to_keep(expected);
-        if !may_be_spared && self.stores.is_none() {
-            return None;
-        }
-        for _ in 0..ATTEMPTS {
-            let status = raft.status();
-            let (_, leader) = status.leader.filter(|(id, _)| *id != status.id)?;
-            let addr = leader.rpc_addr;
-            if upgrade::server_lacks(upgrade::V0_6, addr, &self.gossip.servers()) {
+        let members = self.gossip.servers();
+        let running: Vec<_> = alive_servers(&members)
+            .map(|(_, role)| role.raft_id)
+            .collect();
+        // A server that has left is not among them, and has no vote to give up.
+        let may_be_spared = running.contains(&own) && running.len() > voters_to_keep(expected);
+        let mut deadline = None;
+        loop {
+            if may_be_spared && raft.status().is_leader() {
+                // New servers get their votes first, so that one of them can lead.
+                let announced = self.router.local()?.stopping_servers.announce(own);
+                drop(timeout(CONFIRM_TIMEOUT, announced).await);
+            }
+            self.step_down().await;
+            if !may_be_spared && self.stores.is_none() {
                 return None;
             }
-            let asked = call::stopping(status.id).send(self.router.pool(), addr, CONFIRM_TIMEOUT);
-            if asked.await.is_ok() && raft.status().term == status.term {
-                return Some(status.term);
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + ASKING_TIME);
+            let confirmed_term = self.tell_leader(raft).await;
+            let votes = raft.status().voters().any(|voter| voter.id == own);
+            if !may_be_spared || !votes || Instant::now() >= deadline {
+                return confirmed_term;
             }
-            let mut watch = raft.watch_status();
-            let next = watch.wait_for(|now| now.term > status.term && now.leader.is_some());
-            tokio::time::timeout(NEXT_LEADER_TIMEOUT, next)
-                .await
-                .ok()?
-                .ok()?;
-            self.step_down().await;
+            sleep(ASKING_PAUSE).await;
         }
-        None
+    }
+
+    async fn tell_leader(&self, raft: &Raft) -> Option<u64> {
+        let status = raft.status();
+        let (_, leader) = status.leader.filter(|(id, _)| *id != status.id)?;
+        if upgrade::server_lacks(upgrade::V0_6, leader.rpc_addr, &self.gossip.servers()) {
+            return None;
+        }
+        let told =
+            call::stopping(status.id).send(self.router.pool(), leader.rpc_addr, CONFIRM_TIMEOUT);
+        told.await.ok().map(|()| status.term)
     }
 
     /// Stores the state of a server that has stopped serving. A leader that has confirmed the stop has
@@ -83,7 +116,7 @@ impl Parts {
         if confirmed_term == Some(term) || is_held || self.backups.may_be_replaced() {
             return;
         }
-        let storing = async {
+        let store = || async {
             let upload = Upload::new(raft.state(), term, self.clock.now_ms(), &stores.keys).await?;
             let each = stores.config.locations().map(async |location| {
                 let bucket = stores.open(location).await?;
@@ -94,10 +127,19 @@ impl Parts {
             let results = join_all(each.collect::<Vec<_>>()).await;
             results.into_iter().collect::<Result<(), _>>()
         };
-        let error = match tokio::time::timeout(BACKUP_TIMEOUT, storing).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("it takes more than {} s", BACKUP_TIMEOUT.as_secs()),
+        let deadline = Instant::now() + BACKUP_TIMEOUT;
+        let error = loop {
+            match timeout_at(deadline, store()).await {
+                Ok(Ok(())) => return,
+                Ok(Err(BucketError::Store(error)))
+                    if Instant::now() + BACKUP_PAUSE * 2 < deadline =>
+                {
+                    warn!(target: "agent.backup", error, "cannot take a last backup, will retry");
+                    sleep(BACKUP_PAUSE).await;
+                }
+                Ok(Err(error)) => break error.to_string(),
+                Err(_) => break format!("it takes more than {} s", BACKUP_TIMEOUT.as_secs()),
+            }
         };
         warn!(target: "agent.backup", error, "cannot take a last backup before the stop");
     }

@@ -79,8 +79,8 @@ impl Wait {
                     short_list(theirs)
                 ),
                 format!(
-                    "If these servers are a drill or a copy, give them a backup.url of their own. If they \
-                     replace that cluster, and its servers are gone for good, run {} here.",
+                    "Never go on at a backup.url that a running cluster uses. If this is a copy of its \
+                     backups, or its servers are gone for good, run {} here; for a copy, add -force.",
                     command(old)
                 ),
             ),

@@ -85,7 +85,7 @@ async fn until_store_agrees(parts: &Parts, stores: &Stores, raft: &Raft, cluster
         parts
             .why
             .warnings
-            .set(WarningCode::RestoreWaiting, Some(warning))
+            .set(WarningCode::RestoreWaiting, Some(warning));
     };
     let unknown = |why: &str| {
         Warning::new(

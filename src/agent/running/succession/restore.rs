@@ -228,7 +228,7 @@ impl Successor<'_> {
         let (header, ..) = bucket.header(&name).await?;
         let restored = Restored {
             backup_taken_ms: header.taken_ms,
-            restored_ms: self.parts.clock.now_ms(),
+            at_ms: self.parts.clock.now_ms(),
             sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
         };
         bucket.set_restored(self.cluster, &restored).await?;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use crate::agent::peers::Peers;
@@ -109,9 +109,8 @@ impl Reconciler {
                     .await;
             }
             tokio::select! {
-                () = sleep(self.poll_interval()) => {}
+                _ = timeout(self.poll_interval(), self.stopping_servers.announced()) => {}
                 () = checks.next() => {}
-                () = self.stopping_servers.announced() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }

@@ -136,8 +136,9 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
         other.addr
     );
     if inputs.membership.predecessors().clients_follow(theirs) == Some(true) {
-        let advice = "This cluster is already named as its successor. If that is intended, stop that \
-                      cluster's servers and move their data directories aside; its clients follow.";
+        let advice = "This cluster is already named as its successor, so its clients follow, and this \
+                      warning ends by itself. Only if one of its servers still runs, stop that and move \
+                      its data directory aside.";
         return Some(Warning::new(line, advice.to_owned()));
     }
     if inputs.membership.predecessors().contains(theirs) {

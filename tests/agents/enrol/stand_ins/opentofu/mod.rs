@@ -22,6 +22,10 @@ resource "aws_subnet" "zone" {
 }
 "#;
 
+/// Lets new servers vote soon, even on a busy machine.
+const AUTOPILOT: &str =
+    r#"autopilot { server_stabilization_time = "1s" last_contact_threshold = "5s" }"#;
+
 /// The operator's access key, and its secret.
 const OPERATOR: &str = "operator";
 
@@ -110,7 +114,7 @@ impl Account {
         let digest = self.run(init).await;
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/config/opentofu/aws");
         let own_value = |line: &str| match line.split_whitespace().next() {
-            Some("source") => format!("source = {source:?}"),
+            Some("source") => format!("source = {source:?}\nserver_settings = {AUTOPILOT:?}"),
             Some("subnet_ids") => "subnet_ids = aws_subnet.zone[*].id".to_owned(),
             Some("image_id") => "image_id = \"ami-12c6146b\"".to_owned(),
             Some("ca_digest") => format!("ca_digest = {digest:?}"),
