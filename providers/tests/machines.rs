@@ -389,6 +389,10 @@ async fn google_maintenance_has_the_time_of_its_window() {
             r#"{"window_start_time": "2017-09-18T09:21:00+00:00"}"#,
         ),
     ];
-    let (found, _) = notices(&cloud("provider=gce", &pages).await, &Place::default()).await;
+    let (found, _) = notices(
+        &cloud("provider=gce tag_value=server", &pages).await,
+        &Place::default(),
+    )
+    .await;
     assert_eq!(found, ["stop for host maintenance, 3600, false"]);
 }

@@ -158,7 +158,7 @@ async fn old_management_token_cannot_read_the_new_one() {
     list(&server, &new).await;
 
     let listed = list(&server, &old).await;
-    assert!(listed.contains(&old) && !listed.contains(&new), "{listed}");
+    assert!(!listed.contains(&old) && !listed.contains(&new), "{listed}");
     let digest = &listed[listed.find("sha256:").unwrap()..][..71];
     let path = format!("/v1/acl/tokens?token={digest}");
     assert_eq!(server.get(&path).await.0, 403);
