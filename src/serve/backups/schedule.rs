@@ -12,7 +12,7 @@ use crate::api::backups::Verified;
 use crate::backup::{Location, Name};
 use crate::bucket::{Bucket, BucketError};
 use crate::raft::Freshness;
-use crate::types::ClusterId;
+use crate::types::{CLOUD_NOTICE, ClusterId, RaftId};
 use crate::why::WarningCode;
 
 /// The pause after a failure. It doubles, up to the interval.
@@ -38,6 +38,8 @@ struct Schedule<'a> {
     saved_index: u64,
     /// How many requests for a backup have been met.
     met_requests: u64,
+    /// The servers that had a notice when the state was last saved.
+    draining: Vec<RaftId>,
     is_young: bool,
 }
 
@@ -58,6 +60,7 @@ pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
         pruner: Pruner::default(),
         saved_index: 0,
         met_requests: 0,
+        draining: Vec::new(),
         is_young: false,
     };
     while let Some(cluster) = backups.leading().await {
@@ -105,7 +108,7 @@ impl Schedule<'_> {
         }
     }
 
-    /// Returns after a restore, after a notice for this machine, and after a young cluster's writes.
+    /// Returns after a restore, after a notice for any server, and after a young cluster's writes.
     async fn needed_early(&self) {
         let began = Instant::now();
         loop {
@@ -114,11 +117,23 @@ impl Schedule<'_> {
             let has_writes = state.keys_and_acls_index() > self.saved_index;
             if state.restore_index() > self.saved_index
                 || self.backups.status.requests() > self.met_requests
+                || self
+                    .draining_now()
+                    .iter()
+                    .any(|server| !self.draining.contains(server))
                 || self.is_young && has_writes && began.elapsed() >= YOUNG_PAUSE
             {
                 return;
             }
         }
+    }
+
+    fn draining_now(&self) -> Vec<RaftId> {
+        let state = self.backups.raft.shared_state();
+        let servers = self.backups.raft.status().peers.into_iter();
+        let draining =
+            servers.filter(|entry| state.health(&entry.peer.name, CLOUD_NOTICE).is_some());
+        draining.map(|entry| entry.id).collect()
     }
 
     /// Returns the age of the verified backup; `None` without a quorum, which is no fault of the store.
@@ -139,6 +154,7 @@ impl Schedule<'_> {
         // The list comes before the state, so that no listed backup is newer than that.
         let mut history = bucket.backups().await?;
         let requests = status.requests();
+        let draining = self.draining_now();
         if raft.read_barrier(Freshness::Quorum).await.is_err() {
             return Ok(None);
         }
@@ -175,6 +191,7 @@ impl Schedule<'_> {
         } else {
             self.saved_index = upload.index();
             self.met_requests = requests;
+            self.draining = draining;
         }
         let age = age.unwrap_or_default();
         let verified = Verified {

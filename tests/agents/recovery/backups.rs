@@ -625,6 +625,25 @@ async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting
     explains(&new, &["backup-restored", "restored the backup of 20"]).await;
 }
 
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn leader_takes_a_backup_when_another_server_gets_a_notice() {
+    use crate::agents::cloud::aws::{IN_AWS, env};
+    let mut site = Site::new();
+    let never_young = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
+    let leader = site.server_with(1, &["-bootstrap-expect=1", never_young]);
+    verified(&leader, "", 0).await;
+    leader.write("k", "1").await;
+    let index = leader.header("/v1/kv/k", "x-consul-index").await;
+    let imds = crate::support::imds::Imds::start("i-2", "eu-west-1a")
+        .await
+        .unwrap();
+    imds.set_spot_notice(Some(Duration::from_mins(2)));
+    site.env = env(&imds);
+    let _ending = site.server_with(2, &[IN_AWS, &format!("-retry-join={}", leader.addr())]);
+    verified(&leader, "", index.parse().unwrap()).await;
+}
+
 #[tokio::test]
 async fn store_whose_backups_have_expired_is_not_empty() {
     let site = Site::new();

@@ -115,13 +115,14 @@ impl Notices<'_> {
             if shown != current {
                 shown = current;
                 self.show(notice.as_ref(), now);
-                if stage > Stage::Serve {
-                    parts.backups.request();
-                }
             }
             if stage > Stage::Serve && now >= compare_at {
                 compare_at = now + COMPARE_EVERY.at(parts.peers.fleet());
                 parts.services.look_again();
+                // A leader that cannot leave may lose its machine without a signal.
+                if stage == Stage::Leave && notice.is_some_and(|notice| now < notice.at) {
+                    parts.backups.request();
+                }
             }
             let may_leave = is_ending
                 && parts

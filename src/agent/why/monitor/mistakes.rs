@@ -108,7 +108,9 @@ fn same_address(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option
 
 /// An agent of another cluster that was met recently, or that a join source still leads to.
 fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
-    let (ours, sources) = (own.cluster?, inputs.why.sources());
+    // `restore-waiting` has the advice for a disk that may be outdated.
+    let ours = own.cluster.filter(|_| !inputs.backups.may_be_replaced())?;
+    let sources = inputs.why.sources();
     let is_listed = |addr: SocketAddr| {
         let mut refused = sources.iter().flat_map(|source| &source.refused);
         refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
