@@ -139,7 +139,7 @@ impl Group {
         for &id in &victims {
             match operation {
                 Operation::Lose(_) | Operation::LoseZone => {
-                    self.enter(id, State::ShuttingDown(now))
+                    self.enter(id, State::ShuttingDown(now));
                 }
                 Operation::Interrupt(_) => {
                     let lead_ms = self.policy.spot_notice_ms;

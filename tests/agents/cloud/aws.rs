@@ -139,7 +139,7 @@ async fn last_instance_stays_in_dns_until_sigterm_unless_it_is_on_standby() {
     })
     .await;
     throughout(Duration::from_secs(20), || async {
-        web_is(&client, &[&client]).await
+        web_is(&client, &[&client]).await;
     })
     .await;
     client.signal("TERM").await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{Agent, Output, World, eventually, quorate, throughout};
+use crate::support::{Agent, Output, World, eventually, quorate, throughout, within};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = r#"-hcl=backup { key = "ZmVkY2JhOTg3NjU0MzIxMA==" }"#;
@@ -111,7 +111,8 @@ pub(in crate::agents) async fn back_up(server: &Agent, key: &str, value: &str) -
 
 /// Waits for a verified backup with at least this index, and returns its URL.
 pub(in crate::agents) async fn verified(agent: &Agent, token: &str, index: u64) -> String {
-    eventually("a backup has the write", || async {
+    // An unoptimised server on a busy machine encrypts a backup of several parts slowly.
+    within(Duration::from_mins(3), "a backup has the write", || async {
         let (_, report) = agent
             .try_get(&format!("/v1/operator/backups?token={token}"))
             .await?;

@@ -150,7 +150,7 @@ impl World {
             match self.voters[at] {
                 Voter::Running => next(&|world| world.voters[at] = Voter::Terminated),
                 Voter::Returned { .. } if has_leader => {
-                    next(&|world| world.listed[at] = server(at, Some("second")))
+                    next(&|world| world.listed[at] = server(at, Some("second")));
                 }
                 _ => {}
             }

@@ -135,6 +135,7 @@ impl Bucket {
         site.env = self.variables(account, &denials).await;
         let server = site.server(1);
         server.logged("the newest backup cannot be used").await;
+        server.led().await;
         for value in ["1", "2", "3"] {
             back_up(&server, "k", value).await;
         }
