@@ -13,6 +13,8 @@ const OTHER_KEY: &str = r#"-hcl=backup { key = "ZmVkY2JhOTg3NjU0MzIxMA==" }"#;
 /// The server with the lowest id proposes.
 const LOWEST: &str = "-node-id=00000000-0000-4000-8000-000000000001";
 const RESTORES: &str = "-hcl=backup { restore_at_bootstrap = true }";
+/// An unoptimised server on a busy machine takes 20 s for each pass over a backup of several parts.
+const TRANSFER_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Servers with the same place for backups.
 pub(in crate::agents) struct Site {
@@ -111,8 +113,7 @@ pub(in crate::agents) async fn back_up(server: &Agent, key: &str, value: &str) -
 
 /// Waits for a verified backup with at least this index, and returns its URL.
 pub(in crate::agents) async fn verified(agent: &Agent, token: &str, index: u64) -> String {
-    // An unoptimised server on a busy machine encrypts a backup of several parts slowly.
-    within(Duration::from_mins(3), "a backup has the write", || async {
+    within(TRANSFER_TIMEOUT, "a backup has the write", || async {
         let (_, report) = agent
             .try_get(&format!("/v1/operator/backups?token={token}"))
             .await?;
@@ -135,7 +136,7 @@ pub(in crate::agents) async fn explains(agent: &Agent, words: &[&str]) {
 
 /// Reads a key as soon as the agent answers, and fails if its first answer is that there is none.
 pub(in crate::agents) async fn first_answer(agent: &Agent, key: &str) -> String {
-    eventually("the agent answers", || async {
+    within(TRANSFER_TIMEOUT, "the agent answers", || async {
         let (status, body) = agent.try_get(&format!("/v1/kv/{key}?raw&stale")).await?;
         assert_ne!(status, 404, "{}", agent.log_text());
         (status == 200).then_some(body)
