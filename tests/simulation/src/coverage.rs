@@ -19,7 +19,7 @@ pub const BRANCHES: &[&str] = &[
     "following the successor",
     "handing leadership over: this server's disk",
     "leadership handed over",
-    "making server a spare",
+    "demoting server",
     "member failed, marking health critical",
     "removing server from the raft configuration",
     "server has a new address, name or node id",
