@@ -40,6 +40,7 @@ codes! {
     CloudPlaceUnknown, "cloud-place-unknown";
     CloudNoticesUnread, "cloud-notices-unread";
     CloudLookupFailed, "cloud-lookup-failed";
+    ClientsWithoutCloud, "clients-without-cloud";
     WrongClock, "wrong-clock";
     DiskWriteFailed, "disk-write-failed";
     ServerPortClosed, "server-port-closed";
@@ -55,7 +56,10 @@ codes! {
     StateNearlyFull, "state-nearly-full";
     StateFilledBy, "state-filled-by";
     QuotaAboveMemory, "quota-above-memory";
+    QuotaLowered, "quota-lowered";
     SyncRefused, "sync-refused";
+    RequestsRefused, "requests-refused";
+    CacheStale, "cache-stale";
     DnsRateLimited, "dns-rate-limited";
     AuditLinesLost, "audit-lines-lost";
     Unencrypted, "unencrypted-connections";
@@ -64,11 +68,13 @@ codes! {
     ConnectionLimit, "connection-limit";
     ReloadFailed, "reload-failed";
     RestartNeeded, "restart-needed";
+    SettingWithoutEffect, "setting-without-effect";
     DatacenterUnreachable, "datacenter-unreachable";
     DatacenterRefused, "datacenter-refused";
     DatacenterConflict, "datacenter-conflict";
     DatacenterLookupFailed, "datacenter-lookup-failed";
     NotEnrolled, "not-enrolled";
+    EnrolmentRefused, "enrolment-refused";
     NodesLackCa, "nodes-lack-ca";
     ManyEnrolled, "many-enrolled-nodes";
     SecureJoinDiffers, "secure-join-differs";
