@@ -27,7 +27,7 @@ fn every_test_that_a_page_names_exists() {
     }
     let mut checked = 0;
     for page in ["one-cluster.md", "scenarios.md"] {
-        let text = std::fs::read_to_string(root.join("src/docs").join(page)).unwrap();
+        let text = std::fs::read_to_string(root.join("src/docs/internals").join(page)).unwrap();
         // Every second part is between backticks. A name with several underscores is that of a
         // test.
         for quoted in text.split('`').skip(1).step_by(2) {
@@ -95,7 +95,13 @@ fn anchors(page: &str) -> Vec<String> {
 #[test]
 fn links_between_pages_resolve() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let folders = [".", "src/docs", "src/docs/adr", "providers"];
+    let folders = [
+        ".",
+        "src/docs",
+        "src/docs/internals",
+        "src/docs/internals/adr",
+        "providers",
+    ];
     let files = folders
         .iter()
         .flat_map(|dir| std::fs::read_dir(root.join(dir)).unwrap());

@@ -349,7 +349,8 @@ words! {
     /// Which servers must respond before a cluster is bootstrapped.
     BootstrapSafety {
         /// More than half of all possible servers must agree to bootstrap. A listed server counts
-        /// as possible even if it has not responded (rule 5 of `src/docs/one-cluster.md`).
+        /// as possible even if it has not responded (rule 5 of
+        /// `src/docs/internals/one-cluster.md`).
         Majority = "majority",
         /// All listed addresses must answer.
         Strict = "strict",

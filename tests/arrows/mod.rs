@@ -1,8 +1,8 @@
 //! The tree keeps its promises: a module knows lower modules only, and pure modules stay pure.
 //!
 //! Reads the sources as text, without comments and string literals. The levels are those of the
-//! architecture page (`src/docs/`). A module that is not in the table fails the test, so that a new
-//! one gets its level by decision.
+//! architecture page (`src/docs/internals/`). A module that is not in the table fails the test, so
+//! that a new one gets its level by decision.
 
 // Tells clippy that the helpers below are tests too; without it they could not `unwrap`.
 #![cfg(test)]

@@ -10,7 +10,7 @@ use super::world::{Knowledge, Lie, Setup};
 
 /// One broken rule.
 pub(super) struct Broken {
-    /// The rule or invariant, as numbered in `src/docs/one-cluster.md`.
+    /// The rule or invariant, as numbered in `src/docs/internals/one-cluster.md`.
     pub(super) rule: &'static str,
     /// The faulty behaviour that replaces the rule.
     pub(super) instead: &'static str,
@@ -250,7 +250,8 @@ pub(super) const PROMISE_OF_A_MEMBER: Broken = row(
     "I3",
 );
 
-/// The cases that the rules do not protect against, worded as in `src/docs/one-cluster.md`.
+/// The cases that the rules do not protect against, worded as in
+/// `src/docs/internals/one-cluster.md`.
 pub(super) const LIMITS: [(&str, Setup); 4] = [
     (
         "an even cut, `majority`",

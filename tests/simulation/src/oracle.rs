@@ -1,5 +1,5 @@
-//! Checks the invariants of `src/docs/one-cluster.md` throughout a run, as far as they are visible
-//! on disks, in member lists and in raft configurations.
+//! Checks the invariants of `src/docs/internals/one-cluster.md` throughout a run, as far as they
+//! are visible on disks, in member lists and in raft configurations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
