@@ -4,7 +4,7 @@
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use quorate_providers::{Io, Query, resolve};
 //!
-//! let query = Query::parse("provider=aws tag_key=role tag_value=server")?;
+//! let query = Query::parse("provider=aws tag_key=role tag_value=prod-server")?;
 //! let answer = resolve(&query, &Io::real()).await?;
 //! for contact in &answer.contacts {
 //!     println!("{contact}");

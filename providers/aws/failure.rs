@@ -55,7 +55,9 @@ pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) ->
     if chain(error).any(<dyn Error>::is::<HttpError>) {
         return failed(Kind::Unavailable);
     }
-    failed(Kind::Credentials)
+    failed(Kind::Credentials).with_remedy(
+        "Attach an IAM role to this machine (an instance profile), or give the agent an access key.",
+    )
 }
 
 /// The hint added to an error when the instance's metadata service does not answer.

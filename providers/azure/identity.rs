@@ -67,7 +67,13 @@ pub(super) async fn token(
     };
     token.map_err(|error| {
         let hint = "outside Azure set `tenant_id`, `client_id` and `secret_access_key`";
-        error.with("hint", hint)
+        let error = error.with("hint", hint);
+        if error.kind() != Kind::Credentials {
+            return error;
+        }
+        error.with_remedy(
+            "Give this machine a managed identity. If it has several, choose one with `client_id`.",
+        )
     })
 }
 

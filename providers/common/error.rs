@@ -13,6 +13,9 @@ use crate::common::grammar::is_plain;
 /// Maximum number of characters copied from an API's message into an error: about three lines.
 const DETAIL_CHARS_MAX: usize = 300;
 
+/// Maximum length of a remedy. The longest list of permissions has less than half of this.
+const REMEDY_CHARS_MAX: usize = 1_000;
+
 /// Caps the retry delay that an API can request. Without the cap, one response could stall an agent
 /// for a day. The cap is above the 20 minutes that Azure requests.
 const PAUSE_MAX: Duration = Duration::from_mins(30);
@@ -83,6 +86,8 @@ pub struct ResolveError {
     operation: &'static str,
     context: Vec<(&'static str, String)>,
     pause: Option<Duration>,
+    /// Behind a thin pointer, which keeps results small.
+    remedy: Option<Arc<String>>,
     source: Option<Arc<dyn Error + Send + Sync>>,
 }
 
@@ -96,6 +101,7 @@ impl ResolveError {
             operation,
             context: Vec::new(),
             pause: None,
+            remedy: None,
             source: None,
         }
     }
@@ -128,6 +134,20 @@ impl ResolveError {
     pub fn with_source(mut self, source: impl Error + Send + Sync + 'static) -> Self {
         self.source = Some(Arc::new(source));
         self
+    }
+
+    /// Sets the remedy, unless code that is nearer to the cause has set one.
+    pub(crate) fn with_remedy(mut self, remedy: &str) -> Self {
+        let clean = remedy.chars().filter(|letter| is_plain(*letter));
+        self.remedy
+            .get_or_insert_with(|| Arc::new(clean.take(REMEDY_CHARS_MAX).collect()));
+        self
+    }
+
+    /// What an operator has to change, in whole sentences; `None` if the cause is not known.
+    /// `Display` leaves it out.
+    pub fn remedy(&self) -> Option<&str> {
+        self.remedy.as_deref().map(String::as_str)
     }
 
     /// The kind of error.

@@ -32,6 +32,7 @@ pub(crate) async fn run(
     };
     seen.gaps.extend(skipped.try_iter());
     let outcome = finish(choose(provider, &policy, seen), failure);
+    let outcome = outcome.map_err(|error| with_needs(error, provider));
     if outcome
         .as_ref()
         .is_ok_and(|answer| answer.contacts.is_empty())
@@ -44,6 +45,26 @@ pub(crate) async fn run(
     };
     io.hint(&hint);
     outcome.map_err(|error| error.with("hint", &hint))
+}
+
+/// If nothing more exact is known about a refusal, its remedy is what the provider says it needs.
+fn with_needs(error: ResolveError, provider: &dyn Provider) -> ResolveError {
+    let about = provider.about();
+    let (advice, needs) = match error.kind() {
+        Kind::Denied => (
+            "Check that the credentials have these permissions",
+            about.permissions,
+        ),
+        Kind::Credentials => (
+            "Give the agent valid credentials. It looks for",
+            about.credentials,
+        ),
+        _ => return error,
+    };
+    if needs.is_empty() || needs.starts_with("none") || error.provider() != provider.name() {
+        return error;
+    }
+    error.with_remedy(&format!("{advice}: {needs}."))
 }
 
 /// Chooses the addresses of each instance.

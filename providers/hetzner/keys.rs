@@ -18,7 +18,7 @@ pub(super) const KEYS: &[Key] = &[
     ),
     Key::optional(
         "label_selector",
-        "labels of the servers, such as `role=server,env!=test`; default: every server of the project",
+        "labels of the servers, such as `role=prod-server,env!=test`; default: every server of the project",
     ),
     Key::optional("location", "location, such as `fsn1`; default: any"),
     Key::optional("name", "name of the servers; may end with the wildcard `*`"),

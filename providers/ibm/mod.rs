@@ -42,7 +42,7 @@ const KEYS: &[Key] = &[
     .variable("IBMCLOUD_REGION"),
     Key::optional(
         "tag_name",
-        "user tag of the instances, such as `role:server`",
+        "user tag of the instances, such as `role:prod-server`",
     ),
 ];
 

@@ -7,6 +7,9 @@ use crate::common::host_port;
 use crate::common::keys::go_bool;
 use crate::{Key, Query, QueryError};
 
+/// Why a pod is left out unless `include_not_ready` is set.
+pub(super) const NOT_READY: &str = "is not ready";
+
 /// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[
     Key::optional("cluster_domain", "the cluster's DNS domain; default: `cluster.local`")

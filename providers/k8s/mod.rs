@@ -23,6 +23,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use keys::NOT_READY;
 use list::List;
 
 use crate::common::host_port;
@@ -121,7 +122,9 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
             _ => pod.instance(&wanted),
         });
     };
-    list.read(&rest, &mut seen.instances, add).await
+    list.read(&rest, &mut seen.instances, add).await?;
+    note_unready(lookup, seen);
+    Ok(())
 }
 
 async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
@@ -148,7 +151,19 @@ async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveErr
     let add = |slice: slices::Slice, seen: &mut Vec<Instance>| {
         merged.add(&slice, service, &wanted, seen);
     };
-    list.read(&rest, &mut seen.instances, add).await
+    list.read(&rest, &mut seen.instances, add).await?;
+    note_unready(lookup, seen);
+    Ok(())
+}
+
+/// Servers become ready only after they have found each other.
+fn note_unready(lookup: Lookup<'_>, seen: &Seen) {
+    let is_unready = |pod: &Instance| pod.dropped.as_deref() == Some(NOT_READY);
+    if let Some(notes) = &lookup.io.notes
+        && seen.instances.iter().any(is_unready)
+    {
+        notes.set_remedy("Add `include_not_ready=true` to the join string, which also finds pods that are not ready yet.");
+    }
 }
 
 /// The API path that lists resources of `kind`, such as `pods`, in the query's namespace.

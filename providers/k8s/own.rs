@@ -10,8 +10,8 @@ use serde_json::Value;
 use super::login::{self, ACCOUNT};
 use crate::common::cloud::{one_by_one, parts_of};
 use crate::{
-    BoxFuture, Lookup, MachineAnswer, MachineId, MachineState, Machines, Place, ResolveError, Rest,
-    escape,
+    BoxFuture, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Place, ResolveError,
+    Rest, escape,
 };
 
 const GET_POD: &str = "get the pod";
@@ -60,7 +60,10 @@ impl Machines for Pods {
             let name = name.unwrap_or_default();
             let hint = "set POD_NAME to the pod's `metadata.name` if that is not its host name";
             let pod = rest.get(GET_POD, &path(namespace, &name)).json().await;
-            let pod: Object = pod.map_err(|error| error.with("pod", &name).with("hint", hint))?;
+            let pod: Object = pod.map_err(|error: ResolveError| match error.kind() {
+                Kind::Denied => error.with("pod", &name),
+                _ => error.with("pod", &name).with("hint", hint),
+            })?;
             place.machine = MachineId {
                 scope: format!("{namespace}/{name}"),
                 id: pod.metadata.uid,

@@ -124,7 +124,7 @@ impl Pod {
         } else if let Some(reason) = not_running(phase, "Running") {
             Some(reason)
         } else if !wanted.include_not_ready && !status.is_ready() {
-            Some("is not ready".to_owned())
+            Some(super::keys::NOT_READY.to_owned())
         } else {
             port.as_ref().err().cloned()
         };

@@ -194,7 +194,7 @@ impl Conditions {
         } else {
             "not ready"
         };
-        let reason = (!wanted.include_not_ready).then(|| "is not ready".to_owned());
+        let reason = (!wanted.include_not_ready).then(|| super::keys::NOT_READY.to_owned());
         (state, reason)
     }
 }

@@ -15,6 +15,7 @@ struct Lines {
     places: Vec<String>,
     steps: Vec<String>,
     hints: Vec<String>,
+    remedy: Option<String>,
     was_throttled: bool,
 }
 
@@ -36,6 +37,16 @@ impl Notes {
     /// runs on many machines should then repeat its lookups less often.
     pub fn was_throttled(&self) -> bool {
         self.lines().was_throttled
+    }
+
+    /// What an operator can change if the answer lacks the servers, in whole sentences; `None` if
+    /// the lookup has seen no cause.
+    pub fn remedy(&self) -> Option<String> {
+        self.lines().remedy.clone()
+    }
+
+    pub(crate) fn set_remedy(&self, remedy: &str) {
+        self.lines().remedy = Some(shown(remedy));
     }
 
     /// All hints, on one line.

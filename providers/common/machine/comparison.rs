@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::endpoints::AWS_VARIABLE;
 use super::{Cloud, Metadata, inside, metadata_url};
-use crate::{Lookup, ResolveError, Rest, escape};
+use crate::{Lookup, Query, ResolveError, Rest, escape};
 
 /// The service answers within milliseconds or not at all, and the empty answer waits for it.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,6 +49,10 @@ const TERMS: &[Terms] = &[
 #[derive(Default)]
 struct Own {
     place: Option<String>,
+    /// The region, subscription or project, as a query would name it.
+    place_value: String,
+    /// The key of this machine's tag that the query seems to mean.
+    tag_key: Option<String>,
     /// A phrase such as `has the tag role=server`.
     tags: Option<String>,
 }
@@ -78,6 +82,9 @@ pub(crate) async fn explain_empty(lookup: Lookup<'_>, left: Duration) {
     let mut own = Own::default();
     let reading = read(lookup, terms.cloud, key.unwrap_or_default(), &mut own);
     let _best_effort = timeout(TIMEOUT.min(left), reading).await;
+    if let Some(remedy) = remedy(query, terms, &own) {
+        notes.set_remedy(&remedy);
+    }
     let Some(place) = own.place else { return };
     // The tags of a task are not those of its machine.
     let value = query
@@ -91,6 +98,29 @@ pub(crate) async fn explain_empty(lookup: Lookup<'_>, left: Duration) {
         .and(own.tags)
         .map_or_else(String::new, |tags| format!(", and {tags}"));
     notes.add_hint(&format!("this machine is in {place}{tags}"));
+}
+
+/// The value of this machine's tag is never advised, because a client has another than its servers.
+fn remedy(query: &Query, terms: &Terms, own: &Own) -> Option<String> {
+    let Terms {
+        place, place_key, ..
+    } = terms;
+    let here = &own.place_value;
+    let is_here = |named: &str| named == "*" || named.trim().eq_ignore_ascii_case(here);
+    if !here.is_empty()
+        && query
+            .value(place_key)
+            .is_some_and(|named| !named.split(',').any(is_here))
+    {
+        return Some(format!(
+            "Set `{place_key}={here}` in the join string, if the servers are in this machine's {place}."
+        ));
+    }
+    let option = terms.tag_key?;
+    let (asked, spelt) = (query.value(option)?, own.tag_key.as_deref()?);
+    (asked != spelt).then(|| {
+        format!("Set `{option}={spelt}` in the join string, as this machine's tag is spelt.")
+    })
 }
 
 async fn read(
@@ -118,7 +148,8 @@ async fn read(
 
 async fn aws(metadata: &Metadata<'_>, key: &str, own: &mut Own) -> Result<(), ResolveError> {
     const TAGS: &str = "latest/meta-data/tags/instance";
-    own.place = Some(metadata.region().await?);
+    own.place_value = metadata.region().await?;
+    own.place = Some(own.place_value.clone());
     let Some(names) = metadata.bytes(TAGS).await? else {
         own.tags =
             Some("its metadata shows no tags (see the option InstanceMetadataTags)".to_owned());
@@ -128,6 +159,7 @@ async fn aws(metadata: &Metadata<'_>, key: &str, own: &mut Own) -> Result<(), Re
     let names: Vec<&str> = names.lines().collect();
     own.tags = Some(match nearest(&names, key) {
         Some(name) => {
+            own.tag_key = Some(name.to_owned());
             let value = metadata.needed(&format!("{TAGS}/{}", escape(name))).await?;
             format!("has the tag {name}={value}")
         }
@@ -156,6 +188,8 @@ async fn azure(metadata: &Metadata<'_>, key: &str, own: &mut Own) -> Result<(), 
     let tags = compute.tags_list.unwrap_or_default();
     let names: Vec<&str> = tags.iter().map(|tag| tag.name.as_str()).collect();
     let name = nearest(&names, key);
+    own.tag_key = name.map(str::to_owned);
+    own.place_value = compute.subscription_id;
     own.tags = Some(match tags.iter().find(|tag| name == Some(&tag.name)) {
         Some(Tag { name, value }) => format!("has the tag {name}={value}"),
         None => listed("tag names", &names),
@@ -171,6 +205,7 @@ async fn google(metadata: &Metadata<'_>, own: &mut Own) -> Result<(), ResolveErr
     let zone = metadata.needed("computeMetadata/v1/instance/zone").await?;
     let zone = zone.rsplit('/').next().unwrap_or_default();
     own.place = Some(format!("project {project}, zone {zone}"));
+    own.place_value = project;
     let tags: Vec<String> = metadata.json("computeMetadata/v1/instance/tags").await?;
     let tags: Vec<&str> = tags.iter().map(String::as_str).collect();
     own.tags = Some(listed("network tags", &tags));
@@ -197,7 +232,7 @@ fn listed(what: &str, names: &[&str]) -> String {
 mod tests {
     use super::super::tests::Network;
     use super::*;
-    use crate::{Answer, FakeFiles, Key, Limits, Query, read_pairs};
+    use crate::{Answer, FakeFiles, Key, Limits, read_pairs};
 
     const KEYS: &[Key] = &[
         Key::optional("region", ""),
@@ -264,6 +299,23 @@ mod tests {
         ] {
             let why = explained(&network(), text, true).await;
             assert!(why.ends_with(wanted), "{why}");
+        }
+    }
+
+    #[tokio::test]
+    async fn remedy_corrects_the_place_or_the_key_and_never_the_value() {
+        for (text, wanted) in [
+            (WRONG, Some("region=eu-central-1")),
+            (
+                "provider=aws region=eu-central-1 tag_key=Role tag_value=server",
+                Some("tag_key=role"),
+            ),
+            ("provider=aws tag_key=role tag_value=other", None),
+        ] {
+            let network = network();
+            explained(&network, text, true).await;
+            let remedy = network.notes.remedy().unwrap_or_default();
+            assert_eq!(remedy.split('`').nth(1), wanted, "{text}");
         }
     }
 

@@ -274,6 +274,17 @@ impl<'a> Metadata<'a> {
 
 fn explain(error: ResolveError, cloud: Cloud) -> ResolveError {
     let error = error.with("cloud", cloud.title());
+    let error = match (cloud, error.kind()) {
+        (Cloud::Aws, Kind::Timeout | Kind::Unavailable | Kind::Denied) => error.with_remedy(
+            "Let the agent reach the metadata service: `aws ec2 modify-instance-metadata-options \
+             --instance-id ID --http-endpoint enabled`, and for a container \
+             `--http-put-response-hop-limit 2`.",
+        ),
+        (_, Kind::Timeout | Kind::Unavailable) => {
+            error.with_remedy("Let the agent reach this machine's metadata service.")
+        }
+        _ => error,
+    };
     match cloud {
         Cloud::Aws | Cloud::Alibaba => error.with(
             "hint",

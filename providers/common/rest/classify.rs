@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use super::Call;
+use super::remedy::Denial;
 use crate::common::error::STATUS;
 use crate::common::io::Reply;
 use crate::{Kind, ResolveError};
@@ -80,6 +81,18 @@ impl Call<'_> {
         }
         if let Some(message) = message(&reply.body).or_else(|| plain(reply)) {
             error = error.with("message", &rest.scrub(&message));
+        }
+        let denial = Denial {
+            provider: error.provider(),
+            operation: self.operation,
+            path: self.url.path(),
+            code: &code(&reply.body).unwrap_or_default(),
+            body: &reply.body,
+        };
+        if kind == Kind::Denied
+            && let Some(remedy) = denial.remedy()
+        {
+            error = error.with_remedy(&rest.scrub(&remedy));
         }
         match pause(reply, rest.lookup.io.clock().now()) {
             Some(pause) => error.with_pause(pause),

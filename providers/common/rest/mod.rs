@@ -23,6 +23,7 @@ mod classify;
 mod details;
 mod lenient;
 mod pages;
+mod remedy;
 #[cfg(test)]
 mod tests;
 

@@ -33,7 +33,7 @@ const AFTER_HELP: &str = "\
 Exit codes: 0 complete result, even if empty; 1 error; 2 fewer than -at-least; 3 partial result
 
 Examples:
-  quorate discover 'provider=aws tag_key=role tag_value=server'
+  quorate discover 'provider=aws tag_key=role tag_value=prod-server'
   quorate discover -check 'provider=dns name=consul.example port=8301'
   quorate discover -json -explain -timeout=10s 'provider=http url=https://sd.example/list'
   quorate discover -help-provider=dns
