@@ -16,7 +16,7 @@ use quorate_providers::{AwsSource, Io, Query, ResolveError, StorageAccess};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::innermost;
+use super::error::{Action, StoreError, innermost};
 use super::transport::Transport;
 use crate::backup::{Location, Service};
 use crate::host::propagate_panic;
@@ -33,17 +33,17 @@ pub(super) async fn open(
     location: &Location,
     io: &Io,
     queries: &[Query],
-) -> Result<(Store, Path), String> {
+) -> Result<(Store, Path), StoreError> {
     let provider = match location.service {
         Service::Folder => return Ok((folder(location).await?, Path::default())),
         Service::S3 => "aws",
         Service::Azure => "azure",
         Service::Google => "gce",
     };
-    let access = StorageAccess::new(io, provider, queries).map_err(words)?;
+    let access = StorageAccess::new(io, provider, queries)?;
     let http = Transport {
         io: io.clone(),
-        route: Arc::new(access.route().await.map_err(words)?),
+        route: Arc::new(access.route().await?),
     };
     let store = match location.service {
         Service::Azure => azure(location, http, access),
@@ -55,13 +55,15 @@ pub(super) async fn open(
 }
 
 /// The folder has to exist, because a missing one may be a disk that is not mounted.
-async fn folder(location: &Location) -> Result<Store, String> {
-    let path = location.folder();
+async fn folder(location: &Location) -> Result<Store, StoreError> {
+    let place = location.clone();
     let opening = tokio::task::spawn_blocking(move || {
-        std::fs::read_dir(&path).map_err(|it| it.to_string())?;
-        LocalFileSystem::new_with_prefix(path).map_err(|it| innermost(&it))
+        let path = place.folder();
+        std::fs::read_dir(&path).map_err(|error| StoreError::new(&error, Action::List, &place))?;
+        LocalFileSystem::new_with_prefix(path).map_err(|error| StoreError::from(innermost(&error)))
     });
-    let opened = propagate_panic(opening.await).ok_or("the agent is stopping")?;
+    let opened =
+        propagate_panic(opening.await).ok_or_else(|| "the agent is stopping".to_owned())?;
     Ok(Arc::new(opened?.with_fsync(true)))
 }
 
@@ -77,7 +79,7 @@ async fn s3(
     location: &Location,
     http: Transport,
     access: StorageAccess,
-) -> Result<object_store::Result<Store>, String> {
+) -> Result<object_store::Result<Store>, StoreError> {
     let (io, variable) = (http.io.clone(), |name| http.io.environment().value(name));
     let endpoint = location.endpoint.clone();
     let endpoint = endpoint
@@ -89,7 +91,7 @@ async fn s3(
         None if endpoint.is_some() => "us-east-1".to_owned(),
         None => {
             let found = quorate_providers::aws_region(&io, AwsSource::Chain).await;
-            found.map_err(|it| format!("add ?region=NAME to the URL: {}", words(it)))?
+            found.map_err(|it| format!("add ?region=NAME to the URL: {}", StoreError::from(it)))?
         }
     };
     let mut builder = AmazonS3Builder::new()
@@ -226,7 +228,7 @@ impl<T: Send + Sync> CredentialProvider for Renewed<T> {
         }
         let failed = |error| object_store::Error::Generic {
             store: "credentials",
-            source: words(error).into(),
+            source: Box::new(StoreError::from(error)),
         };
         let fetched = Arc::new((self.fetch)().await.map_err(failed)?);
         *last = Some((Arc::clone(&fetched), Instant::now()));
@@ -238,10 +240,4 @@ impl<T> fmt::Debug for Renewed<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Credentials(hidden)")
     }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
-fn words(error: ResolveError) -> String {
-    let cause = std::error::Error::source(&error).map(innermost);
-    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }

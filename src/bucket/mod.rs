@@ -13,6 +13,7 @@
 
 mod connect;
 mod encryption;
+mod error;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -33,6 +34,8 @@ use crate::backup::{Choice, Claim, History, Location, Name, Records, Restored, S
 use crate::types::ClusterId;
 
 pub(crate) use encryption::{Header, Keys, MAGIC};
+pub(crate) use error::BucketError;
+use error::{Action, StoreError};
 
 const SERVERS: &str = "servers.json";
 const SOURCES: &str = "sources.json";
@@ -50,20 +53,6 @@ const BULK_TIMEOUT: Duration = Duration::from_mins(2);
 const OBJECTS_MAX: usize = 100_000;
 /// A record of a thousand servers is smaller.
 const RECORD_BYTES_MAX: u64 = 1 << 20;
-
-/// Why the store, or something in it, cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BucketError {
-    /// The store has failed or refused. The text has its own words.
-    #[error("{0}")]
-    Store(String),
-    /// An object is changed, cut, or not what its name says.
-    #[error("{0}")]
-    Damaged(String),
-    /// None of the keys has encrypted this backup.
-    #[error("{0} is encrypted with another key")]
-    OtherKey(String),
-}
 
 /// An object, as a list shows it.
 #[derive(Debug, Clone)]
@@ -96,8 +85,7 @@ impl Bucket {
         )
         .await;
         let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
-        let (store, root) =
-            opened.map_err(|why| BucketError::Store(format!("cannot open {location}: {why}")))?;
+        let (store, root) = opened.map_err(|why| why.during(&format!("cannot open {location}")))?;
         let location = location.clone();
         Ok(Self {
             store,
@@ -126,28 +114,28 @@ impl Bucket {
     /// Runs a call within a time limit, and words its error.
     async fn call<T>(
         &self,
-        (verb, name, limit): (&str, &str, Duration),
+        (action, name, limit): (Action, &str, Duration),
         call: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, BucketError> {
         let why = match timeout(limit, call).await {
             Ok(Ok(value)) => return Ok(value),
-            Ok(Err(error)) => innermost(&error),
+            Ok(Err(error)) => StoreError::new(&error, action, &self.location),
             Err(_elapsed) => silence(limit),
         };
         let url = match name {
             "" => self.location.to_string(),
             name => self.url(name),
         };
-        Err(BucketError::Store(format!("cannot {verb} {url}: {why}")))
+        Err(why.during(&format!("cannot {} {url}", action.verb())))
     }
 
     /// All objects below this place. Only an empty result here shows that there are none.
     pub(crate) async fn objects(&self) -> Result<Vec<Object>, BucketError> {
         let listed = self.store.list(Some(&self.root)).take(OBJECTS_MAX + 1);
         let listed = listed.try_collect::<Vec<_>>();
-        let listed = self.call(("list", "", BULK_TIMEOUT), listed).await?;
+        let listed = self.call((Action::List, "", BULK_TIMEOUT), listed).await?;
         if listed.len() > OBJECTS_MAX {
-            return Err(BucketError::Store(format!(
+            return Err(BucketError::store(format!(
                 "{} has more than {OBJECTS_MAX} objects; give the backups a prefix of their own",
                 self.location
             )));
@@ -313,7 +301,7 @@ impl Bucket {
         self.write(&name, claim, PutMode::Create).await?;
         let stored: Option<Claim> = self.read(old, SUCCESSOR).await?;
         let lost =
-            || BucketError::Store(format!("{} is missing after its upload", self.url(&name)));
+            || BucketError::store(format!("{} is missing after its upload", self.url(&name)));
         Ok(stored.ok_or_else(lost)?.successor)
     }
 
@@ -326,7 +314,7 @@ impl Bucket {
             return Ok(refuses);
         }
         let url = self.url(PROBE);
-        Err(BucketError::Store(format!(
+        Err(BucketError::store(format!(
             "{url} was stored, but is not listed"
         )))
     }
@@ -335,7 +323,8 @@ impl Bucket {
         let name = name.to_string();
         let path = self.path(&name);
         let deleting = async { if_present(self.store.delete(&path).await).map(drop) };
-        self.call(("delete", &name, RECORD_TIMEOUT), deleting).await
+        self.call((Action::Delete, &name, RECORD_TIMEOUT), deleting)
+            .await
     }
 
     async fn read<T: DeserializeOwned>(
@@ -350,7 +339,9 @@ impl Bucket {
                 found => Ok(found.map(|_too_large| bytes::Bytes::new())),
             }
         };
-        let bytes = self.call(("read", &name, RECORD_TIMEOUT), reading).await?;
+        let bytes = self
+            .call((Action::Read, &name, RECORD_TIMEOUT), reading)
+            .await?;
         let parsed = bytes.map(|it| serde_json::from_slice(&it)).transpose();
         parsed.map_err(|error| {
             BucketError::Damaged(format!("{} is damaged: {error}", self.url(&name)))
@@ -380,7 +371,8 @@ impl Bucket {
                 written => written.map(|_| true),
             }
         };
-        self.call(("write", name, RECORD_TIMEOUT), writing).await
+        self.call((Action::Write, name, RECORD_TIMEOUT), writing)
+            .await
     }
 }
 
@@ -404,14 +396,6 @@ fn if_present<T>(result: object_store::Result<T>) -> object_store::Result<Option
     }
 }
 
-fn silence(limit: Duration) -> String {
-    format!("no answer within {} s", limit.as_secs())
-}
-
-/// The store's own error. The library's layers above it add durations, which differ each time.
-fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
-    let causes = std::iter::successors(Some(error), |it| it.source());
-    let text = causes.last().unwrap_or(error).to_string();
-    let text = text.trim_start_matches("Server returned non-2xx status code: ");
-    text.trim_end_matches([':', ' ']).to_owned()
+fn silence(limit: Duration) -> StoreError {
+    format!("no answer within {} s", limit.as_secs()).into()
 }

@@ -10,6 +10,7 @@ use object_store::ObjectStoreExt as _;
 use tokio::task::spawn_blocking;
 
 use super::encryption::{Decrypting, HEADER_BYTES_MAX};
+use super::error::Action;
 use super::{BULK_TIMEOUT, Bucket, BucketError, Header, Keys, RECORD_TIMEOUT, if_present};
 use crate::backup::Name;
 use crate::host::{chunked, propagate_panic};
@@ -59,8 +60,8 @@ impl Bucket {
         mut parts: Parts,
         progress: Progress<'_>,
     ) -> Result<(), BucketError> {
-        let (path, what) = (self.path(name), ("write", name, BULK_TIMEOUT));
-        let unread = |error| BucketError::Store(format!("cannot produce the backup: {error}"));
+        let (path, what) = (self.path(name), (Action::Write, name, BULK_TIMEOUT));
+        let unread = |error| BucketError::store(format!("cannot produce the backup: {error}"));
         let mut part = parts.next().await.transpose().map_err(unread)?;
         let mut next = parts.next().await.transpose().map_err(unread)?;
         if next.is_none() {
@@ -84,7 +85,7 @@ impl Bucket {
         let sent = sending.await;
         if sent.is_err() {
             drop(
-                self.call(("abort", name, RECORD_TIMEOUT), upload.abort())
+                self.call((Action::Abort, name, RECORD_TIMEOUT), upload.abort())
                     .await,
             );
         }
@@ -101,7 +102,7 @@ impl Bucket {
 
     /// Reads the header of a backup, without verifying it. Also returns its bytes, and the size.
     pub(crate) async fn header(&self, name: &str) -> Result<(Header, Bytes, u64), BucketError> {
-        let (path, what) = (self.path(name), ("read", name, RECORD_TIMEOUT));
+        let (path, what) = (self.path(name), (Action::Read, name, RECORD_TIMEOUT));
         let damaged = |why| BucketError::Damaged(format!("{} {why}", self.url(name)));
         let found = async { if_present(self.store.head(&path).await) };
         let found = self.call(what, found).await?;
@@ -156,19 +157,19 @@ impl Bucket {
             let range = at..size.min(at + u64::from(PART_BYTES));
             at = range.end;
             let part = self.store.get_range(&path, range);
-            let part = self.call(("read", name, BULK_TIMEOUT), part).await?;
+            let part = self.call((Action::Read, name, BULK_TIMEOUT), part).await?;
             let opening = spawn_blocking(move || {
                 let written = decrypting
                     .next(&part, at == size)
                     .map(|it| to.write_all(&it));
                 (decrypting, to, written)
             });
-            let stopped = || BucketError::Store("the agent is stopping".to_owned());
+            let stopped = || BucketError::store("the agent is stopping");
             let written;
             (decrypting, to, written) = propagate_panic(opening.await).ok_or_else(stopped)?;
             let written = written.ok_or_else(damaged)?;
             written.map_err(|error| {
-                BucketError::Store(format!("cannot keep the download: {error}"))
+                BucketError::store(format!("cannot keep the download: {error}"))
             })?;
             progress(at, Some(size));
         }

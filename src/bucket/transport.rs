@@ -8,8 +8,10 @@ use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
-use quorate_providers::{Io, Request, Route};
+use quorate_providers::{Io, Reply, Request, Route};
+use reqwest::StatusCode;
 
+use super::error::{Cause, Refusal};
 use super::transfer::PART_BYTES;
 
 /// How much of a store's error is shown. AWS names the policy that refuses last, after three ARNs.
@@ -63,6 +65,10 @@ impl HttpService for Transport {
         if is_conditional && reply.status == 501 {
             return Err(HttpError::new(HttpErrorKind::Unknown, NoConditions));
         }
+        // The library's own error would drop the code and the headers.
+        if let Some(refusal) = refusal(&reply) {
+            return Err(HttpError::new(HttpErrorKind::Unknown, refusal));
+        }
         // rclone sends a range with the status of a whole object.
         let is_range = reply.status == 200 && reply.headers.contains_key("content-range");
         let status = if is_range { 206 } else { reply.status }.try_into();
@@ -76,15 +82,32 @@ impl HttpService for Transport {
     }
 }
 
+fn refusal(reply: &Reply) -> Option<Refusal> {
+    let status = StatusCode::from_u16(reply.status)
+        .ok()
+        .filter(|status| !status.is_success())?;
+    let body = String::from_utf8_lossy(&reply.body);
+    let code = element(&body, "Code").unwrap_or_default();
+    let region = reply
+        .header("x-amz-bucket-region")
+        .or_else(|| element(&body, "Region"));
+    Some(Refusal {
+        cause: Cause::of(reply.status, code, region)?,
+        text: format!("{status}: {}", message(&body)),
+    })
+}
+
+/// The first line of an XML element's text.
+fn element<'a>(body: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = body.split_once(&format!("<{name}>"))?;
+    rest.split(['<', '\n']).next()
+}
+
 /// The code, message and details of a refusal. The rest can repeat the request with its session token.
 pub(super) fn message(body: &str) -> String {
-    let element = |name: &str| {
-        let (_, rest) = body.split_once(&format!("<{name}>"))?;
-        rest.split(['<', '\n']).next()
-    };
     let words: Vec<&str> = ["Code", "Message", "Details"]
         .into_iter()
-        .filter_map(element)
+        .filter_map(|name| element(body, name))
         .collect();
     let text = words.join(": ");
     let shown = text.chars().filter(|it| !it.is_control());

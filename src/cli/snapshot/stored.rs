@@ -80,6 +80,9 @@ pub(super) fn location(argument: &Path) -> Result<Option<Location>, Failure> {
 
 #[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
 fn failed(error: BucketError) -> Failure {
+    if let Some(remedy) = error.remedy() {
+        return Failure::new(format!("Error: {error}\n{remedy}"));
+    }
     let advice = match error {
         BucketError::OtherKey(_) => {
             ". Give -secret-file the current file of the cluster that took it, or -key-file its `backup.key`"

@@ -70,7 +70,7 @@ impl Stores {
 
     /// This datacenter's part of the first place, where successions are recorded.
     pub(crate) async fn first(&self) -> Result<Bucket, BucketError> {
-        let none = || BucketError::Store("backup.url is not set".to_owned());
+        let none = || BucketError::store("backup.url is not set");
         self.open(self.config.locations().next().ok_or_else(none)?)
             .await
     }

@@ -104,5 +104,5 @@ async fn digest(state: State) -> Result<Vec<u8>, BucketError> {
         io::Result::Ok(hashed.into_inner()?.finish().as_ref().to_vec())
     });
     let digest = propagate_panic(hashing.await).and_then(Result::ok);
-    digest.ok_or_else(|| BucketError::Store("cannot read the state".to_owned()))
+    digest.ok_or_else(|| BucketError::store("cannot read the state"))
 }

@@ -134,7 +134,7 @@ impl Parts {
                 Ok(Err(BucketError::Store(error)))
                     if Instant::now() + BACKUP_PAUSE * 2 < deadline =>
                 {
-                    warn!(target: "agent.backup", error, "cannot take a last backup, will retry");
+                    warn!(target: "agent.backup", %error, "cannot take a last backup, will retry");
                     sleep(BACKUP_PAUSE).await;
                 }
                 Ok(Err(error)) => break error.to_string(),

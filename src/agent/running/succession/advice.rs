@@ -155,7 +155,7 @@ pub(super) fn unreadable(error: BucketError) -> Warning {
          without data, turn off backup.restore_at_bootstrap on all new servers."
     };
     let line = format!("it is unknown whether there is a backup to restore: {error}");
-    Warning::new(line, advice)
+    Warning::new(line, error.remedy().unwrap_or(advice))
 }
 
 /// The warning for a backup of `old` that cannot be read.
@@ -166,7 +166,8 @@ pub(super) fn unusable(error: &BucketError, old: ClusterId) -> Warning {
     );
     let advice = match error {
         BucketError::Store(_) => {
-            "Repair the store or this server's rights there; it keeps trying.".into()
+            let general = "Repair the store or this server's rights there; it keeps trying.";
+            error.remedy().unwrap_or(general).into()
         }
         BucketError::Damaged(_) => older,
         BucketError::OtherKey(_) => {

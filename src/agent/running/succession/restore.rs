@@ -167,7 +167,7 @@ impl Successor<'_> {
             if !history.latest().is_empty() {
                 self.parts.backups.note_backup();
             } else if let Some(missed) = missed_backup(self.parts).await {
-                return Err(BucketError::Store(missed.line));
+                return Err(BucketError::store(missed.line));
             }
             // Without a claim, an operator holds the clients in order to restore by hand.
             *is_claimed = history.origin(self.cluster).is_some();
@@ -178,7 +178,7 @@ impl Successor<'_> {
             let released = self.parts.record(all(held, true)).await;
             return released
                 .map(|()| true)
-                .map_err(|it| BucketError::Store(chain(&it)));
+                .map_err(|it| BucketError::store(chain(&it)));
         }
         if self.parts.raft_view.borrow().is_leader {
             self.restore().await?;
@@ -192,7 +192,7 @@ impl Successor<'_> {
         if bucket.servers(self.cluster).await?.is_none() {
             let mut destinations = self.parts.backups.report().destinations.into_iter();
             let error = destinations.next().and_then(|it| it.error);
-            return error.map_or(Ok(()), |it| Err(BucketError::Store(it)));
+            return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
         }
         let history = bucket.history().await?;
         let (source, origin) = (
@@ -200,7 +200,7 @@ impl Successor<'_> {
             history.origin(self.cluster),
         );
         let missing =
-            || BucketError::Store(format!("{} has lost this cluster's claim", bucket.location));
+            || BucketError::store(format!("{} has lost this cluster's claim", bucket.location));
         let (name, index) = source.zip(origin.map(|it| it.index)).ok_or_else(missing)?;
         let (name, mut told) = (name.to_string(), Instant::now());
         let url = bucket.location.below(&name).to_string();
@@ -238,7 +238,7 @@ impl Successor<'_> {
             warn!(target: "agent.backup", "lost leadership during the restore; the next leader repeats it");
             return Ok(());
         }
-        replicated.map_err(|error| BucketError::Store(format!("cannot replicate it: {error}")))?;
+        replicated.map_err(|error| BucketError::store(format!("cannot replicate it: {error}")))?;
         warn!(target: "agent.backup", url, "restored the backup; what was written after it is lost");
         Ok(())
     }
