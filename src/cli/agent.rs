@@ -47,6 +47,8 @@ pub(super) async fn run(
     let log_level = telemetry::init_to(level(config.log_level), format, outputs)
         .map_err(|error| Failure::new(format!("==> {error}")))?;
     raise_descriptor_limit();
+    // The agent logs these when it raises its lasting warning.
+    warnings.retain(|warning| !config.without_effect.contains(warning));
     for warning in warnings {
         warn!(target: "agent", "{warning}");
     }

@@ -28,6 +28,8 @@ pub struct AgentConfig {
     pub(crate) audit: super::limits::AuditConfig,
     pub(crate) cloud: CloudConfig,
     pub(crate) backup: super::BackupConfig,
+    /// Sentences that name the settings that have no effect, and what they lack.
+    pub(crate) without_effect: Vec<String>,
 }
 
 /// The settings that concern the machine's place and its cloud.
@@ -140,6 +142,7 @@ impl From<Config> for AgentConfig {
             audit: super::limits::AuditConfig::default(),
             cloud: CloudConfig::default(),
             backup: super::BackupConfig::default(),
+            without_effect: Vec::new(),
         }
     }
 }

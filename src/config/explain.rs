@@ -45,7 +45,9 @@ fn one(setting: &Setting, config: &AgentConfig, merged: &Merged) -> Option<Expla
     let is_default = from.iter().all(|place| place == "default");
     let note = match setting.verdict {
         _ if is_default => None,
-        Verdict::Works | Verdict::Refused(_) => None,
+        Verdict::Refused(_) => None,
+        Verdict::Works => settings::unmet_need(setting, config, merged)
+            .map(|need| format!("{} {}", need.consequence.unwrap_or("no effect"), need.when)),
         Verdict::Idle(why) => Some(format!("ignored: {why}")),
         Verdict::Missing(what) => Some(format!("no effect: {what}")),
     };

@@ -79,14 +79,28 @@ pub(super) fn warn_of_skipped(merged: &Merged, report: &mut Report) {
         let real = path.canonicalize().ok();
         let files = settings::all().filter(|it| it.key.ends_with("_file"));
         let mut named = files.filter_map(|it| fs::canonicalize(merged.text(it.key)?).ok());
-        if !named.any(|it| Some(it) == real) {
-            report.warn(format!(
-                "skipping file {}, extension must be .hcl, .json or .toml, or config format must \
-                 be set",
-                path.display()
-            ));
+        if named.any(|file| Some(file) == real) {
+            continue;
+        }
+        let warning = format!(
+            "skipping file {}, extension must be .hcl, .json or .toml, or config format must be set",
+            path.display()
+        );
+        if looks_like_settings(&path) {
+            report.warn_without_effect(warning);
+        } else {
+            report.warn(warning);
         }
     }
+}
+
+/// Certificates, scripts and the copies that editors leave are skipped rightly.
+fn looks_like_settings(path: &Path) -> bool {
+    let extension = path.extension().and_then(std::ffi::OsStr::to_str);
+    matches!(
+        extension,
+        Some("conf" | "config" | "cfg" | "ini" | "yaml" | "yml")
+    )
 }
 
 fn format_of(path: &Path) -> Option<Format> {

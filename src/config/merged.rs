@@ -42,6 +42,11 @@ impl Merged {
         self.find(key).and_then(Value::to_bool) == Some(true)
     }
 
+    /// Whether a file or flag gives the setting, even if with its default value.
+    pub(super) fn is_stated(&self, key: &str) -> bool {
+        self.find(key).is_some() && self.places(key) != ["default"]
+    }
+
     /// Where a value was set: by default, by a flag, or at a position in a file.
     pub(super) fn place(&self, value: &Value) -> String {
         let metadata = self.figment.get_metadata(value.tag());

@@ -11,6 +11,8 @@ pub(super) struct Report {
     pub(super) errors: Vec<ConfigError>,
     /// Warnings, which are logged once.
     pub(super) warnings: Vec<String>,
+    /// Those of the warnings that the agent keeps showing, because a setting has no effect.
+    pub(super) without_effect: Vec<String>,
     /// Files of a configuration directory that are in no known format.
     pub(super) skipped: Vec<PathBuf>,
 }
@@ -44,6 +46,12 @@ impl Report {
     pub(super) fn is_invalid(&self, setting: &str) -> bool {
         let mut errors = self.errors.iter();
         errors.any(|error| matches!(error, ConfigError::Value { key, .. } if *key == setting))
+    }
+
+    pub(super) fn warn_without_effect(&mut self, text: impl Into<String>) {
+        let text = text.into();
+        self.without_effect.push(text.clone());
+        self.warnings.push(text);
     }
 
     pub(super) fn warn(&mut self, text: impl Into<String>) {

@@ -86,6 +86,7 @@ impl Settings {
         issuer: Option<Arc<Issuer>>,
     ) -> (Self, mpsc::Receiver<ReloadRequest>) {
         let (reload_requests, receiver) = mpsc::channel(RELOAD_QUEUE_MAX);
+        warn_of_unmet_needs(&warnings, &config);
         let now = watch::Sender::new(Arc::new(config));
         let settings = Self {
             now,
@@ -189,6 +190,7 @@ impl Settings {
             )
         });
         self.warnings.set(WarningCode::RestartNeeded, warning);
+        warn_of_unmet_needs(&self.warnings, &next);
         (reload.set_log_level)(next.log_level);
         let next = Arc::new(reloaded(&before, next, has_new_keys));
         if let Some(issuer) = &self.issuer {
@@ -233,6 +235,13 @@ impl Settings {
     }
 }
 
+fn warn_of_unmet_needs(warnings: &Warnings, config: &AgentConfig) {
+    let advice = "Add what is missing and restart the agent, or remove what has no effect.";
+    let lines = &config.without_effect;
+    let warning = (!lines.is_empty()).then(|| Warning::new(lines.join("; "), advice));
+    warnings.set(WarningCode::SettingWithoutEffect, warning);
+}
+
 /// Takes the settings that are marked `is_reloaded` from `next`. Keep both in sync.
 fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> AgentConfig {
     let (mut enrolment, admits) = (before.enrolment.clone(), next.enrolment);
@@ -241,6 +250,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
     enrolment.secure_join.certificate_ttl = admits.secure_join.certificate_ttl;
     enrolment.auto_encrypt.allow_tls = admits.auto_encrypt.allow_tls;
     enrolment.auto_config.authorization = admits.auto_config.authorization;
+    let without_effect = next.without_effect;
     let (dns_cache, rates, acl, next) = (next.dns_cache, next.rates, next.acl, next.base);
     let acl = AclConfig {
         tokens: acl.tokens,
@@ -283,6 +293,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         cloud: before.cloud.clone(),
         backup: before.backup.clone(),
         enrolment,
+        without_effect,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Settings of ACLs.
 
+use super::needs::{ACLS, PRIMARY};
 use super::reader::Reader;
 use crate::acl::DefaultPolicy;
 use crate::config::{ConfigError, DownPolicy, Mode, ProofKind};
@@ -16,23 +17,23 @@ settings! {
     /// allow. With deny, the servers of a secondary datacenter refuse global tokens while the primary
     /// does not answer.
     "acl.down_policy" => acl.down_policy = |it| it.parse(down_policy), default("extend-cache"),
-        was(&["acl_down_policy"]), never_empty;
+        was(&["acl_down_policy"]), never_empty, needs(&[ACLS]);
 
     /// How long a client caches a token for its own endpoints.
-    "acl.token_ttl" => acl.token_ttl, default("30s"), was(&["acl_ttl"]);
+    "acl.token_ttl" => acl.token_ttl, default("30s"), was(&["acl_ttl"]), needs(&[ACLS]);
 
     /// How long a client caches the policies of a token.
-    "acl.policy_ttl" => acl.policy_ttl, default("30s");
+    "acl.policy_ttl" => acl.policy_ttl, default("30s"), needs(&[ACLS]);
 
     /// How long a client caches a token that has roles.
-    "acl.role_ttl" => acl.role_ttl, default("0s");
+    "acl.role_ttl" => acl.role_ttl, default("0s"), needs(&[ACLS]);
 
     /// Require the level list on a prefix to list its keys.
     "acl.enable_key_list_policy" => acl.guards_key_lists, default("false"),
-        was(&["acl_enable_key_list_policy"]);
+        was(&["acl_enable_key_list_policy"]), needs(&[ACLS]);
 
     /// Keep tokens that are set through the API in the data directory. They win over these settings.
-    "acl.enable_token_persistence" => acl.persists_tokens, default("false");
+    "acl.enable_token_persistence" => acl.persists_tokens, default("false"), needs(&[ACLS]);
 
     /// The datacenter that holds the policies, roles and global tokens of all. By default each
     /// datacenter has its own.
@@ -42,14 +43,14 @@ settings! {
     /// In a secondary datacenter, copy all global tokens, not only those that are used there. A
     /// secret file turns it on.
     "acl.enable_token_replication" => acl.replicates_tokens, default("false"),
-        was(&["enable_acl_replication"]);
+        was(&["enable_acl_replication"]), needs(&[ACLS, PRIMARY]);
 
     /// Former name of acl.tokens.initial_management.
-    "acl.tokens.master" => acl.initial_management, secret, weaker_if_empty;
+    "acl.tokens.master" => acl.initial_management, secret, weaker_if_empty, needs(&[ACLS]);
 
     /// A management token that the leader creates if it is missing.
     "acl.tokens.initial_management" => acl.initial_management, secret, was(&["acl_master_token"]),
-        weaker_if_empty;
+        weaker_if_empty, needs(&[ACLS]);
 
     /// The token for requests that have none.
     "acl.tokens.default" => acl.tokens.default, secret, reloaded, was(&["acl_token"]);
@@ -58,12 +59,12 @@ settings! {
     "acl.tokens.agent" => acl.tokens.agent, secret, reloaded, was(&["acl_agent_token"]);
 
     /// Former name of acl.tokens.agent_recovery.
-    "acl.tokens.agent_master" => acl.tokens.agent_recovery, secret, reloaded;
+    "acl.tokens.agent_master" => acl.tokens.agent_recovery, secret, reloaded, needs(&[ACLS]);
 
     /// A token for this agent's own endpoints that needs no server. Defaults to a random one in the
     /// file agent-recovery-token of the data directory.
     "acl.tokens.agent_recovery" => acl.tokens.agent_recovery, secret, reloaded,
-        was(&["acl_agent_master_token"]);
+        was(&["acl_agent_master_token"]), needs(&[ACLS]);
 
     /// The token for services and checks in configuration files that have none.
     "acl.tokens.config_file_service_registration" => acl.tokens.config_file, secret, reloaded;
@@ -74,7 +75,7 @@ settings! {
     /// The token with which the servers of a secondary datacenter copy all policies and roles. It
     /// needs acl:write in the primary. Defaults to the management token of a secret file.
     "acl.tokens.replication" => acl.tokens.replication, secret, reloaded,
-        was(&["acl_replication_token"]);
+        was(&["acl_replication_token"]), needs(&[ACLS, PRIMARY]);
 }
 
 fn default_policy(word: &str) -> Result<DefaultPolicy, &'static str> {

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde_json::json;
 
 use super::field::Plain as _;
+use super::needs::{HTTPS_CERTIFICATE, HTTPS_PORT};
 use super::reader::Reader;
 use crate::config::http::UNIX;
 use crate::config::{ApiAddress, ConfigError};
@@ -66,7 +67,8 @@ settings! {
     /// Port for the HTTP API over TLS. -1 disables it. Needs cert_file and key_file in tls.https or
     /// tls.defaults.
     "ports.https" => https_port = https_port,
-        flag("https-port"), default("-1"), show(|c| json!(c.https_port.map_or(-1, i32::from)));
+        flag("https-port"), default("-1"), show(|c| json!(c.https_port.map_or(-1, i32::from))),
+        needs(&[HTTPS_CERTIFICATE]);
 
     /// Port for DNS, over UDP and TCP. -1 disables it. 0 picks a free port.
     "ports.dns" => dns.port = optional_port,
@@ -79,7 +81,8 @@ settings! {
 
     /// Like addresses.http, for the HTTPS API.
     "addresses.https" => https_addrs = |it| it.template(parse_api),
-        written_as_string, show(|c| json!(joined(&c.api_addrs(true)))), weaker_if_empty;
+        written_as_string, show(|c| json!(joined(&c.api_addrs(true)))), weaker_if_empty,
+        needs(&[HTTPS_PORT]);
 
     /// IP addresses that DNS listens on, separated by spaces. Defaults to client_addr.
     "addresses.dns" => dns.addrs = dns_addrs,
@@ -216,12 +219,8 @@ fn https_port(it: &mut Reader<'_>) -> Option<u16> {
     // Only an enrolment that can work brings a certificate.
     super::enrolment::ignore_unusable(it);
     let has_certificate = tls.cert_file.is_some() || it.config.awaits_https_certificate();
-    match (has_certificate, it.config.ports.http) {
-        (true, _) => {}
-        (false, None) => it.refuse(it.value()?, NO_CERTIFICATE),
-        (false, Some(_)) => it
-            .report
-            .warn(format!("HTTPS is disabled: ports.https {NO_CERTIFICATE}")),
+    if !has_certificate && it.config.ports.http.is_none() {
+        it.refuse(it.value()?, NO_CERTIFICATE);
     }
     Some(port)
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::Kind;
 use super::field::Field;
+use super::needs::{BACKUPS, CLOUD_FOR_RESTORE, SERVER};
 use super::reader::{Reader, duration};
 use crate::backup::{Credentials, Location};
 use crate::config::{ConfigError, GossipKey, Mode};
@@ -17,28 +18,31 @@ const INTERVAL_MIN: Duration = Duration::from_secs(1);
 settings! {
     /// On servers: where the leader stores encrypted backups. One of s3://BUCKET/PREFIX,
     /// gs://BUCKET/PREFIX, azure://CONTAINER/PREFIX?account=NAME and file:///FOLDER.
-    "backup.url" => backup.url = url, flag("backup-url"), never_empty;
+    "backup.url" => backup.url = url, flag("backup-url"), never_empty, needs(&[SERVER]);
 
     /// Time between two backups. An unchanged state is uploaded only once a day.
-    "backup.interval" => backup.interval = |it| it.parse_required(interval), default("1h");
+    "backup.interval" => backup.interval = |it| it.parse_required(interval), default("1h"),
+        needs(&[BACKUPS]);
 
     /// How many of its own backups a cluster keeps. 0 keeps all.
-    "backup.retain" => backup.retain, default("30");
+    "backup.retain" => backup.retain, default("30"), needs(&[BACKUPS]);
 
     /// Key that encrypts the backups, from `quorate keygen`. With a secret file none is needed.
-    "backup.key" => backup.key = |it| it.parse(GossipKey::parse), secret, never_empty;
+    "backup.key" => backup.key = |it| it.parse(GossipKey::parse), secret, never_empty,
+        needs(&[BACKUPS]);
 
     /// Former keys, which only open backups.
-    "backup.old_keys" => backup.old_keys = old_keys, secret;
+    "backup.old_keys" => backup.old_keys = old_keys, secret, needs(&[BACKUPS]);
 
     /// New servers restore the newest backup before they serve, once the servers of its cluster are
     /// known to be gone. A server that outlives its quorum first stores its data as a backup. No
     /// cluster is created while the store cannot be read.
-    "backup.restore_at_bootstrap" => backup.restores, default("false");
+    "backup.restore_at_bootstrap" => backup.restores, default("false"),
+        needs(&[SERVER, CLOUD_FOR_RESTORE]);
 
     /// Consul's settings for its snapshot agent. The leader also stores its backups in these
     /// destinations, and takes snapshot.interval and snapshot.retain from here.
-    "snapshot_agent" => backup.of_consul = snapshot_agent, nested;
+    "snapshot_agent" => backup.of_consul = snapshot_agent, nested, needs(&[SERVER]);
 }
 
 impl Field for Location {
@@ -228,10 +232,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
         .and_then(|url| url.path.last());
     let ends_in_datacenter = last.is_some_and(|part| part == it.config.datacenter.as_str());
     let (is_server, backup) = (it.config.mode == Mode::Server, &mut it.config.backup);
-    if !is_server && (backup.url.is_some() || backup.restores) {
+    if !is_server {
         (backup.url, backup.restores) = (None, false);
-        it.report
-            .warn("backup has no effect on a client: the leader takes the backups");
     }
     let lacks_key = backup.key.is_none() && !has_secret;
     let add_key = "set backup.key to the output of `quorate keygen`, and keep a copy elsewhere";

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_providers::plugins;
 
+use super::needs::{CLIENT, CLOUD};
 use super::reader::{Reader, duration};
 use crate::config::{JoinSource, Mode};
 use crate::types::chain;
@@ -16,11 +17,12 @@ settings! {
 
     /// The cloud of this machine: aws, azure, gce or k8s. By default it is recognised from the
     /// machine's firmware and variables.
-    "cloud.provider" => cloud.provider = |it| it.parse(provider);
+    "cloud.provider" => cloud.provider = |it| it.parse(provider), needs(&[CLOUD]);
 
     /// In Azure, also poll the scheduled events. That switches them on for the whole scale set, and
     /// a restart by a user then waits for up to 15 minutes.
-    "cloud.azure_scheduled_events" => cloud.azure_scheduled_events, default("false");
+    "cloud.azure_scheduled_events" => cloud.azure_scheduled_events, default("false"),
+        needs(&[CLOUD]);
 
     /// Region of this node. It overrides what the cloud says.
     "locality.region" => cloud.region;
@@ -30,7 +32,7 @@ settings! {
 
     /// On a client: remove this node from the member list and the catalog once it has been failed
     /// for this long, instead of after reconnect_timeout.
-    "advertise_reconnect_timeout" => cloud.reconnect_timeout = reconnect_timeout;
+    "advertise_reconnect_timeout" => cloud.reconnect_timeout = reconnect_timeout, needs(&[CLIENT]);
 
     /// Folder with provider plug-ins. A program quorate-provider-NAME in it makes provider=NAME work.
     "provider_dir" => cloud.provider_dir = provider_dir;
@@ -46,7 +48,7 @@ fn provider(word: &str) -> Result<String, &'static str> {
 /// Earlier versions ignored this setting, so no value of it stops the agent.
 fn reconnect_timeout(it: &mut Reader<'_>) -> Option<Duration> {
     let why = match duration(it.text()?) {
-        _ if it.config.mode == Mode::Server => "autopilot removes dead servers".to_owned(),
+        _ if it.config.mode == Mode::Server => return None,
         Ok(time) => return Some(time).filter(|it| !it.is_zero()),
         Err(why) => format!("it {why}"),
     };

@@ -1,5 +1,6 @@
 //! Settings of raft and autopilot.
 
+use super::needs::ZONE_TAG;
 use super::reader::COUNT_MAX;
 
 settings! {
@@ -39,5 +40,5 @@ settings! {
 
     /// The node_meta entry that holds a server's zone. The voters are spread over the zones, and
     /// further servers are spares. With cloud.enabled, name "quorate-zone". By default all servers vote.
-    "autopilot.redundancy_zone_tag" => autopilot.redundancy_zone_tag;
+    "autopilot.redundancy_zone_tag" => autopilot.redundancy_zone_tag, needs(&[ZONE_TAG]);
 }

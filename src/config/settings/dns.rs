@@ -3,6 +3,7 @@
 use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use super::addresses::parse_ip;
+use super::needs::{DNS_CACHE, PREFER_ZONE, RECURSORS, ZONE};
 use super::reader::{Reader, duration};
 use crate::config::RecursorStrategy;
 
@@ -32,7 +33,7 @@ settings! {
     "dns_config.use_cache" => dns_cache.enabled, default("false"), reloaded;
 
     /// Maximum age of a cached result. An older one is read from a server again. 0 means no limit.
-    "dns_config.cache_max_age" => dns_cache.max_age, default("0s"), reloaded;
+    "dns_config.cache_max_age" => dns_cache.max_age, default("0s"), reloaded, needs(&[DNS_CACHE]);
 
     /// TTL of a node's records: how long clients may cache them.
     "dns_config.node_ttl" => dns.node_ttl, default("0s"), reloaded;
@@ -45,10 +46,10 @@ settings! {
     "dns_config.only_passing" => dns.only_passing, default("false"), reloaded;
 
     /// Answer for a service only with its instances in this agent's zone, if enough are healthy.
-    "dns_config.prefer_zone" => cloud.prefers_zone, default("false");
+    "dns_config.prefer_zone" => cloud.prefers_zone, default("false"), needs(&[ZONE]);
 
     /// How many nodes with a passing instance this agent's zone needs. With fewer, all zones are used.
-    "dns_config.prefer_zone_min" => cloud.preferred_min, default("2");
+    "dns_config.prefer_zone_min" => cloud.preferred_min, default("2"), needs(&[PREFER_ZONE]);
 
     /// Maximum number of records in a UDP response to a client without EDNS.
     "dns_config.udp_answer_limit" => dns.udp_answer_limit, default("3"), reloaded;
@@ -63,11 +64,12 @@ settings! {
     "dns_config.disable_compression" => dns.disable_compression, default("false"), reloaded;
 
     /// How long to wait for a recursor before trying the next one.
-    "dns_config.recursor_timeout" => dns.recursor_timeout, default("2s"), reloaded, zero_is_default;
+    "dns_config.recursor_timeout" => dns.recursor_timeout, default("2s"), reloaded, zero_is_default,
+        needs(&[RECURSORS]);
 
     /// Which recursor is tried first: sequential (in list order) or random.
     "dns_config.recursor_strategy" => dns.recursor_strategy = |it| it.parse(strategy),
-        default("sequential"), reloaded;
+        default("sequential"), reloaded, needs(&[RECURSORS]);
 
     /// Add node_meta as additional TXT records to answers about nodes and to SRV answers.
     "dns_config.enable_additional_node_meta_txt" => dns.enable_additional_node_meta_txt,

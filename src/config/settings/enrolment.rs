@@ -8,6 +8,10 @@ use serde_json::{Value, json};
 use super::Kind;
 use super::field::Field;
 use super::joining::sources;
+use super::needs::{
+    ADMISSION, AUTO_CONFIG, CLIENT, CLOUD_IDENTITY, ENROLMENT, SERVER, SERVER_CERTIFICATE,
+    SERVERS_CA,
+};
 use super::reader::{Reader, duration};
 use crate::config::enrolment::{
     Authorization, CERTIFICATE_TTL_MAX, CaDigests, JoinRule, Platform, ProofKind,
@@ -33,23 +37,26 @@ settings! {
 
     /// The platform whose identity is used: aws, azure, gce or k8s. By default it is detected.
     "secure_join.platform" => enrolment.secure_join.platform = |it| it.parse(Platform::parse),
-        never_empty;
+        never_empty, needs(&[CLIENT, CLOUD_IDENTITY]);
 
     /// The audience of the identity token, as in the servers' rule. Azure needs it. In Google Cloud
     /// it defaults to quorate.
-    "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience), never_empty;
+    "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience), never_empty,
+        needs(&[CLIENT, CLOUD_IDENTITY]);
 
     /// In Azure: the client id of the managed identity to prove, if the VM has several. Defaults to
     /// the variable AZURE_CLIENT_ID.
     "secure_join.azure_client_id" => enrolment.secure_join.azure_client_id = |it| it.parse(client_id),
-        never_empty;
+        never_empty, needs(&[CLIENT, CLOUD_IDENTITY]);
 
     /// In AWS: prove the role of the instance, even if the process has other credentials.
-    "secure_join.aws_instance_role" => enrolment.secure_join.aws_instance_role, default("false");
+    "secure_join.aws_instance_role" => enrolment.secure_join.aws_instance_role, default("false"),
+        needs(&[CLIENT, CLOUD_IDENTITY]);
 
     /// The projected token of the pod's service account, by default
     /// /var/run/secrets/quorate/token. It is read at each attempt.
-    "secure_join.kubernetes_token_file" => enrolment.secure_join.kubernetes_token_file, never_empty;
+    "secure_join.kubernetes_token_file" => enrolment.secure_join.kubernetes_token_file, never_empty,
+        needs(&[CLIENT, CLOUD_IDENTITY]);
 
     /// On a client: join with this token from `quorate secure-join token create`. Needs no
     /// ca_file. Flags are visible in `ps`, so prefer the file if the token has several uses.
@@ -69,42 +76,48 @@ settings! {
 
     /// On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
     /// after 50 to 70 % of that time.
-    "secure_join.certificate_ttl" => enrolment.secure_join.certificate_ttl = certificate_ttl, reloaded;
+    "secure_join.certificate_ttl" => enrolment.secure_join.certificate_ttl = certificate_ttl, reloaded,
+        needs(&[SERVER, ADMISSION]);
 
     /// On a client: get a certificate from the servers, with the agent token. Needs ca_file.
-    "auto_encrypt.tls" => enrolment.auto_encrypt.tls, default("false");
+    "auto_encrypt.tls" => enrolment.auto_encrypt.tls, default("false"),
+        needs(&[CLIENT, SERVERS_CA]);
 
     /// More DNS names for that certificate, which also serves ports.https.
-    "auto_encrypt.dns_san" => enrolment.auto_encrypt.dns_san;
+    "auto_encrypt.dns_san" => enrolment.auto_encrypt.dns_san, needs(&[ENROLMENT]);
 
     /// More IP addresses for that certificate.
-    "auto_encrypt.ip_san" => enrolment.auto_encrypt.ip_san = addresses;
+    "auto_encrypt.ip_san" => enrolment.auto_encrypt.ip_san = addresses, needs(&[ENROLMENT]);
 
     /// On servers: issue a certificate to every client whose token may write its node.
-    "auto_encrypt.allow_tls" => enrolment.auto_encrypt.allow_tls, default("false"), reloaded;
+    "auto_encrypt.allow_tls" => enrolment.auto_encrypt.allow_tls, default("false"), reloaded,
+        needs(&[SERVER, SERVER_CERTIFICATE]);
 
     /// On a client: get a certificate, the gossip keys and an agent token from the servers, with a
     /// JWT. Needs ca_file.
     "auto_config.enabled" => enrolment.auto_config.enabled, default("false");
 
     /// That JWT. The variable CONSUL_INTRO_TOKEN overrides it.
-    "auto_config.intro_token" => enrolment.auto_config.intro_token, secret;
+    "auto_config.intro_token" => enrolment.auto_config.intro_token, secret, needs(&[AUTO_CONFIG]);
 
     /// File with that JWT. It is read at each attempt.
-    "auto_config.intro_token_file" => enrolment.auto_config.intro_token_file;
+    "auto_config.intro_token_file" => enrolment.auto_config.intro_token_file,
+        needs(&[AUTO_CONFIG]);
 
     /// Servers to enrol at and to join, as in retry_join. A port is their server port.
-    "auto_config.server_addresses" => enrolment.auto_config.server_addresses = sources;
+    "auto_config.server_addresses" => enrolment.auto_config.server_addresses = sources,
+        needs(&[ENROLMENT]);
 
     /// More DNS names for the certificate.
-    "auto_config.dns_sans" => enrolment.auto_config.dns_sans;
+    "auto_config.dns_sans" => enrolment.auto_config.dns_sans, needs(&[ENROLMENT]);
 
     /// More IP addresses for the certificate.
-    "auto_config.ip_sans" => enrolment.auto_config.ip_sans = addresses;
+    "auto_config.ip_sans" => enrolment.auto_config.ip_sans = addresses, needs(&[ENROLMENT]);
 
     /// On servers: { enabled = true, static { ... } } admits clients with a JWT. `static` has the
     /// settings of a jwt auth method, claim_assertions and allow_reuse.
-    "auto_config.authorization" => enrolment.auto_config.authorization = authorization, reloaded, nested;
+    "auto_config.authorization" => enrolment.auto_config.authorization = authorization, reloaded, nested,
+        needs(&[SERVER, SERVER_CERTIFICATE]);
 }
 
 impl Field for Platform {
@@ -258,22 +271,15 @@ pub(super) fn check(it: &mut Reader<'_>) {
 /// Turns off Consul's settings where they cannot work. Earlier versions started with them, so they
 /// cause only a warning.
 pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
-    let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
-    let has_digest = !it.config.enrolment.secure_join.ca_digests.0.is_empty();
-    let can_enrol = !is_server && (tls.ca_file.is_some() || has_digest);
-    let has_files = tls.ca_file.is_some() && tls.cert_file.is_some();
-    let can_admit = is_server && (has_files || it.config.secret.is_set());
+    let is_server = it.config.mode == Mode::Server;
+    let can_enrol = !is_server && (SERVERS_CA.is_met)(&it.config);
+    let can_admit = is_server && (SERVER_CERTIFICATE.is_met)(&it.config);
     let (settings, report) = (&mut it.config.enrolment, &mut *it.report);
-    let needs = "has no effect: it needs a server with ca_file, cert_file and key_file";
-    if !can_enrol && std::mem::take(&mut settings.auto_encrypt.tls) {
-        report.warn("auto_encrypt.tls has no effect: it needs a client with ca_file");
-    }
-    if !can_admit && std::mem::take(&mut settings.auto_encrypt.allow_tls) {
-        report.warn(format!("auto_encrypt.allow_tls {needs}"));
-    }
+    settings.auto_encrypt.tls &= can_enrol;
+    settings.auto_encrypt.allow_tls &= can_admit;
     let authorization = &mut settings.auto_config.authorization;
-    if authorization.take_if(|_| !can_admit).is_some() {
-        report.warn(format!("auto_config.authorization {needs}"));
+    if !can_admit {
+        *authorization = None;
     }
     let has_own_keys = |it: &Authorization| {
         let keys = crate::types::Loose::new(it.jwt.clone());
@@ -282,14 +288,14 @@ pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
     };
     let is_open = |it: &mut Authorization| it.assertions.is_empty() && !has_own_keys(it);
     if authorization.take_if(is_open).is_some() {
-        report.warn(
+        report.warn_without_effect(
             "auto_config.authorization has no effect: without claim_assertions it would admit \
              every customer of the issuer",
         );
     }
     if let Some(name) = authorization.as_ref().and_then(|it| it.empty_condition) {
         *authorization = None;
-        report.warn(format!(
+        report.warn_without_effect(format!(
             "auto_config.authorization has no effect: {name} is empty; give it a value, or remove it"
         ));
     }

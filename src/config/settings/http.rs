@@ -6,6 +6,7 @@ use ipnet::IpNet;
 use serde_json::json;
 
 use super::field::Plain as _;
+use super::needs::{HTTPS_PORT, UNIX_SOCKET, WEB_PAGE};
 use super::reader::Reader;
 use crate::config::WRITE_BYTES_MAX;
 
@@ -20,10 +21,10 @@ settings! {
 
     /// Path of the web page: letters, digits, -, _ and /.
     "ui_config.content_path" => ui.content_path = |it| it.parse(content_path),
-        flag("ui-content-path"), default("/ui/"), was(&["ui_content_path"]);
+        flag("ui-content-path"), default("/ui/"), was(&["ui_content_path"]), needs(&[WEB_PAGE]);
 
     /// Name of this cluster on the web page.
-    "ui_config.label" => ui.label;
+    "ui_config.label" => ui.label, needs(&[WEB_PAGE]);
 
     /// Headers added to every response of the API and the web page, such as
     /// Access-Control-Allow-Origin. They don't replace the agent's own headers.
@@ -46,7 +47,7 @@ settings! {
         default("200"), reloaded;
 
     /// Time limit for the TLS handshake of an API client.
-    "limits.https_handshake_timeout" => http.handshake_within, default("5s");
+    "limits.https_handshake_timeout" => http.handshake_within, default("5s"), needs(&[HTTPS_PORT]);
 
     /// Maximum size of a value in the key-value store, in bytes; at most 4 MiB minus 64 KiB.
     "limits.kv_max_value_size" => http.max_value_bytes = size, default("524288");
@@ -69,15 +70,15 @@ settings! {
     "discovery_max_stale" => http.discovery_max_stale, default("0s");
 
     /// Owner of the API's unix sockets: a name or an id.
-    "unix_sockets.user" => unix_sockets.user, weaker_if_empty;
+    "unix_sockets.user" => unix_sockets.user, weaker_if_empty, needs(&[UNIX_SOCKET]);
 
     /// Group of the API's unix sockets: a name or an id.
-    "unix_sockets.group" => unix_sockets.group, weaker_if_empty;
+    "unix_sockets.group" => unix_sockets.group, weaker_if_empty, needs(&[UNIX_SOCKET]);
 
     /// Permissions of the API's unix sockets, as octal digits such as 0660.
     "unix_sockets.mode" => unix_sockets.mode = |it| it.parse(mode),
         written_as_string, show(|c| json!(c.unix_sockets.mode.map(|mode| format!("{mode:04o}")))),
-        weaker_if_empty;
+        weaker_if_empty, needs(&[UNIX_SOCKET]);
 }
 
 /// Returns whether to serve the built-in web page. Setting `ui_config.dir` also enables the page,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::needs::JOIN_ENTRY;
 use super::reader::{Reader, duration};
 use crate::config::{GossipKey, JoinSource, Texts};
 
@@ -27,7 +28,8 @@ settings! {
     /// Number of join attempts after which an agent that has never joined exits with an error. 0
     /// retries forever.
     "retry_max" => retry_max = |it| it.limit::<u32>().filter(|max| *max > 0),
-        flag("retry-max"), default("0"), show(|c| json!(c.retry_max.unwrap_or_default()));
+        flag("retry-max"), default("0"), show(|c| json!(c.retry_max.unwrap_or_default())),
+        needs(&[JOIN_ENTRY]);
 
     /// Alias for retry_join. May be repeated.
     "start_join" => start_join = sources, flag("join");

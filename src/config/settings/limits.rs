@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::Kind;
 use super::field::Field;
+use super::needs::{AUDIT, CLIENT, RATE_MODE, REQUEST_RATE, RPC_RATE, SERVER};
 use super::reader::Reader;
 use crate::config::Mode;
 use crate::config::limits::{AuditConfig, Rate, RateMode};
@@ -13,27 +14,31 @@ use crate::types::Loose;
 settings! {
     /// On a client: how many requests a second it sends to the servers. Further ones get 429. -1
     /// means no limit.
-    "limits.rpc_rate" => rates.rpc_rate = rate, default("-1"), reloaded;
+    "limits.rpc_rate" => rates.rpc_rate = rate, default("-1"), reloaded, needs(&[CLIENT]);
 
     /// How many of those it may send at once.
-    "limits.rpc_max_burst" => rates.rpc_max_burst = |it| it.limit::<u32>(), default("1000"), reloaded;
+    "limits.rpc_max_burst" => rates.rpc_max_burst = |it| it.limit::<u32>(), default("1000"), reloaded,
+        needs(&[RPC_RATE]);
 
     /// On a server: what happens to requests beyond read_rate and write_rate. With disabled nothing,
     /// with permissive they are counted, and with enforcing they get 429.
-    "limits.request_limits.mode" => rates.mode = |it| it.parse(mode), default("disabled"), reloaded;
+    "limits.request_limits.mode" => rates.mode = |it| it.parse(mode), default("disabled"), reloaded,
+        needs(&[SERVER, REQUEST_RATE]);
 
     /// How many reads a second the server answers for all callers together. -1 means no limit.
-    "limits.request_limits.read_rate" => rates.read_rate = server_rate, default("-1"), reloaded;
+    "limits.request_limits.read_rate" => rates.read_rate = rate, default("-1"), reloaded,
+        needs(&[SERVER, RATE_MODE]);
 
     /// The same for writes.
-    "limits.request_limits.write_rate" => rates.write_rate = server_rate, default("-1"), reloaded;
+    "limits.request_limits.write_rate" => rates.write_rate = rate, default("-1"), reloaded,
+        needs(&[SERVER, RATE_MODE]);
 
     /// On a server: write a line to the audit log for each write and each refusal.
-    "audit.enabled" => audit.enabled = is_audited, default("false");
+    "audit.enabled" => audit.enabled = is_audited, default("false"), needs(&[SERVER]);
 
     /// The audit log's file, as a named block with path, rotate_bytes, rotate_duration and
     /// rotate_max_files. By default it is audit/audit.json in the data directory.
-    "audit.sink" => audit.sink = sink, nested;
+    "audit.sink" => audit.sink = sink, nested, needs(&[SERVER, AUDIT]);
 }
 
 impl Field for Rate {
@@ -74,17 +79,6 @@ fn rate(it: &mut Reader<'_>) -> Option<Rate> {
     }
 }
 
-fn server_rate(it: &mut Reader<'_>) -> Option<Rate> {
-    let rate = rate(it)?;
-    if it.config.rates.mode == RateMode::Disabled {
-        let key = it.setting.key;
-        it.report.warn(format!(
-            "{key} has no effect without limits.request_limits.mode = \"enforcing\""
-        ));
-    }
-    Some(rate)
-}
-
 fn mode(word: &str) -> Result<RateMode, &'static str> {
     let mut all = RateMode::ALL.into_iter();
     all.find(|it| it.as_str().eq_ignore_ascii_case(word))
@@ -93,19 +87,11 @@ fn mode(word: &str) -> Result<RateMode, &'static str> {
 
 fn is_audited(it: &mut Reader<'_>) -> Option<bool> {
     let (is_on, is_server) = (it.value()?.to_bool()?, it.config.mode == Mode::Server);
-    if is_on && !is_server {
-        it.report
-            .warn("audit.enabled has no effect on a client: the servers write the audit log");
-    }
     Some(is_on && is_server)
 }
 
 fn sink(it: &mut Reader<'_>) -> Option<AuditSink> {
     let block = it.value()?;
-    if !it.merged.is_on("audit.enabled") {
-        it.report
-            .warn("audit.sink has no effect without audit.enabled = true");
-    }
     if !it.config.audit.enabled {
         return None;
     }

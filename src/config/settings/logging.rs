@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::needs::{LOG_FILE, SYSLOG};
 use super::reader::{COUNT_MAX, Reader};
 use crate::config::{AgentConfig, LogLevel};
 use crate::telemetry::Facility;
@@ -23,21 +24,22 @@ settings! {
 
     /// Size in bytes at which log_file is rotated. 0 means no limit.
     "log_rotate_bytes" => log_rotation.max_bytes = |it| it.number::<u64>(0..=ROTATE_BYTES_MAX),
-        flag("log-rotate-bytes"), default("0");
+        flag("log-rotate-bytes"), default("0"), needs(&[LOG_FILE]);
 
     /// Time after which log_file is rotated.
     "log_rotate_duration" => log_rotation.max_age,
-        flag("log-rotate-duration"), default("24h"), zero_is_default;
+        flag("log-rotate-duration"), default("24h"), zero_is_default, needs(&[LOG_FILE]);
 
     /// How many old log files are kept. 0 keeps all, and -1 keeps none.
     "log_rotate_max_files" => log_rotation.kept = kept_files,
-        flag("log-rotate-max-files"), default("0"), show(show_kept_files);
+        flag("log-rotate-max-files"), default("0"), show(show_kept_files), needs(&[LOG_FILE]);
 
     /// Log to syslog too.
     "enable_syslog" => enable_syslog, flag("syslog"), default("false");
 
     /// Syslog facility: LOCAL0 to LOCAL7, DAEMON, USER and so on.
-    "syslog_facility" => syslog_facility = |it| it.parse(facility), default("LOCAL0");
+    "syslog_facility" => syslog_facility = |it| it.parse(facility), default("LOCAL0"),
+        needs(&[SYSLOG]);
 }
 
 /// Consul also accepts `ERR` for `ERROR`.

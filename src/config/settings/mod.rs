@@ -4,9 +4,8 @@
 //! names. It also generates `--help`, the output of `describe`, and the documentation on settings
 //! and compatibility.
 //!
-//! Names, flags and defaults match Consul. Only `bootstrap_safety`, `encrypt_accept` and
-//! `ui_config.label` are specific to Quorate. The table lists every setting that Consul 1.21
-//! accepts, and records how Quorate handles each.
+//! Settings that Consul also has keep its names, flags and defaults. The table lists every setting
+//! that Consul 1.21 accepts, and records how Quorate handles each.
 
 /// Declares `ROWS`, a part of the table. Each row has this form:
 ///
@@ -65,6 +64,7 @@ mod joining;
 mod leaving;
 mod limits;
 mod logging;
+mod needs;
 mod reader;
 mod secret;
 mod services;
@@ -73,9 +73,11 @@ mod telemetry;
 mod tls;
 mod unsupported;
 mod wan;
+mod without_effect;
 
 pub(crate) use setting::{Empty, Verdict};
 pub use setting::{Group, Kind, Setting};
+pub(super) use without_effect::unmet_need;
 
 use super::machine::Machine;
 use super::merged::Merged;
@@ -201,6 +203,8 @@ pub(super) fn read(
     acl::check(&mut reader);
     acl::check_empty_secrets(&mut reader);
     addresses::check(&mut reader);
+    without_effect::check(&mut reader);
+    reader.config.without_effect = std::mem::take(&mut reader.report.without_effect);
     Some(reader.config)
 }
 

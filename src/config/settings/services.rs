@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::needs::TLS_FILES;
 use super::reader::{COUNT_MAX, Reader};
 use crate::config::ScriptChecks;
 use crate::definition::{CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition};
@@ -53,7 +54,8 @@ settings! {
 
     /// Checks trust the CA of tls.internal_rpc instead of the operating system's CAs, and send the
     /// agent's certificate.
-    "enable_agent_tls_for_checks" => enable_agent_tls_for_checks, default("false"), reloaded;
+    "enable_agent_tls_for_checks" => enable_agent_tls_for_checks, default("false"), reloaded,
+        needs(&[TLS_FILES]);
 }
 
 /// The result of parsing a service, check or watch block. On success, it holds the block's health

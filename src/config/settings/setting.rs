@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::field::Field;
+use super::needs::Need;
 use super::reader::Reader;
 use crate::config::AgentConfig;
 
@@ -139,6 +140,8 @@ pub struct Setting {
     /// The name of a boolean setting that switches this feature on. If that switch is false, this
     /// setting has no effect.
     pub(crate) enabled_by: Option<&'static str>,
+    /// What else must be set for this setting to have an effect.
+    pub(crate) needs: &'static [Need],
     /// The default with `-dev`, if it differs.
     pub(crate) dev: Option<&'static str>,
     /// Whether a value of zero selects the default, as in Consul. Generated configuration files
@@ -177,6 +180,7 @@ pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Sett
         former: &[],
         harmless: &[],
         enabled_by: None,
+        needs: &[],
         dev: None,
         zero_is_default: false,
         empty: Empty::Harmless,
@@ -261,6 +265,11 @@ impl Setting {
 
     pub(super) const fn was(mut self, former: &'static [&'static str]) -> Self {
         self.former = former;
+        self
+    }
+
+    pub(super) const fn needs(mut self, needs: &'static [Need]) -> Self {
+        self.needs = needs;
         self
     }
 

@@ -1,6 +1,7 @@
 //! Settings for sending metrics.
 
 use super::field::Plain as _;
+use super::needs::DOGSTATSD;
 use super::reader::Reader;
 
 settings! {
@@ -12,7 +13,7 @@ settings! {
     "telemetry.dogstatsd_addr" => telemetry.dogstatsd = |it| it.parse(host_and_port);
 
     /// Tags added to every metric sent to DogStatsD, each as name:value.
-    "telemetry.dogstatsd_tags" => telemetry.dogstatsd_tags;
+    "telemetry.dogstatsd_tags" => telemetry.dogstatsd_tags, needs(&[DOGSTATSD]);
 
     /// The prefix of the Consul-compatible metric names.
     "telemetry.metrics_prefix" => telemetry.metrics_prefix = |it| it.parse_required(prefix),

@@ -1,5 +1,6 @@
 //! Settings of TLS.
 
+use super::needs::HTTPS_PORT;
 use super::reader::Reader;
 use crate::config::ConfigError;
 use crate::tls::{self, MinVersion};
@@ -70,26 +71,26 @@ settings! {
 
     /// Overrides tls.defaults.ca_file for the HTTPS API: the CA certificates that clients'
     /// certificates must be signed by.
-    "tls.https.ca_file" => tls_extras.https.ca_file, reloaded, never_empty;
+    "tls.https.ca_file" => tls_extras.https.ca_file, reloaded, never_empty, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.ca_path for the HTTPS API.
-    "tls.https.ca_path" => tls_extras.https_ca_path, reloaded, never_empty;
+    "tls.https.ca_path" => tls_extras.https_ca_path, reloaded, never_empty, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.cert_file for the HTTPS API. If neither is set, ports.https stays
     /// closed.
-    "tls.https.cert_file" => tls_extras.https.cert_file, reloaded;
+    "tls.https.cert_file" => tls_extras.https.cert_file, reloaded, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.key_file for the HTTPS API.
-    "tls.https.key_file" => tls_extras.https.key_file, reloaded;
+    "tls.https.key_file" => tls_extras.https.key_file, reloaded, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.tls_min_version for the HTTPS API.
     "tls.https.tls_min_version" => tls_extras.https.min_version = |it| it.parse(min_version),
-        reloaded, weaker_if_empty;
+        reloaded, weaker_if_empty, needs(&[HTTPS_PORT]);
 
     /// Accept only API clients with a certificate signed by the CA. Defaults to
     /// tls.defaults.verify_incoming.
     "tls.https.verify_incoming" => tls_extras.https.verify_incoming,
-        was(&["verify_incoming_https"]), reloaded;
+        was(&["verify_incoming_https"]), reloaded, needs(&[HTTPS_PORT]);
 }
 
 /// Reports conflicting TLS settings for the server port and the HTTPS port. A conflict that affects

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::needs::{SERVER, WAN_PORT};
 use super::reader::{Reader, duration};
 use crate::config::{JoinSource, Mode, Texts, mask};
 
@@ -22,10 +23,11 @@ settings! {
 
     /// Servers of other datacenters to link with: addresses, DNS names, or `provider=... key=value`
     /// strings. Only for servers. May be repeated.
-    "retry_join_wan" => wan.retry_join = sources, flag("retry-join-wan");
+    "retry_join_wan" => wan.retry_join = sources, flag("retry-join-wan"),
+        needs(&[SERVER, WAN_PORT]);
 
     /// Alias for retry_join_wan. May be repeated.
-    "start_join_wan" => wan.start_join = sources, flag("join-wan");
+    "start_join_wan" => wan.start_join = sources, flag("join-wan"), needs(&[SERVER, WAN_PORT]);
 
     /// Maximum delay between attempts for each retry_join_wan entry. Early retries come sooner.
     "retry_interval_wan" => wan.retry_interval = positive,
@@ -53,16 +55,10 @@ fn sources(it: &mut Reader<'_>) -> Option<Texts> {
     let (key, mut sources) = (it.setting.key, Vec::new());
     for value in it.elements()? {
         let text = value.as_str().unwrap_or_default().trim();
-        let read = if text.is_empty() {
+        if text.is_empty() || it.config.mode != Mode::Server || it.config.wan.port.is_none() {
             continue;
-        } else if it.config.mode != Mode::Server {
-            Err("only servers link datacenters".to_owned())
-        } else if it.config.wan.port.is_none() {
-            Err("ports.serf_wan is -1".to_owned())
-        } else {
-            expand(it, text)
-        };
-        match read {
+        }
+        match expand(it, text) {
             Ok(more) => sources.extend(more),
             Err(why) => {
                 let shown = mask::query(text);

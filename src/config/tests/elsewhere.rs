@@ -68,7 +68,7 @@ fn wan_settings_that_earlier_versions_ignored_still_let_the_agent_start() {
         "{told:?}"
     );
     let told = warnings("retry_join_wan = [\"provider=aws secret_access_key=hunter2\"]");
-    assert!(told[0].contains("only servers") && !told[0].contains("hunter2"));
+    assert!(told[0].contains("on a client") && !told[0].contains("hunter2"));
 }
 
 #[test]

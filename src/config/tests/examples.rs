@@ -53,7 +53,7 @@ fn rows() -> [(&'static str, usize, Value); 14] {
         ),
         (
             "user-data.hcl",
-            1,
+            2,
             json!({"advertise_addr": "10.0.0.7", "bootstrap_expect": 3, "datacenter": "eu-west-1",
                 "leave_on_terminate": true, "node_name": "i-0123456789abcdef0",
                 "ui_config": {"enabled": true}}),

@@ -347,9 +347,14 @@ fn every_setting_has_effect_and_matches_its_flag() {
     let table: Vec<&str> = used().map(|setting| setting.key).collect();
     assert_eq!(sampled, table);
     for (setting, (key, in_file, in_flag)) in used().zip(SAMPLES) {
-        let with = |word: &str| config(&[company(key), &[word]].concat());
+        // A warning must not count as the setting's effect.
+        let loaded = |words: &[&str]| crate::config::AgentConfig {
+            without_effect: Vec::new(),
+            ..config(words)
+        };
+        let with = |word: &str| loaded(&[company(key), &[word]].concat());
         let by_file = with(&format!("--hcl={key} = {}", sample(key, in_file)));
-        assert_ne!(by_file, config(company(key)), "{key}");
+        assert_ne!(by_file, loaded(company(key)), "{key}");
         if let Some(flag) = setting.flag {
             assert_eq!(with(&format!("--{flag}={in_flag}")), by_file, "{key}");
         }

@@ -11,6 +11,7 @@ pub(crate) mod generated;
 mod gossip_keys;
 mod misplaced;
 mod mistakes;
+mod needs;
 mod pages;
 mod services;
 mod shipped;

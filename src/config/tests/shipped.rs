@@ -154,6 +154,7 @@ fn example_files_are_valid() {
         let line = CommandLine::from_matches(&matches);
         let config = load_given(line, |_| Ok(()), &machine()).unwrap().0.config;
         assert_eq!(config.bootstrap_expect.is_some(), name != "client.hcl");
+        assert_eq!(config.without_effect, [""; 0], "{name}");
         assert!(!config.retry_join.is_empty(), "{name}");
     }
 }

@@ -153,8 +153,7 @@ fn https_without_certificate_warns_or_fails() {
     let words = ["--data-dir=/data", "--https-port=8501"];
     let loaded = load(&words).unwrap();
     assert_eq!(loaded.config.api_ports().len(), 1);
-    let told = "HTTPS is disabled: ports.https needs a certificate; set cert_file and key_file \
-                in tls.https";
+    let told = "ports.https has no effect without cert_file and key_file in tls.https";
     assert_eq!(loaded.warnings, [told]);
     let told = mistakes(&[words[0], words[1], "--http-port=-1"]);
     assert_eq!(
@@ -175,7 +174,10 @@ fn https_may_await_the_certificate_of_an_enrolment() {
     for method in [auto, "--secure-join"] {
         for http in ["--http-port=-1", "--http-port=8500"] {
             let loaded = load(&[words[0], words[1], ca, method, http]).unwrap();
-            assert!(!loaded.warnings.concat().contains("HTTPS"), "{method}");
+            assert!(
+                !loaded.warnings.concat().contains("ports.https"),
+                "{method}"
+            );
         }
     }
     let told = mistakes(&[words[0], words[1], auto, "--http-port=-1"]);

@@ -23,7 +23,7 @@ async fn auto_encrypt_needs_a_token_for_the_node_and_serves_https() {
     client.signal("HUP").await;
     client.logged("settings reloaded").await;
     serves_https_as(&cluster, &client, "n2.a.example").await;
-    assert!(!client.log_text().contains("HTTPS is disabled"));
+    assert!(!client.log_text().contains("setting-without-effect"));
 
     client.kill().await;
     let flags = [&cluster.trust(), &settings, "-http-port=-1"];

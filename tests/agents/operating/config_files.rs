@@ -1,6 +1,6 @@
 //! Configuration files in all three formats have the same effect as flags.
 
-use crate::support::{World, quorate};
+use crate::support::{World, eventually, quorate};
 
 #[tokio::test]
 async fn servers_form_from_files_in_hcl_json_and_toml() {
@@ -80,4 +80,38 @@ async fn common_config_mistakes_give_one_line_with_hint() {
             "{ran:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn setting_without_effect_is_a_warning_until_a_reload_corrects_it() {
+    const CODE: &str = "setting-without-effect";
+    let world = World::new();
+    let settings = "data_dir = \"/unused\"\ndns_config.cache_max_age = \"1m\"\n";
+    let file = world.write("dns.hcl", settings).display().to_string();
+    let validated = quorate(&["validate", &file], None).await;
+    assert_eq!(validated.code, Some(0));
+    assert!(
+        validated.stderr.contains("dns_config.use_cache"),
+        "{validated:?}"
+    );
+
+    let server = world.agent(
+        1,
+        &["-server", "-bootstrap", &format!("-config-file={file}")],
+    );
+    server.led().await;
+    let is_raised = async || server.get("/v1/agent/why").await.1.contains(CODE);
+    eventually("the warning is raised", || async {
+        is_raised().await.then_some(())
+    })
+    .await;
+    world.write(
+        "dns.hcl",
+        &format!("{settings}dns_config.use_cache = true\n"),
+    );
+    assert_eq!(server.put("/v1/agent/reload", "").await.0, 200);
+    eventually("the warning ends", || async {
+        (!is_raised().await).then_some(())
+    })
+    .await;
 }

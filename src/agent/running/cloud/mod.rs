@@ -121,15 +121,6 @@ pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
                     .set(WarningCode::CloudPlaceUnknown, Some(warning));
             }
         }
-    } else if config.prefers_zone && config.zone.is_none() {
-        let warning = Warning::new(
-            "dns_config.prefer_zone has no effect, because this agent has no zone",
-            "Set `cloud.enabled` or `locality.zone`.",
-        );
-        parts
-            .why
-            .warnings
-            .set(WarningCode::CloudPlaceUnknown, Some(warning));
     }
     let own_machine = async {
         if let Some(cloud) = &cloud {
