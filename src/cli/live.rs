@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::out::sanitize_line;
 use super::screen::{END_LINE, Part, screen};
-use super::{Failure, World};
+use super::{Failure, World, acl_notes};
+use crate::http::Seen;
 
 /// How often the agent is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,13 +65,20 @@ fn show(world: &mut World, before: Option<&Frame>, now: &Frame) {
         let empty = BTreeMap::new();
         let old = before.map_or(&empty, |frame| &frame.lines);
         world.out.lines(changes(old, &now.lines));
+        acl_notes::print(&mut world.out);
     }
     world.out.flush();
 }
 
 fn draw(world: &mut World, parts: &[Part]) {
+    // The next refresh would overwrite a note on standard error.
+    let hidden = if Seen::so_far().may_hide() {
+        "ACLs may hide results. "
+    } else {
+        ""
+    };
     let footer = format!(
-        "{}, refreshed every second until Ctrl-C",
+        "{hidden}{}, refreshed every second until Ctrl-C",
         World::time_of_day()
     );
     let screen = screen(parts, &footer, world.out.size());

@@ -6,6 +6,7 @@
 
 mod absent;
 mod acl;
+mod acl_notes;
 mod agent;
 mod catalog;
 mod completion;
@@ -251,7 +252,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
         (_, Ok(command)) => {
             let running = Box::pin(command.run(as_consul, world));
             let (ended, seen) = crate::http::noting_acls(running).await;
-            explain_acls(ended, seen, &mut world.out)
+            acl_notes::explain(ended, seen, &mut world.out)
         }
         (_, Err(error)) => Err(Failure::new(error.to_string())),
     };
@@ -263,30 +264,6 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
         }
         FAILED
     })
-}
-
-/// Adds what Consul's terse answers leave out: that results are hidden, or why a token is unknown.
-fn explain_acls(
-    ended: Result<u8, Failure>,
-    seen: crate::http::Seen,
-    out: &mut Out,
-) -> Result<u8, Failure> {
-    const UNKNOWN: &str = "Note: the datacenter that answered does not know this token. Check that \
-        it is a SecretID and no AccessorID, and that it has not expired or been deleted. A token of \
-        another datacenter counts only if the servers of both have the same `primary_datacenter`; \
-        `quorate acl replication status` shows whether they copy it.";
-    if seen.is_filtered {
-        out.problem("Note: ACLs hide some results from this token");
-    }
-    match ended {
-        Err(mut failure) if seen.is_unknown => {
-            failure.text = format!("{}\n{UNKNOWN}", failure.text);
-            return Err(failure);
-        }
-        Ok(_) if seen.is_unknown => out.problem(UNKNOWN),
-        _ => {}
-    }
-    ended
 }
 
 fn root() -> clap::Command {

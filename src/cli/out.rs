@@ -17,6 +17,7 @@ pub struct Out {
     /// Whether standard output is a terminal.
     is_terminal: bool,
     is_stderr_terminal: bool,
+    last_note: String,
 }
 
 impl Out {
@@ -29,6 +30,7 @@ impl Out {
             is_abandoned: || false,
             is_terminal: false,
             is_stderr_terminal: false,
+            last_note: String::new(),
         }
     }
 
@@ -115,6 +117,14 @@ impl Out {
     pub fn problem(&mut self, line: impl fmt::Display) {
         let line = sanitize(&crate::types::hide_secrets(&line.to_string()));
         drop(writeln!(self.stderr, "{line}"));
+    }
+
+    /// Prints a note on standard error, unless it repeats the last one.
+    pub(super) fn note_once(&mut self, note: String) {
+        if note != self.last_note {
+            self.problem(&note);
+            self.last_note = note;
+        }
     }
 
     /// Writes buffered output. Returns false if some of the result could not be printed, for

@@ -105,6 +105,7 @@ impl Watch {
         let client = self.agent.client(&world.env)?;
         let mut seen = Seen::default();
         loop {
+            super::acl_notes::print(&mut world.out);
             let (asked, began) = (seen.index(), tokio::time::Instant::now());
             match self.fetch(&client, &question, asked).await {
                 Ok((index, answer)) => {

@@ -3,6 +3,7 @@
 //! The client talks to one agent and sends one request at a time. Its error messages match those of
 //! the Consul CLI. It does not read environment variables.
 
+mod acls;
 mod cause;
 mod liveness;
 mod plain;
@@ -18,6 +19,7 @@ use bytes::{Bytes, BytesMut};
 use reqwest::{Method, Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
 
+pub(crate) use acls::{Seen, noting_acls};
 use cause::innermost;
 pub use cause::{AccessError, ClientError};
 use liveness::Liveness;
@@ -74,28 +76,6 @@ pub struct Access {
     pub token: Option<Token>,
     /// HTTP basic auth credentials (`user:password`), for a proxy in front of the agent.
     pub login: Option<Token>,
-}
-
-tokio::task_local! {
-    static SEEN: std::cell::Cell<Seen>;
-}
-
-/// What responses have said about the caller's token.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Seen {
-    /// ACLs hid something.
-    pub(crate) is_filtered: bool,
-    pub(crate) is_unknown: bool,
-}
-
-/// Awaits `work`, and tells what the responses that it got have said about its token.
-pub(crate) async fn noting_acls<T>(work: impl Future<Output = T>) -> (T, Seen) {
-    let noting = async { (work.await, SEEN.with(std::cell::Cell::get)) };
-    SEEN.scope(Seen::default().into(), noting).await
-}
-
-fn note(change: fn(Seen) -> Seen) {
-    let _nobody_asks = SEEN.try_with(|it| it.update(change));
 }
 
 /// A client for one agent.
@@ -364,15 +344,6 @@ impl Client {
         let (verb, asked) = (verb(&method), url.to_string());
         let answer = self.begin(method, url, body, REQUEST_TIMEOUT).await?;
         let status = answer.status();
-        if answer
-            .headers()
-            .contains_key("x-consul-results-filtered-by-acls")
-        {
-            note(|seen| Seen {
-                is_filtered: true,
-                ..seen
-            });
-        }
         let index = answer.headers().get("x-consul-index");
         let index = index.and_then(|value| value.to_str().ok()?.parse().ok());
         let body = read(answer).await.map_err(|why| ClientError::Sent {
@@ -398,6 +369,7 @@ impl Client {
         within: Duration,
     ) -> Result<Response, ClientError> {
         let (verb, asked) = (verb(&method), url.to_string());
+        let is_list = method == Method::GET && acls::is_list(&url);
         let request = self.http.request(method, url.clone());
         let mut request = request.timeout(within).body(body);
         if let Some(Token(token)) = &self.token {
@@ -420,11 +392,13 @@ impl Client {
             addr: host_and_port(&url),
             seconds: self.liveness.total().as_secs(),
         })?;
-        begun.map_err(|error| ClientError::Sent {
+        let response = begun.map_err(|error| ClientError::Sent {
             verb,
             url: asked,
             why: innermost(&error, socket),
-        })
+        })?;
+        acls::note_response(&response, self.token.as_ref(), is_list);
+        Ok(response)
     }
 
     /// Requests `/` to check that the agent is not hung. A working agent always answers that path
@@ -437,12 +411,7 @@ impl Client {
 
 fn status_error(status: StatusCode, body: &[u8]) -> ClientError {
     let body = String::from_utf8_lossy(body).trim_end().to_owned();
-    if crate::types::ErrorKind::of_message(&body) == crate::types::ErrorKind::UnknownToken {
-        note(|seen| Seen {
-            is_unknown: true,
-            ..seen
-        });
-    }
+    acls::note_error(&body);
     let status = status.as_u16();
     ClientError::Status { status, body }
 }

@@ -106,6 +106,35 @@ async fn decisions_are_explained_and_filtered_lists_are_noted() {
 }
 
 #[tokio::test]
+async fn commands_say_how_to_get_a_token_when_acls_may_hide_or_refuse() {
+    let world = World::new();
+    let (server, _token) = with_objects(&world).await;
+    for line in [
+        "members",
+        "catalog|nodes",
+        "catalog|services",
+        "kv|export",
+        "kv|get|-keys",
+        "kv|put|a|b",
+        "maint",
+        "watch|-type=checks",
+    ] {
+        let without = run(&server, "", line).await.stderr;
+        assert_eq!(
+            without.matches("management-token").count(),
+            1,
+            "{line}: {without}"
+        );
+        let with = run(&server, ROOT, line).await.stderr;
+        assert!(!with.contains("management-token"), "{line}: {with}");
+    }
+    for line in ["catalog|datacenters", "acl|bootstrap"] {
+        let without = run(&server, "", line).await.stderr;
+        assert!(!without.contains("Note:"), "{line}: {without}");
+    }
+}
+
+#[tokio::test]
 async fn objects_are_updated_listed_and_deleted() {
     let world = World::new();
     let (server, token) = with_objects(&world).await;

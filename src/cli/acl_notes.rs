@@ -1,0 +1,49 @@
+//! Says on standard error what Consul's terse answers leave out: that ACLs may have hidden results,
+//! why a token is unknown, and how to get one.
+
+use super::{Failure, Out};
+use crate::http::Seen;
+
+const GET_TOKEN: &str = "Pass a token with -token-file or QUORATE_HTTP_TOKEN. On a server with a \
+    secret file, `quorate secure-join show management-token FILE` prints the management token.";
+
+const UNKNOWN: &str = "the servers do not know this token. Check that it is a SecretID and not an \
+    AccessorID, and that it has not expired or been deleted. An agent's recovery token works only \
+    for that agent's own endpoints. A token of another datacenter needs the same \
+    `primary_datacenter` in both.";
+
+fn note(seen: Seen) -> Option<String> {
+    let what = if seen.is_unknown {
+        UNKNOWN
+    } else if seen.is_filtered {
+        "ACLs hide some results from this token."
+    } else if seen.may_hide() {
+        "ACLs may hide results, because no token was given."
+    } else if seen.is_denied && !seen.has_token {
+        "no token was given."
+    } else {
+        return None;
+    };
+    Some(format!("Note: {what}\n{GET_TOKEN}"))
+}
+
+/// Prints the note now, for a command that runs until it is interrupted.
+pub(super) fn print(out: &mut Out) {
+    if let Some(note) = note(Seen::so_far()) {
+        out.note_once(note);
+    }
+}
+
+/// Adds the note to the result of a command. It follows the error, if there is one.
+pub(super) fn explain(
+    mut ended: Result<u8, Failure>,
+    seen: Seen,
+    out: &mut Out,
+) -> Result<u8, Failure> {
+    match (&mut ended, note(seen)) {
+        (Err(failure), Some(note)) => failure.text = format!("{}\n{note}", failure.text),
+        (Ok(_), Some(note)) => out.note_once(note),
+        (_, None) => {}
+    }
+    ended
+}
