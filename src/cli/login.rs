@@ -15,7 +15,7 @@ use crate::acl::Secret;
 use crate::enrol::proof::{aws_credentials, read_token};
 use crate::login::{Credentials, Signer};
 
-/// Exchange a proof of identity for an ACL token
+/// Exchange a JWT or a cloud identity for an ACL token
 ///
 /// The token is written to a file. Delete it with `logout` when it is no longer needed.
 #[derive(Debug, clap::Args)]
@@ -31,7 +31,7 @@ pub(super) struct Login {
     #[arg(long = "type", value_name = "TYPE")]
     _kind: Option<String>,
 
-    /// File with the proof, such as a JWT
+    /// File with the bearer token, such as a JWT
     #[arg(long, value_name = "PATH")]
     bearer_token_file: Option<PathBuf>,
 
@@ -55,7 +55,7 @@ pub(super) struct Login {
 
 #[derive(Debug, clap::Args)]
 struct Aws {
-    /// Sign a request to AWS as the proof, with credentials from the flags, the environment, the
+    /// Log in with an AWS identity, with credentials from the flags, the environment, the
     /// ECS task or the instance's role
     #[arg(long = "aws-auto-bearer-token")]
     is_used: bool,

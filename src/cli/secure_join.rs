@@ -49,7 +49,7 @@ pub(super) enum Cluster {
         #[command(flatten)]
         node: Node,
     },
-    /// Delete a node's record, so that its name and machine can enrol anew
+    /// Forget an enrolled node, so that its name and machine can enrol again
     #[command(after_help = "Example:\n  quorate secure-join forget web-1")]
     Forget(Forget),
     /// Create a new node CA; the previous one is trusted for three more days
@@ -205,7 +205,7 @@ impl Cluster {
                 name: Some(name), ..
             }) => {
                 client.delete("/v1/secure-join/node/", name, &[]).await?;
-                format!("Deleted the record of {name}")
+                format!("Forgot the enrolled node {name}")
             }
             Self::RotateCa(_) => {
                 client
@@ -258,7 +258,7 @@ async fn forget_gone(client: &Client, world: &mut World) -> Result<(), Box<dyn E
             return Ok(());
         }
         for name in names {
-            world.out.line(format!("Deleted the record of {name}"));
+            world.out.line(format!("Forgot the enrolled node {name}"));
         }
     }
 }

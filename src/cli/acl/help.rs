@@ -15,7 +15,7 @@ pub(super) fn about(kind: Kind, verb: &str) -> String {
     };
     match verb {
         "create" => format!("Create {one}: {job}"),
-        "update" => format!("Change {one}; what is not given stays"),
+        "update" => format!("Change the given fields of {one}"),
         "read" => format!("Show {one}"),
         "delete" => format!("Delete {one}"),
         _ => format!("List the {all}"),

@@ -31,12 +31,12 @@ settings! {
     "backup.key" => backup.key = |it| it.parse(GossipKey::parse), secret, never_empty,
         needs(&[BACKUPS]);
 
-    /// Former keys, which only open backups.
+    /// Former keys, used only to decrypt backups.
     "backup.old_keys" => backup.old_keys = old_keys, secret, needs(&[BACKUPS]);
 
-    /// New servers restore the newest backup before they serve, once the servers of its cluster are
-    /// known to be gone. A server that outlives its quorum first stores its data as a backup. No
-    /// cluster is created while the store cannot be read.
+    /// New servers restore the newest backup once the old servers are known to be gone. Without
+    /// cloud.enabled, an operator has to confirm that. No cluster is created while the store cannot
+    /// be read.
     "backup.restore_at_bootstrap" => backup.restores, default("false"),
         needs(&[SERVER, CLOUD_FOR_RESTORE]);
 

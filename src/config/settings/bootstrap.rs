@@ -19,10 +19,9 @@ settings! {
     "server" => mode = |it| it.is_on().then_some(Mode::Server),
         flag("server"), default("false"), dev("true");
 
-    /// Number of servers that bootstrap the cluster together; must be the same on all of them. With
-    /// 0, this server waits to be added to an existing cluster. With 1, it bootstraps alone once
-    /// every address in retry_join has responded, whereas -bootstrap does not wait for unresponsive
-    /// addresses.
+    /// Number of servers that bootstrap the cluster together. Use the same value on all of them.
+    /// With 0, this server waits to be added to an existing cluster. With 1, it bootstraps alone
+    /// once every address in retry_join has responded.
     "bootstrap_expect" => bootstrap_expect = expected_servers,
         flag("bootstrap-expect"), default("0"),
         show(|c| json!(c.bootstrap_expect.unwrap_or_default()));
@@ -58,8 +57,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
     match u32::try_from(number) {
         Ok(0) | Err(_) => {}
         Ok(1) => it.report.warn(
-            "bootstrap_expect is set to 1: this server bootstraps a cluster alone, unless its join \
-             sources list other servers that do not respond",
+            "bootstrap_expect is set to 1: this server bootstraps a cluster alone, unless \
+             retry_join finds other servers that do not respond",
         ),
         Ok(expect) => warn_of_size(it, expect),
     }

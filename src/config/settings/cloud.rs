@@ -11,12 +11,11 @@ use crate::config::{JoinSource, Mode};
 use crate::types::chain;
 
 settings! {
-    /// Learn the zone and the instance from the machine, and act on the cloud's notices. On servers,
-    /// also remove the members whose machines are terminated.
+    /// Read this machine's zone and instance id from the cloud, and act on termination notices.
+    /// Servers also remove the members whose machines are terminated. Set it on all agents.
     "cloud.enabled" => cloud.enabled, default("false");
 
-    /// The cloud of this machine: aws, azure, gce or k8s. By default it is recognised from the
-    /// machine's firmware and variables.
+    /// The cloud of this machine: aws, azure, gce or k8s. By default it is detected.
     "cloud.provider" => cloud.provider = |it| it.parse(provider), needs(&[CLOUD]);
 
     /// In Azure, also poll the scheduled events. That switches them on for the whole scale set, and

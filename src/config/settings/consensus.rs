@@ -39,6 +39,7 @@ settings! {
     "autopilot.server_stabilization_time" => autopilot.server_stabilization_time, default("10s");
 
     /// The node_meta entry that holds a server's zone. The voters are spread over the zones, and
-    /// further servers are spares. With cloud.enabled, name "quorate-zone". By default all servers vote.
+    /// further servers are non-voters. With cloud.enabled, use "quorate-zone". By default all
+    /// servers vote.
     "autopilot.redundancy_zone_tag" => autopilot.redundancy_zone_tag, needs(&[ZONE_TAG]);
 }

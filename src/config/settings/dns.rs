@@ -45,7 +45,8 @@ settings! {
     /// Exclude instances in the warning state as well as critical ones.
     "dns_config.only_passing" => dns.only_passing, default("false"), reloaded;
 
-    /// Answer for a service only with its instances in this agent's zone, if enough are healthy.
+    /// Answer for a service only with its instances in the local zone, if enough are healthy. Needs
+    /// cloud.enabled or locality.zone.
     "dns_config.prefer_zone" => cloud.prefers_zone, default("false"), needs(&[ZONE]);
 
     /// How many nodes with a passing instance this agent's zone needs. With fewer, all zones are used.

@@ -24,9 +24,8 @@ use crate::types::{JoinTokenText, NodeId};
 const CERTIFICATE_TTL_MIN: Duration = Duration::from_secs(4);
 
 settings! {
-    /// On a client: prove this machine's identity in AWS, Azure, Google Cloud or Kubernetes to the
-    /// servers, and get a certificate, the gossip keys and an agent token. Needs ca_digest or
-    /// ca_file.
+    /// On a client: enrol with this machine's cloud identity, and get a certificate, the gossip
+    /// keys and an agent token. Needs ca_digest or ca_file.
     "secure_join.enabled" => enrolment.secure_join.enabled, flag("secure-join"), default("false");
 
     /// On a client: the digest of the servers' CA from `quorate secure-join init`, or several with
@@ -44,12 +43,12 @@ settings! {
     "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience), never_empty,
         needs(&[CLIENT, CLOUD_IDENTITY]);
 
-    /// In Azure: the client id of the managed identity to prove, if the VM has several. Defaults to
+    /// In Azure: the client id of the managed identity to use, if the VM has several. Defaults to
     /// the variable AZURE_CLIENT_ID.
     "secure_join.azure_client_id" => enrolment.secure_join.azure_client_id = |it| it.parse(client_id),
         never_empty, needs(&[CLIENT, CLOUD_IDENTITY]);
 
-    /// In AWS: prove the role of the instance, even if the process has other credentials.
+    /// In AWS: enrol with the role of the instance, even if the process has other credentials.
     "secure_join.aws_instance_role" => enrolment.secure_join.aws_instance_role, default("false"),
         needs(&[CLIENT, CLOUD_IDENTITY]);
 
@@ -70,12 +69,11 @@ settings! {
     /// On servers: admit clients that have a join token.
     "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false"), reloaded;
 
-    /// On servers: the platform identities that may join, such as { platform = "aws", account =
+    /// On servers: the cloud identities that may join, such as { platform = "aws", account =
     /// "123456789012", role = "web" }. A rule may grant services, policies and dns.
     "secure_join.rules" => enrolment.secure_join.rules = rules, reloaded, nested;
 
-    /// On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
-    /// after 50 to 70 % of that time.
+    /// On servers: how long the certificates of clients are valid. The default and maximum is 72h.
     "secure_join.certificate_ttl" => enrolment.secure_join.certificate_ttl = certificate_ttl, reloaded,
         needs(&[SERVER, ADMISSION]);
 
@@ -83,10 +81,10 @@ settings! {
     "auto_encrypt.tls" => enrolment.auto_encrypt.tls, default("false"),
         needs(&[CLIENT, SERVERS_CA]);
 
-    /// More DNS names for that certificate, which also serves ports.https.
+    /// Additional DNS names for the client's certificate, which also serves ports.https.
     "auto_encrypt.dns_san" => enrolment.auto_encrypt.dns_san, needs(&[ENROLMENT]);
 
-    /// More IP addresses for that certificate.
+    /// Additional IP addresses for the client's certificate.
     "auto_encrypt.ip_san" => enrolment.auto_encrypt.ip_san = addresses, needs(&[ENROLMENT]);
 
     /// On servers: issue a certificate to every client whose token may write its node.
@@ -97,10 +95,10 @@ settings! {
     /// JWT. Needs ca_file.
     "auto_config.enabled" => enrolment.auto_config.enabled, default("false");
 
-    /// That JWT. The variable CONSUL_INTRO_TOKEN overrides it.
+    /// The JWT for auto_config. The variable CONSUL_INTRO_TOKEN overrides it.
     "auto_config.intro_token" => enrolment.auto_config.intro_token, secret, needs(&[AUTO_CONFIG]);
 
-    /// File with that JWT. It is read at each attempt.
+    /// File with the JWT for auto_config.
     "auto_config.intro_token_file" => enrolment.auto_config.intro_token_file,
         needs(&[AUTO_CONFIG]);
 

@@ -16,18 +16,15 @@ settings! {
     "gossip_lan.probe_interval" => gossip_lan.probe_interval = interval,
         default("1s"), zero_is_default;
 
-    /// How long to wait for the answer to a probe before asking other members to try; at most 80%
-    /// of probe_interval is used. A check over TCP may take twice as long, and at least 1s.
+    /// How long to wait for the answer to a probe before asking other members to try.
     "gossip_lan.probe_timeout" => gossip_lan.probe_timeout = interval,
         default("500ms"), zero_is_default;
 
-    /// Scales the time in which a suspected member can show that it is alive: half a probe_interval
-    /// for each unit if its machine does not answer, a fifth of that if its port is closed, and 2.5
-    /// times that if its process hangs.
+    /// Scales the time in which a suspected member can show that it is alive.
     "gossip_lan.suspicion_mult" => gossip_lan.suspicion_mult = |it| it.number::<u32>(1..=100),
         default("4"), zero_is_default;
 
-    /// How often pending updates are gossiped, after four quick rounds.
+    /// How often pending updates are gossiped.
     "gossip_lan.gossip_interval" => gossip_lan.gossip_interval = interval,
         default("200ms"), zero_is_default;
 
@@ -35,8 +32,7 @@ settings! {
     "gossip_lan.gossip_nodes" => gossip_lan.gossip_nodes = |it| it.number::<usize>(1..=100),
         default("3"), zero_is_default;
 
-    /// Scales how often each update is sent. With 4, it is sent three times per doubling of the
-    /// cluster's size, and at least ten times.
+    /// Scales how often each update is sent.
     "gossip_lan.retransmit_mult" => gossip_lan.retransmit_mult = |it| it.number::<u32>(1..=100),
         default("4"), zero_is_default;
 }

@@ -25,9 +25,8 @@ settings! {
     "datacenter" => datacenter = |it| it.parse_required(Datacenter::from_str),
         flag("datacenter"), default("dc1");
 
-    /// Metadata of this node in the catalog: at most 64 pairs. Names have up to 128 letters,
-    /// digits, - and _, and don't begin with consul-. Values have up to 512 characters. The flag
-    /// takes name:value and may be repeated.
+    /// Metadata of this node in the catalog: at most 64 pairs. The flag takes name:value and may be
+    /// repeated.
     "node_meta" => node_meta = node_meta, flag("node-meta"), reloaded;
 
     /// Directory for all data that must survive a restart. Required, except with -dev.

@@ -17,12 +17,12 @@ const ACCEPTED_MAX: usize = 8;
 const RECONNECT_MIN: Duration = Duration::from_hours(8);
 
 settings! {
-    /// Agents to join, retrying until successful: addresses, DNS names, or `provider=... key=value`
-    /// strings. May be repeated.
+    /// Agents to join, retrying until successful: addresses, DNS names, or cloud auto-join strings
+    /// such as `provider=aws tag_key=role tag_value=prod-server`. Give each cluster its own tag.
+    /// May be repeated.
     "retry_join" => retry_join = sources, flag("retry-join");
 
     /// Maximum delay between join attempts for each retry_join entry. Early retries come sooner.
-    /// If it is not set, an agent without a cluster reads names and files at least every 5s.
     "retry_interval" => retry_interval = retry_interval, flag("retry-interval"), default("30s");
 
     /// Number of join attempts after which an agent that has never joined exits with an error. 0
@@ -41,10 +41,8 @@ settings! {
     /// 72h. Use the same value on all members.
     "reconnect_timeout" => reconnect_timeout = reconnect_timeout, default("72h"), zero_is_default;
 
-    /// Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members.
-    /// `quorate keygen` creates one. Set it in a file, because flags are visible in `ps`. It can be
-    /// changed while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning
-    /// encryption on or off needs a restart.
+    /// Key that encrypts gossip, from `quorate keygen`. Use the same key on all members. Set it in
+    /// a file, because flags are visible in `ps`. Turning encryption on or off needs a restart.
     "encrypt" => encrypt = |it| it.parse(GossipKey::parse), flag("encrypt"), secret, reloaded,
         weaker_if_empty;
 

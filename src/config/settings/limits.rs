@@ -16,12 +16,12 @@ settings! {
     /// means no limit.
     "limits.rpc_rate" => rates.rpc_rate = rate, default("-1"), reloaded, needs(&[CLIENT]);
 
-    /// How many of those it may send at once.
+    /// How many requests a client may send in one burst.
     "limits.rpc_max_burst" => rates.rpc_max_burst = |it| it.limit::<u32>(), default("1000"), reloaded,
         needs(&[RPC_RATE]);
 
-    /// On a server: what happens to requests beyond read_rate and write_rate. With disabled nothing,
-    /// with permissive they are counted, and with enforcing they get 429.
+    /// On a server: what happens to requests beyond read_rate and write_rate: disabled ignores the
+    /// rates, permissive counts the requests, and enforcing answers them with 429.
     "limits.request_limits.mode" => rates.mode = |it| it.parse(mode), default("disabled"), reloaded,
         needs(&[SERVER, REQUEST_RATE]);
 
@@ -29,7 +29,7 @@ settings! {
     "limits.request_limits.read_rate" => rates.read_rate = rate, default("-1"), reloaded,
         needs(&[SERVER, RATE_MODE]);
 
-    /// The same for writes.
+    /// Like read_rate, for writes.
     "limits.request_limits.write_rate" => rates.write_rate = rate, default("-1"), reloaded,
         needs(&[SERVER, RATE_MODE]);
 

@@ -117,13 +117,13 @@ const PARTS: &[Part] = &[
     (consensus::ROWS, Group::Consensus, None),
     (backup::ROWS, Group::Consensus, Some("Backups")),
     (leaving::ROWS, Group::Leaving, None),
-    (logging::ROWS, Group::Logging, None),
+    (logging::ROWS, Group::Logging, Some("Logging")),
     (
         limits::ROWS,
         Group::Logging,
         Some("Rate limits and the audit log"),
     ),
-    (telemetry::ROWS, Group::Logging, None),
+    (telemetry::ROWS, Group::Logging, Some("Metrics")),
 ];
 
 static TABLE: [Setting; count()] = joined();

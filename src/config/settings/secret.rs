@@ -15,8 +15,7 @@ settings! {
     /// encryption, default deny and join tokens. It is read at the start.
     "secure_join.secret_file" => secret.file, flag("secret-file"), never_empty;
 
-    /// Instead of secret_file: a program and its arguments. It prints that file, such as from a
-    /// secret store.
+    /// Instead of secret_file: a program, with its arguments, that prints the secret file.
     "secure_join.secret_command" => secret.command = |it| Vec::read(it).map(SecretCommand),
         never_empty;
 

@@ -79,7 +79,7 @@ fn bootstrap_conflicts_keep_consul_order() {
 fn bootstrap_warnings_match_consul() {
     const ALONE: &str = "bootstrap = true: do not enable unless necessary";
     const ONE: &str = "bootstrap_expect is set to 1: this server bootstraps a cluster alone, unless \
-                       its join sources list other servers that do not respond";
+                       retry_join finds other servers that do not respond";
     let rows: &[Row<'_>] = &[
         (&[], &[]),
         (&["--bootstrap"], &[ALONE]),
