@@ -16,9 +16,8 @@
 # -datacenter.
 datacenter = "dc1"
 
-# Metadata of this node in the catalog: at most 64 pairs. Names have up to 128 letters, digits,
-# - and _, and don't begin with consul-. Values have up to 512 characters. The flag takes
-# name:value and may be repeated. Reloadable. Flag: -node-meta.
+# Metadata of this node in the catalog: at most 64 pairs. The flag takes name:value and may be
+# repeated. Reloadable. Flag: -node-meta.
 #node_meta = { rack = "r1" }
 
 # Directory for all data that must survive a restart. Required, except with -dev. Flag:
@@ -43,10 +42,9 @@ auto_reload_config = false
 # client. Flag: -server.
 server = false
 
-# Number of servers that bootstrap the cluster together; must be the same on all of them. With
+# Number of servers that bootstrap the cluster together. Use the same value on all of them. With
 # 0, this server waits to be added to an existing cluster. With 1, it bootstraps alone once
-# every address in retry_join has responded, whereas -bootstrap does not wait for unresponsive
-# addresses. Flag: -bootstrap-expect.
+# every address in retry_join has responded. Flag: -bootstrap-expect.
 bootstrap_expect = 0
 
 # Bootstrap a single-server cluster. Set this on at most one server per cluster. Flag:
@@ -62,12 +60,11 @@ bootstrap_safety = "majority"
 ### The cloud and its providers
 
 cloud {
-  # Learn the zone and the instance from the machine, and act on the cloud's notices. On
-  # servers, also remove the members whose machines are terminated.
+  # Read this machine's zone and instance id from the cloud, and act on termination notices.
+  # Servers also remove the members whose machines are terminated. Set it on all agents.
   enabled = false
 
-  # The cloud of this machine: aws, azure, gce or k8s. By default it is recognised from the
-  # machine's firmware and variables.
+  # The cloud of this machine: aws, azure, gce or k8s. By default it is detected.
   #provider = "aws"
 
   # In Azure, also poll the scheduled events. That switches them on for the whole scale set, and
@@ -93,13 +90,13 @@ locality {
 
 ### Joining a cluster
 
-# Agents to join, retrying until successful: addresses, DNS names, or `provider=... key=value`
-# strings. May be repeated. Flag: -retry-join.
+# Agents to join, retrying until successful: addresses, DNS names, or cloud auto-join strings
+# such as `provider=aws tag_key=role tag_value=prod-server`. Give each cluster its own tag. May
+# be repeated. Flag: -retry-join.
 #retry_join = ["10.0.0.5"]
 
-# Maximum delay between join attempts for each retry_join entry. Early retries come sooner. If
-# it is not set, an agent without a cluster reads names and files at least every 5s. Flag:
-# -retry-interval.
+# Maximum delay between join attempts for each retry_join entry. Early retries come sooner.
+# Flag: -retry-interval.
 #retry_interval = "30s"
 
 # Number of join attempts after which an agent that has never joined exits with an error. 0
@@ -117,10 +114,9 @@ rejoin_after_leave = false
 # 72h. Use the same value on all members.
 reconnect_timeout = "72h"
 
-# Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members.
-# `quorate keygen` creates one. Set it in a file, because flags are visible in `ps`. It can be
-# changed while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning
-# encryption on or off needs a restart. Reloadable. Flag: -encrypt.
+# Key that encrypts gossip, from `quorate keygen`. Use the same key on all members. Set it in a
+# file, because flags are visible in `ps`. Turning encryption on or off needs a restart.
+# Reloadable. Flag: -encrypt.
 #encrypt = "..."
 
 # Up to 8 additional keys, used only to decrypt. To rotate keys, add the new key here on all
@@ -150,23 +146,19 @@ gossip_lan {
   # gossip_lan settings on all members.
   probe_interval = "1s"
 
-  # How long to wait for the answer to a probe before asking other members to try; at most 80%
-  # of probe_interval is used. A check over TCP may take twice as long, and at least 1s.
+  # How long to wait for the answer to a probe before asking other members to try.
   probe_timeout = "500ms"
 
-  # Scales the time in which a suspected member can show that it is alive: half a probe_interval
-  # for each unit if its machine does not answer, a fifth of that if its port is closed, and 2.5
-  # times that if its process hangs.
+  # Scales the time in which a suspected member can show that it is alive.
   suspicion_mult = 4
 
-  # How often pending updates are gossiped, after four quick rounds.
+  # How often pending updates are gossiped.
   gossip_interval = "200ms"
 
   # How many members get each round of gossip, and are asked to probe a silent member.
   gossip_nodes = 3
 
-  # Scales how often each update is sent. With 4, it is sent three times per doubling of the
-  # cluster's size, and at least ten times.
+  # Scales how often each update is sent.
   retransmit_mult = 4
 }
 
@@ -366,16 +358,14 @@ secure_join {
   # encryption, default deny and join tokens. It is read at the start. Flag: -secret-file.
   #secret_file = "s"
 
-  # Instead of secret_file: a program and its arguments. It prints that file, such as from a
-  # secret store.
+  # Instead of secret_file: a program, with its arguments, that prints the secret file.
   #secret_command = ["s"]
 
   # Instead of secret_file: the text of that file.
   #secret = "..."
 
-  # On a client: prove this machine's identity in AWS, Azure, Google Cloud or Kubernetes to the
-  # servers, and get a certificate, the gossip keys and an agent token. Needs ca_digest or
-  # ca_file. Flag: -secure-join.
+  # On a client: enrol with this machine's cloud identity, and get a certificate, the gossip
+  # keys and an agent token. Needs ca_digest or ca_file. Flag: -secure-join.
   enabled = false
 
   # On a client: the digest of the servers' CA from `quorate secure-join init`, or several with
@@ -390,11 +380,11 @@ secure_join {
   # it defaults to quorate.
   #audience = "api://a"
 
-  # In Azure: the client id of the managed identity to prove, if the VM has several. Defaults to
+  # In Azure: the client id of the managed identity to use, if the VM has several. Defaults to
   # the variable AZURE_CLIENT_ID.
   #azure_client_id = "6f1c2b3a-9d4e-4f50-8a61-7b2c3d4e5f60"
 
-  # In AWS: prove the role of the instance, even if the process has other credentials.
+  # In AWS: enrol with the role of the instance, even if the process has other credentials.
   aws_instance_role = false
 
   # The projected token of the pod's service account, by default /var/run/secrets/quorate/token.
@@ -413,12 +403,12 @@ secure_join {
   # On servers: admit clients that have a join token. Reloadable.
   allow_tokens = false
 
-  # On servers: the platform identities that may join, such as { platform = "aws", account =
+  # On servers: the cloud identities that may join, such as { platform = "aws", account =
   # "123456789012", role = "web" }. A rule may grant services, policies and dns. Reloadable.
   #rules = [{ platform = "aws" account = 123456789012 role = "a" }]
 
-  # On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
-  # after 50 to 70 % of that time. Reloadable.
+  # On servers: how long the certificates of clients are valid. The default and maximum is 72h.
+  # Reloadable.
   #certificate_ttl = "1h"
 }
 
@@ -426,10 +416,10 @@ auto_encrypt {
   # On a client: get a certificate from the servers, with the agent token. Needs ca_file.
   tls = false
 
-  # More DNS names for that certificate, which also serves ports.https.
+  # Additional DNS names for the client's certificate, which also serves ports.https.
   #dns_san = ["a"]
 
-  # More IP addresses for that certificate.
+  # Additional IP addresses for the client's certificate.
   #ip_san = ["10.0.0.1"]
 
   # On servers: issue a certificate to every client whose token may write its node. Reloadable.
@@ -441,10 +431,10 @@ auto_config {
   # JWT. Needs ca_file.
   enabled = false
 
-  # That JWT. The variable CONSUL_INTRO_TOKEN overrides it.
+  # The JWT for auto_config. The variable CONSUL_INTRO_TOKEN overrides it.
   #intro_token = "..."
 
-  # File with that JWT. It is read at each attempt.
+  # File with the JWT for auto_config.
   #intro_token_file = "t"
 
   # Servers to enrol at and to join, as in retry_join. A port is their server port.
@@ -640,7 +630,8 @@ dns_config {
   # Exclude instances in the warning state as well as critical ones. Reloadable.
   only_passing = false
 
-  # Answer for a service only with its instances in this agent's zone, if enough are healthy.
+  # Answer for a service only with its instances in the local zone, if enough are healthy. Needs
+  # cloud.enabled or locality.zone.
   prefer_zone = false
 
   # How many nodes with a passing instance this agent's zone needs. With fewer, all zones are
@@ -764,8 +755,8 @@ autopilot {
   server_stabilization_time = "10s"
 
   # The node_meta entry that holds a server's zone. The voters are spread over the zones, and
-  # further servers are spares. With cloud.enabled, name "quorate-zone". By default all servers
-  # vote.
+  # further servers are non-voters. With cloud.enabled, use "quorate-zone". By default all
+  # servers vote.
   #redundancy_zone_tag = "rack"
 }
 
@@ -787,12 +778,12 @@ backup {
   # Key that encrypts the backups, from `quorate keygen`. With a secret file none is needed.
   #key = "..."
 
-  # Former keys, which only open backups.
+  # Former keys, used only to decrypt backups.
   #old_keys = ["..."]
 
-  # New servers restore the newest backup before they serve, once the servers of its cluster are
-  # known to be gone. A server that outlives its quorum first stores its data as a backup. No
-  # cluster is created while the store cannot be read.
+  # New servers restore the newest backup once the old servers are known to be gone. Without
+  # cloud.enabled, an operator has to confirm that. No cluster is created while the store cannot
+  # be read.
   restore_at_bootstrap = false
 }
 
@@ -819,7 +810,7 @@ performance {
 server_rejoin_age_max = "168h"
 
 
-### Logging and metrics
+### Logging
 
 # Lowest level that is logged: TRACE, DEBUG, INFO, WARN or ERROR. Defaults to DEBUG with -dev.
 # Reloadable. Flag: -log-level.
@@ -855,19 +846,20 @@ limits {
   # means no limit. Reloadable.
   rpc_rate = "-1"
 
-  # How many of those it may send at once. Reloadable.
+  # How many requests a client may send in one burst. Reloadable.
   rpc_max_burst = 1000
 
   request_limits {
-    # On a server: what happens to requests beyond read_rate and write_rate. With disabled
-    # nothing, with permissive they are counted, and with enforcing they get 429. Reloadable.
+    # On a server: what happens to requests beyond read_rate and write_rate: disabled ignores
+    # the rates, permissive counts the requests, and enforcing answers them with 429.
+    # Reloadable.
     mode = "disabled"
 
     # How many reads a second the server answers for all callers together. -1 means no limit.
     # Reloadable.
     read_rate = "-1"
 
-    # The same for writes. Reloadable.
+    # Like read_rate, for writes. Reloadable.
     write_rate = "-1"
   }
 }
@@ -882,7 +874,7 @@ audit {
 }
 
 
-### Logging and metrics
+### Metrics
 
 telemetry {
   # Host and port of a statsd server, which gets the metrics every 10 s. They are also at

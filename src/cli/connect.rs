@@ -111,7 +111,7 @@ pub(super) struct ServerOptions {
     #[arg(long, value_name = "NAME")]
     datacenter: Option<String>,
 
-    /// Ignored: the leader always handles this command
+    /// Ignored by the commands that only the leader handles
     #[arg(long = "stale", hide = true)]
     _stale: bool,
 }

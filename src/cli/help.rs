@@ -5,7 +5,7 @@ use clap::Command;
 use crate::config::nearest;
 
 /// The commands, in the groups and the order in which `quorate -help` lists them.
-const GROUPS: [(&str, &str); 6] = [
+pub(super) const GROUPS: [(&str, &str); 6] = [
     ("Run an agent", "agent validate config reload leave"),
     (
         "See how the cluster is doing",

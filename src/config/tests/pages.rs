@@ -9,111 +9,71 @@ fn check(page: &str, wanted: &str) {
     super::generated::check(page, "the table of settings in src/config/settings", wanted);
 }
 
-/// Escapes a text for a table cell.
-fn cell(text: &str) -> String {
-    text.replace('|', "\\|").replace('<', "\\<")
+/// Keeps Markdown from taking a placeholder for an HTML tag.
+fn escaped(text: &str) -> String {
+    text.replace('<', "\\<")
 }
 
-fn code(text: Option<&str>, dash: &str) -> String {
-    text.map(|text| format!("`{dash}{text}`"))
-        .unwrap_or_default()
+fn entry(setting: &Setting) -> String {
+    let flag = setting.flag.map(|flag| format!("`-{flag}`"));
+    let default = setting.default.filter(|value| *value != "false");
+    let default = default.map(|value| format!("default `{value}`"));
+    let reload = setting.is_reloaded.then(|| "reloadable".to_owned());
+    let facts: Vec<String> = [flag, default, reload].into_iter().flatten().collect();
+    let mut entry = format!("- **`{}`**", setting.key);
+    if !facts.is_empty() {
+        write!(entry, " ({})", facts.join(", ")).unwrap();
+    }
+    format!("{entry}: {}\n", escaped(setting.doc))
 }
 
 #[test]
 fn settings_page_is_up_to_date() {
     let mut page = String::new();
-    let mut group = None;
-    for setting in SETTINGS {
-        if group != Some(setting.heading) {
-            group = Some(setting.heading);
-            let heading = setting.heading;
-            let columns = "| setting in files | flag | default | what it is |\n|---|---|---|---|";
-            write!(page, "\n## {heading}\n\n{columns}\n").unwrap();
-        }
-        let reload = if setting.is_reloaded {
-            " Reloadable."
-        } else {
-            ""
-        };
-        let missing = match setting.verdict {
-            Verdict::Missing(what) => format!(" Not yet: {what}."),
-            _ => String::new(),
-        };
-        writeln!(
-            page,
-            "| `{}` | {} | {} | {}{missing}{reload} |",
-            setting.key,
-            code(setting.flag, "-"),
-            code(setting.default, ""),
-            cell(setting.doc),
-        )
-        .unwrap();
+    for section in SETTINGS.chunk_by(|first, second| first.heading == second.heading) {
+        write!(page, "\n## {}\n\n", section[0].heading).unwrap();
+        page.extend(section.iter().map(entry));
     }
     page.push('\n');
     check("settings.md", &page);
 }
 
-/// The settings with one verdict, one row for each reason.
-fn rows(title: &str, tests: &str, reason: fn(&Setting) -> Option<&'static str>) -> String {
-    let mut rows: Vec<(&str, Vec<String>)> = Vec::new();
+/// The settings with one verdict, in one item for each reason.
+fn section(title: &str, reason: fn(Verdict) -> Option<&'static str>) -> String {
+    let mut items: Vec<(&str, Vec<String>)> = Vec::new();
     for setting in settings::all() {
-        let Some(why) = reason(setting) else { continue };
+        let Some(why) = reason(setting.verdict) else {
+            continue;
+        };
         let mut name = format!("`{}`", setting.key);
-        for former in setting.former {
-            write!(name, " or `{former}`").unwrap();
-        }
-        if let Some(flag) = setting.flag {
-            write!(name, " or `-{flag}`").unwrap();
-        }
         if !setting.harmless.is_empty() {
-            let held: Vec<String> = setting.harmless.iter().map(|word| held(word)).collect();
-            write!(name, " (but {})", held.join(", ")).unwrap();
+            write!(name, " (unless `{}`)", setting.harmless.join("` or `")).unwrap();
         }
-        match rows.iter_mut().find(|row| row.0 == why) {
+        match items.iter_mut().find(|(known, _)| *known == why) {
             Some((_, names)) => names.push(name),
-            None => rows.push((why, vec![name])),
+            None => items.push((why, vec![name])),
         }
     }
-    let mut table = format!(
-        "\n### {title}\n\nTested by {tests}.\n\n| settings and flags | note |\n|---|---|\n"
-    );
-    for (why, names) in rows {
-        writeln!(table, "| {} | {} |", names.join(", "), cell(why)).unwrap();
+    let mut section = format!("\n## {title}\n\n");
+    for (why, names) in items {
+        writeln!(section, "- {}: {}.", names.join(", "), escaped(why)).unwrap();
     }
-    table
-}
-
-/// A value that causes no warning or error.
-fn held(word: &str) -> String {
-    format!("`{word}`")
+    section
 }
 
 #[test]
 fn compatibility_page_lists_all_consul_settings() {
-    const TEST: &str = "`unused_settings_warn_or_fail_as_declared`";
-    let tests = "`every_setting_has_effect_and_matches_its_flag` and \
-                 `every_key_has_the_value_that_consul_reports`";
-    let works = rows("Works", tests, |setting| {
-        (setting.verdict == Verdict::Works).then_some(setting.heading)
-    });
-    let refused = rows("Refused", TEST, |setting| match setting.verdict {
+    let refused = section("Refused", |verdict| match verdict {
         Verdict::Refused(why) => Some(why),
         _ => None,
     });
-    let missing = rows("Accepted with a warning", TEST, |setting| {
-        match setting.verdict {
-            Verdict::Missing(what) => Some(what),
-            _ => None,
-        }
+    let missing = section("Accepted with a warning", |verdict| match verdict {
+        Verdict::Missing(what) => Some(what),
+        _ => None,
     });
-    let idle = rows("Accepted, without effect", TEST, |setting| {
-        match setting.verdict {
-            Verdict::Idle(why) => Some(why),
-            _ => None,
-        }
+    let idle = section("Accepted, without effect", |verdict| match verdict {
+        Verdict::Idle(why) => Some(why),
+        _ => None,
     });
-    check(
-        "consul-settings.md",
-        &format!("{works}{refused}{missing}{idle}\n"),
-    );
+    check("consul-settings.md", &format!("{refused}{missing}{idle}\n"));
 }
