@@ -152,6 +152,7 @@ fn waiting(word: &str) -> Value {
     json!({
         "Code": "waiting-for-servers", "Line": word, "Meaning": "fewer servers are here",
         "Advice": "Start them.", "Missing": [word], "SinceSeconds": 1.0, "Ready": false,
+        "Findings": [{}, {"Check": word, "Result": "failed", "Code": word, "Line": word, "Advice": word}],
         "Founding": {"Expect": 3, "Here": [word], "Silent": [word], "Proposer": word, "Cluster": word},
         "Sources": [{
             "Source": word, "Doing": "waiting", "Attempt": 2, "BusySeconds": null, "Code": "credentials",

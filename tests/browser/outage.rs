@@ -68,6 +68,7 @@ async fn failing_checks_and_warnings_are_shown_and_fit_a_phone() {
     let tab = browser.tab().await;
     let mut warned = ready();
     warned["Warnings"] = json!([{"Code": "disk", "Line": "nearly full", "Advice": "Free space."}]);
+    warned["Findings"] = warned["Warnings"].clone();
     tab.make_up(move |asked| (asked.path == "agent/why").then(|| why(asked, &warned, HOLD)))
         .await;
     let size = json!({"width": 375, "height": 700, "deviceScaleFactor": 1, "mobile": false});
@@ -87,5 +88,39 @@ async fn failing_checks_and_warnings_are_shown_and_fit_a_phone() {
     assert_eq!(
         tab.run("document.body.innerText.includes('last')").await,
         false
+    );
+}
+
+#[tokio::test]
+async fn each_finding_is_shown_once_and_a_failed_lookup_is_no_missing_server() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    let tab = browser.tab().await;
+    let (denied, entry) = (
+        "not allowed: ec2:DescribeInstances",
+        "provider=aws tag_key=role",
+    );
+    let report = json!({
+        "Code": "credentials", "Line": denied, "Advice": "Grant it.", "Ready": false,
+        "SinceSeconds": 1.0, "Missing": [entry],
+        "Founding": {"Expect": 3, "Here": ["n1"], "Silent": [entry]},
+        "Findings": [
+            {"Check": "discovery", "Result": "failed", "Code": "credentials", "Line": denied},
+            {"Check": "", "Result": "warning", "Code": "disk", "Line": "full", "Advice": "Free space."},
+        ],
+    });
+    tab.make_up(move |asked| (asked.path == "agent/why").then(|| why(asked, &report, HOLD)))
+        .await;
+    tab.open(&agent.page("")).await;
+    tab.shows("Free space.").await;
+    assert_eq!(
+        tab.run("document.querySelector('.verdict .line').innerText")
+            .await,
+        denied
+    );
+    let page = tab.run("document.body.innerText").await.to_string();
+    assert!(
+        page.matches(denied).count() == 1 && !page.contains(entry),
+        "{page}"
     );
 }

@@ -64,8 +64,8 @@ async fn idle_page_polls_slowly_and_hidden_page_never() {
         let first = first.iter().filter(|line| !line.contains("data:"));
         let first: BTreeSet<_> = first.map(|line| line.split('?').next()).collect();
         // One request for the document, three for the agent and its datacenters, three for the
-        // servers, two for what is failing, and four for the cluster at a glance.
-        assert!(first.len() <= 13, "{path}: {:?}", tab.seen().requests);
+        // servers, three for what is failing, and four for the cluster at a glance.
+        assert!(first.len() <= 14, "{path}: {:?}", tab.seen().requests);
         tab.forget();
         passes(&tab, Duration::from_mins(1)).await;
         let count = tab.seen().requests.len();

@@ -4,10 +4,10 @@
 pages.agent = () => ({
   title: "This agent",
   body: why.value?.Ready
-    ? [verdict(), warnings(), h("div", { key: "cluster", class: "two" }, healthPanel(), glancePanel()), serversPanel("Servers", false), sources()]
+    ? [verdict(), findings(), h("div", { key: "cluster", class: "two" }, healthPanel(), glancePanel()), serversPanel("Servers", false), sources()]
     : isOutage()
-      ? [verdict(), warnings(), serversPanel("Servers", true), sources()]
-      : [verdict(), warnings(), why.value?.Line !== "" && founding(why.value?.Founding), sources(), serversPanel("Servers", Boolean(why.value))],
+      ? [verdict(), findings(), serversPanel("Servers", true), sources()]
+      : [verdict(), findings(), why.value?.Line !== "" && founding(why.value?.Founding), sources(), serversPanel("Servers", Boolean(why.value))],
 });
 
 function verdict() {
@@ -19,20 +19,32 @@ function verdict() {
   const kind = severity();
   // Without the right to read this agent, the line is empty.
   const line = told.Line || told.Meaning;
+  const missing = withoutLookups(told.Missing);
   return h("section", { key: "verdict", class: `verdict ${kind}` },
     h("p", { key: "code", class: "code" }, state(kind, told.Code), h("span", { class: "faint" }, "for ", age(told.SinceSeconds, why.at))),
     h("p", { key: "line", class: "line" }, prose(line)),
-    !told.Ready && told.Meaning !== line && h("p", { key: "meaning", class: "faint" }, prose(told.Meaning)),
-    told.Missing?.length > 0 && h("dl", { key: "missing", class: "pairs" }, h("dt", {}, "Missing"), h("dd", {}, names(told.Missing))),
+    missing.length > 0 && h("dl", { key: "missing", class: "pairs" }, h("dt", {}, "Missing"), h("dd", {}, names(missing))),
     !told.Ready && h("dl", { key: "advice", class: "pairs" }, h("dt", {}, "What to do"), h("dd", {}, prose(told.Advice))));
 }
 
-/** What does not stop the agent from serving, but needs attention. */
-const warnings = () => (why.value?.Warnings ?? []).map((warning, at) =>
-  h("section", { key: `warning ${at}`, class: "verdict warn" },
-    h("p", {}, state("warn", warning.Code), warning.Line && [": ", prose(warning.Line)]),
+/** A cloud lookup that fails is listed among the servers that do not answer, but it is not a server. */
+const withoutLookups = (list) => (list ?? []).filter((name) => !name.includes("provider="));
+
+/** The findings that `quorate status` prints. The first of an agent that is not ready is its verdict. */
+function otherFindings() {
+  const own = why.value?.Findings ?? [];
+  if (!isLed()) return own.slice(1);
+  const ofLeader = ask("operator/warnings", { every: 2 * CALM, isOptional: true }).value ?? [];
+  const others = ofLeader.filter((warning) => !own.some((finding) => finding.Code === warning.Code));
+  return [...own, ...others.map((warning) => ({ ...warning, Code: `${warning.Code} (on the leader)` }))];
+}
+
+const findings = () => otherFindings().map((finding, at) =>
+  h("section", { key: `finding ${at}`, class: "verdict warn" },
+    h("p", {}, finding.Result === "unknown" ? state("idle", `${finding.Check} unknown`) : state("warn", finding.Code),
+      finding.Line && [": ", prose(finding.Line)]),
     // Without the right to read this agent, the advice only says how a command gets that right.
-    why.value.Line !== "" && h("p", { class: "faint" }, prose(warning.Advice))));
+    why.value.Line !== "" && finding.Advice && h("p", { class: "faint" }, "To do: ", prose(finding.Advice))));
 
 /** How much is failing in the cluster. */
 function healthPanel() {
@@ -61,7 +73,8 @@ const names = (list) => h("ul", { class: "names" }, list.map((name) => h("li", {
 /** Who is here of how many, as places that are taken or free. */
 function founding(told) {
   if (!told) return null;
-  const { Expect: expect, Here: all, Silent: silent, Proposer: proposer, Cluster: cluster } = told;
+  const { Expect: expect, Here: all, Proposer: proposer, Cluster: cluster } = told;
+  const silent = withoutLookups(told.Silent);
   const free = Math.max(0, Math.min(expect ?? 0, 9) - all.length);
   return panel("Bootstrap", "agent/why",
     expect
@@ -71,7 +84,7 @@ function founding(told) {
       all.map((name) => h("li", { class: "taken" }, name)),
       Array.from({ length: free }, () => h("li", {}, "missing"))),
     (proposer || silent.length > 0 || cluster) && h("dl", { class: "pairs" },
-      proposer && [h("dt", {}, "Proposer"), h("dd", {}, proposer)],
+      proposer && [h("dt", {}, "Started by"), h("dd", {}, proposer)],
       silent.length > 0 && [h("dt", {}, "Has not agreed"), h("dd", {}, names(silent))],
       cluster && [h("dt", {}, "Cluster"), h("dd", {}, cluster)]));
 }
@@ -84,9 +97,9 @@ function sources() {
     h("td", { class: "some" }, doing(source)),
     h("td", { class: "some" }, found(source.Found)),
     h("td", { class: "wide" }, failure(source))));
-  const all = table("Sources of addresses", ["Source", "Now", "Last answer", "Last error"], rows);
+  const all = table("Entries of retry_join", ["Entry", "Now", "Last answer", "Last error"], rows);
   // Once the agent serves, how it found the others is of little interest.
-  return panel("Join sources", "agent/why", isLed() ? h("details", {}, h("summary", {}, count(list.length, "source")), all) : all);
+  return panel("Auto-join", "agent/why", isLed() ? h("details", {}, h("summary", {}, count(list.length, "retry_join entry", "retry_join entries")), all) : all);
 }
 
 const DOING = {
