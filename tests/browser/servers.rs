@@ -101,7 +101,7 @@ async fn gossip_and_raft_differences_have_labels() {
             ],
         ),
         ("moved", &["moved", "192.0.2.99:8300"]),
-        ("learns", &["not yet", "healthy", "not known"]),
+        ("learns", &["non-voter", "healthy", "not known"]),
     ] {
         let row = rows[name].as_str().unwrap_or_default();
         for text in texts {
@@ -130,10 +130,19 @@ async fn first_page_shows_the_cluster_and_a_service_its_failing_instance_first()
     }
     let tab = browser.tab().await;
     tab.open(&agent.page("")).await;
-    for text in ["z1: 2", "z2: 1", "none is scheduled", "1 unhealthy service"] {
+    for text in [
+        "z1: 2",
+        "z2: 1",
+        "none is scheduled",
+        "1 unhealthy service",
+        "disk on c",
+    ] {
         tab.shows(text).await;
     }
     tab.keep_screenshot("glance").await;
+    tab.open(&agent.page("dc1/nodes")).await;
+    tab.until("document.querySelector('tbody th')?.innerText === 'c'")
+        .await;
     tab.open(&agent.page("dc1/services/web")).await;
     tab.shows("2 of 3 instances passing").await;
     let first = "document.querySelector('[aria-label=Instances] tbody th').innerText";
@@ -173,4 +182,34 @@ async fn new_warning_renews_the_panels_at_once() {
     tab.shows("1 more may fail").await;
     tab.make_up(three(4)).await;
     tab.shows("2 of 3 voters are here. No other may fail").await;
+}
+
+#[tokio::test]
+async fn tables_show_zone_instance_and_cloud_notice() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    let tab = browser.tab().await;
+    tab.make_up(|asked| {
+        let meta = json!({"quorate-zone": "eu-west-1a", "quorate-instance": "i-0abc"});
+        Some(Made::new(&match asked.path.as_str() {
+            "catalog/nodes" => json!([{"Node": "n1", "Meta": meta}]),
+            "health/state/any" => json!([
+                {"Node": "n1", "CheckID": "_cloud_notice", "Status": "critical", "Output": "spot interruption"},
+            ]),
+            _ => return None,
+        }))
+    })
+    .await;
+    for path in ["", "dc1/server-status", "dc1/nodes"] {
+        tab.open(&agent.page(path)).await;
+        for (column, text) in [
+            ("Zone", "eu-west-1a"),
+            ("Instance", "i-0abc"),
+            ("Cloud notice", "spot interruption"),
+        ] {
+            let cell = format!("document.querySelector('td[data-label=\"{column}\"]')");
+            tab.until(&format!("{cell}?.innerText.includes('{text}')"))
+                .await;
+        }
+    }
 }

@@ -62,7 +62,23 @@ function healthPanel() {
   return panel("Health", FAILING, trouble(answer),
     answer.value && h("p", { key: "counts", class: "tools" }, counts.length
       ? counts.map(([kind, number, one, href, many]) => h("a", { href }, state(kind, count(number, one, many))))
-      : mayHide(answer) ? state("idle", "No failing check is visible.") : state("good", "Every check passes.")));
+      : mayHide(answer) ? state("idle", "No failing check is visible.") : state("good", "Every check passes.")),
+    failingChecks(all));
+}
+
+/** As many as fit beside the panel of the cluster. */
+const FAILING_NAMED = 5;
+
+function failingChecks(all) {
+  // "critical" sorts before "warning".
+  const worstFirst = all.toSorted((a, b) => order(a.Status, b.Status));
+  return [
+    worstFirst.slice(0, FAILING_NAMED).map((check) => h("p", { key: `${check.Node} ${check.CheckID}`, class: "error" },
+      state(CHECK_KINDS[check.Status] ?? "idle", check.Status), " ", h("b", {}, check.Name || check.CheckID),
+      check.ServiceName && [" of ", h("a", { href: links.page("services", check.ServiceName) }, check.ServiceName)],
+      " on ", h("a", { href: links.page("nodes", check.Node) }, check.Node))),
+    all.length > FAILING_NAMED && h("p", { key: "more" }, h("a", { href: links.page("checks") }, `and ${all.length - FAILING_NAMED} more`)),
+  ];
 }
 
 /** The agent's own sentences, which put names of settings and commands between backticks. */

@@ -16,9 +16,12 @@ let needed = new Map();
 
 const NONE = { value: undefined, error: "", at: 0, until: 0 };
 
-/** The last answer to a question; it is asked for by itself. `value` is null where nothing is there. */
-function ask(path, { read = JSON.parse, every = CALM, isState = false } = {}) {
-  needed.set(path, { read, every, isState });
+/**
+ * The last answer to a question; it is asked for by itself. `value` is null where nothing is there.
+ * An optional answer only adds a detail, so its refusal does not make the page ask for a token.
+ */
+function ask(path, { read = JSON.parse, every = CALM, isState = false, isOptional = false } = {}) {
+  needed.set(path, { read, every, isState, isOptional });
   return answers.get(path) ?? NONE;
 }
 

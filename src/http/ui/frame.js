@@ -149,7 +149,7 @@ function datacenters() {
 
 /** Which agent this is. */
 function identity() {
-  const self = ask("agent/self", { every: 120_000 }).value;
+  const self = ask("agent/self", { every: 120_000, isOptional: true }).value;
   const cluster = self?.Member.Tags.cluster;
   return h("div", { key: "identity", class: "identity" },
     datacenters(),

@@ -20,7 +20,7 @@ function glancePanel() {
 
 /** How many nodes each zone has. Nothing, if no node knows its zone. */
 function zones(nodes) {
-  const all = Map.groupBy(nodes, (node) => node.Meta?.["quorate-zone"] ?? node.Locality?.Zone ?? "");
+  const all = Map.groupBy(nodes, zoneOf);
   if (all.size === 1 && all.has("")) return null;
   return tags([...all].sort(([a], [b]) => order(a, b)).map(([zone, own]) => `${zone || "no zone"}: ${own.length}`));
 }

@@ -36,6 +36,7 @@ const SCRIPT: &[&str] = &[
     include_str!("token.js"),
     include_str!("frame.js"),
     include_str!("agent.js"),
+    include_str!("cloud.js"),
     include_str!("glance.js"),
     include_str!("servers.js"),
     include_str!("nodes.js"),

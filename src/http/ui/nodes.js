@@ -3,11 +3,21 @@
 const NODES_MOST = 2_000;
 
 const NODE_RANKS = {
-  first: (node) => `${node.state === "failed" ? 0 : 1} ${node.name}`,
+  first: (node) => `${urgency(node)} ${node.name}`,
+  zone: (node) => node.cloud.zone,
   state: (node) => node.state,
   role: (node) => node.role,
   version: (node) => node.build,
 };
+
+/** `ordered` keeps one order for each object of ranks. This one serves until the catalog has answered. */
+const EARLY_NODE_RANKS = { ...NODE_RANKS };
+
+function urgency(node) {
+  if (node.state === "failed") return 0;
+  if (node.failing.some((check) => check.Status === "critical")) return 1;
+  return node.failing.length ? 2 : 3;
+}
 
 /** This agent's gossip says nothing about another datacenter. */
 const askMembers = (filter) => (isRemote() ? { ...NONE, value: [] } : ask(filter ? `agent/members?filter=${part(filter)}` : "agent/members"));
@@ -18,13 +28,14 @@ pages.nodes = () => {
   const failing = askFailing();
   const checks = failing.value && Map.groupBy(failing.value, (check) => check.Node);
   // The first rows fix the order, and only gossip knows which nodes have failed.
-  const all = members.value || members.error ? nodesOf(members.value ?? [], entries.value) : [];
+  const all = members.value || members.error ? nodesOf(members.value ?? [], entries.value, checks) : [];
   const text = query("filter").toLowerCase();
   const wanted = query("status");
-  const kept = ordered(all, (node) => node.id, NODE_RANKS)
+  const kept = ordered(all, (node) => node.id, checks && entries.value ? NODE_RANKS : EARLY_NODE_RANKS)
     .filter((node) => (!wanted || node.state === wanted) && (!text || node.text.includes(text)));
-  const columns = [{ name: "Name", sort: "name" }, "Address", "Checks"];
-  if (!isRemote()) columns.splice(1, 1, { name: "State", sort: "state" }, { name: "Role", sort: "role" }, "Address", { name: "Version", sort: "version" }, "Catalogue");
+  const ofCloud = cloudColumns(all);
+  const columns = [{ name: "Name", sort: "name" }, "Address", "Checks", ...ofCloud];
+  if (!isRemote()) columns.splice(1, 1, { name: "State", sort: "state" }, { name: "Role", sort: "role" }, "Address", { name: "Version", sort: "version" }, "Catalog");
   return {
     title: "Nodes",
     body: panel("All nodes", isRemote() ? "catalog/nodes" : "agent/members",
@@ -32,17 +43,18 @@ pages.nodes = () => {
         !isRemote() && choice("State", "status", [["", "any"], ["alive", "alive"], ["failed", "failed"], ["left", "left"], ["not in gossip", "not in gossip"]]),
         (members.value || entries.value) && tally(kept.length === all.length ? count(all.length, "node") : `${kept.length.toLocaleString("en")} of ${count(all.length, "node")}`, members, entries)),
       trouble(members, entries),
-      table("Nodes", columns, cut(kept, NODES_MOST, columns.length, (node) => nodeRow(node, checks, mayHide(failing))))),
+      table("Nodes", columns, cut(kept, NODES_MOST, columns.length, (node) => nodeRow(node, checks, mayHide(failing), ofCloud)))),
   };
 };
 
 const STATE_KINDS = { alive: "good", failed: "bad" };
 
-const nodeRow = (node, checks, isPartial) => h("tr", { key: node.id },
+const nodeRow = (node, checks, isPartial, ofCloud) => h("tr", { key: node.id },
   h("th", { scope: "row" }, h("a", { href: links.page("nodes", node.name) }, node.name)),
   ...(isRemote() ? [node.address] : [state(STATE_KINDS[node.state] ?? "idle", node.state), node.role, node.address, node.build, node.listed])
     .map((cell) => h("td", {}, cell)),
-  h("td", {}, checks && node.listed === "listed" && failures(checks.get(node.name) ?? [], isPartial)));
+  h("td", {}, checks && node.listed === "listed" && failures(node.failing, isPartial)),
+  ...cloudCells(node, ofCloud));
 
 /** The worst status among the checks of a node that do not pass, and how many have it. */
 function failures(checks, isPartial) {
@@ -53,8 +65,9 @@ function failures(checks, isPartial) {
 }
 
 /** Every node that gossip or the catalog knows. */
-function nodesOf(members, entries) {
-  const listed = new Map((entries ?? []).map((entry) => [entry.Node, entry]));
+function nodesOf(members, entries, checks) {
+  const byName = new Map((entries ?? []).map((entry) => [entry.Node, entry]));
+  const listed = new Map(byName);
   const all = members.map((member) => {
     const isListed = listed.delete(member.Name);
     return {
@@ -70,7 +83,11 @@ function nodesOf(members, entries) {
   for (const entry of listed.values()) {
     all.push({ id: entry.Node, name: entry.Node, state: "not in gossip", role: "", address: entry.Address, build: "", listed: "listed" });
   }
-  for (const node of all) node.text = `${node.name} ${node.address} ${node.build} ${node.role}`.toLowerCase();
+  for (const node of all) {
+    node.failing = checks?.get(node.name) ?? [];
+    node.cloud = cloudOf(byName.get(node.name), node.failing);
+    node.text = [node.name, node.address, node.build, node.role, node.cloud.zone, node.cloud.instance].join(" ").toLowerCase();
+  }
   return all;
 }
 

@@ -45,14 +45,17 @@ function limitsPanel() {
 /** The servers of another datacenter, as its leader sees them. */
 function remoteServers() {
   const health = ask("operator/autopilot/state");
+  const rows = Object.values(health.value?.Servers ?? {});
+  const ofCloud = addCloud(rows, (server) => server.Name);
   return panel("Raft", "operator/autopilot/state", trouble(health),
-    health.value && table("Servers of this datacenter", ["Name", "Role", "State", "Last contact", "Address"],
-      Object.values(health.value.Servers).map((server) => h("tr", { key: server.ID },
+    health.value && table("Servers of this datacenter", ["Name", "Role", "State", "Last contact", "Address", ...ofCloud.map((column) => column.name)],
+      rows.map((server) => h("tr", { key: server.ID },
         h("th", { scope: "row" }, server.Name),
         h("td", {}, server.Status),
         h("td", {}, server.Healthy ? state("good", "healthy") : state("warn", "not healthy")),
         h("td", { class: "number" }, rounded(server.LastContact)),
-        h("td", {}, server.Address)))));
+        h("td", {}, server.Address),
+        ...cloudCells(server, ofCloud)))));
 }
 
 const ALIVE = 1;
@@ -67,12 +70,27 @@ function serversPanel(title, hasReasons) {
   const rows = joined(members.value ?? [], peers.value?.Servers ?? [], Object.values(health.value?.Servers ?? {}), words.value ?? []);
   // A voter whose node is hidden must not look like one that is gone.
   for (const row of rows) row.isHidden = !row.member && (!members.value || mayHide(members));
+  const ofCloud = addCloud(rows, (row) => row.member?.Name ?? row.peer.Node);
   const last = Math.max(0, ...rows.map((row) => row.health?.LastIndex ?? 0));
   return panel(title, "operator/autopilot/state",
     summary(rows, peers, health),
     trouble(members, peers),
-    rows.length > 0 && table("Servers of this cluster", ["Name", "Voter", "Gossip", "State", "Last contact", "Behind by", "Address", "Version"],
-      rows.map((row) => serverRow(row, last, peers.value?.Servers.length > 0))));
+    rows.length > 0 && table("Servers of this cluster", ["Name", "Voter", "Gossip", "State", "Last contact", "Behind by", "Address", "Version", ...ofCloud.map((column) => column.name)],
+      rows.map((row) => serverRow(row, last, peers.value?.Servers.length > 0, ofCloud))));
+}
+
+/** Adds to each server's row what the cloud says about it, and returns the columns for that. */
+function addCloud(rows, nameOf) {
+  if (!rows.length) return [];
+  const ofServers = rows.map((row) => `Node == ${JSON.stringify(nameOf(row))}`).join(" or ");
+  const entries = ask(`catalog/nodes?filter=${part(ofServers)}`, { ...SLOWLY, isState: true, isOptional: true }).value ?? [];
+  // Only a machine in a cloud gets notices.
+  const failing = entries.some((entry) => cloudOf(entry).instance) ? askFailing().value ?? [] : [];
+  for (const row of rows) {
+    const isOwn = (item) => item.Node === nameOf(row);
+    row.cloud = cloudOf(entries.find(isOwn), failing.filter(isOwn));
+  }
+  return cloudColumns(rows);
 }
 
 function joined(members, peers, health, words) {
@@ -105,7 +123,7 @@ function summary(rows, peers, health) {
     : [state(spare > 0 && !missing ? "good" : "warn", here), " ", text]);
 }
 
-function serverRow(row, last, isKnown) {
+function serverRow(row, last, isKnown, ofCloud) {
   const { member, peer, health, word } = row;
   const gossip = member ? GOSSIP[member.Status] ?? "not known" : "not known";
   const said = judge(row, isKnown);
@@ -114,7 +132,7 @@ function serverRow(row, last, isKnown) {
   return h("tr", { key: row.id, class: said.kind },
     h("th", { scope: "row" }, member ? h("a", { href: links.page("nodes", member.Name) }, member.Name) : peer.Node,
       peer?.Leader && h("span", { class: "badge" }, "leader")),
-    h("td", {}, peer ? (peer.Voter ? "yes" : "not yet") : "no"),
+    h("td", {}, peer ? (peer.Voter ? "yes" : "non-voter") : "no"),
     h("td", {}, gossip),
     h("td", { class: "wide" }, state(said.kind, said.text),
       said.more && h("p", { key: "more", class: "error" }, said.more),
@@ -126,7 +144,8 @@ function serverRow(row, last, isKnown) {
     h("td", { class: "number" }, peer?.Leader ? "–" : health ? rounded(health.LastContact) : "not known"),
     h("td", { class: "number" }, peer ? behind : ""),
     h("td", {}, address),
-    h("td", {}, member?.Tags.build?.split(":").pop() ?? ""));
+    h("td", {}, member?.Tags.build?.split(":").pop() ?? ""),
+    ...cloudCells(row, ofCloud));
 }
 
 /** What the two pictures of one server come to. */

@@ -52,7 +52,7 @@ const tokenForm = () =>
 
 /** Asks for a token above the page, once for all panels that were refused. */
 function tokenPrompt() {
-  const refusals = [...needed.keys()].filter((path) => path !== "agent/self")
+  const refusals = [...needed.keys()].filter((path) => !needed.get(path).isOptional)
     .map((path) => answers.get(path)).filter((answer) => answer?.isDenied);
   const isPartial = here.page !== "settings" && (isAnonymous() || (here.page === "agent" && why.value?.Line === ""));
   if (!refusals.length && !isPartial) return null;
