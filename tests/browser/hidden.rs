@@ -143,7 +143,14 @@ async fn management_token_creates_a_token_ends_a_session_and_saves_a_value() {
     let made: Value = serde_json::from_slice(&agent.ask(&request, b"").await.1).unwrap();
     assert_eq!(made["ServiceIdentities"][0]["ServiceName"], "web");
     tab.shows("Service web").await;
+    assert_eq!(
+        tab.run("document.querySelector('.panel').contains(document.querySelector('form'))")
+            .await,
+        true
+    );
     tab.keep_screenshot("management-token").await;
+    tab.click("Servers").await;
+    tab.shows("Initial Management Token").await;
 
     tab.open(&agent.page("dc1/kv/job/edit")).await;
     tab.shows("nightly-job").await;
@@ -159,6 +166,8 @@ async fn management_token_creates_a_token_ends_a_session_and_saves_a_value() {
 
     tab.click("Sessions").await;
     tab.shows("1 session").await;
+    tab.until("document.querySelector('[data-label=\"Locked keys\"]')?.innerText.trim() === 'job'")
+        .await;
     tab.keep_screenshot("management-sessions").await;
     tab.click("End").await;
     tab.click("End the session").await;

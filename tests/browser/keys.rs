@@ -118,7 +118,7 @@ async fn key_is_found_by_any_part_in_any_case() {
         agent.put(key, b"").await;
     }
     let tab = browser.tab().await;
-    tab.open(&agent.page("dc1/kv/app/?contains=dataBase")).await;
+    tab.open(&agent.page("dc1/kv/app/?filter=dataBase")).await;
     tab.shows("tenant-4711/Database-URL").await;
     tab.shows("1 name").await;
 }

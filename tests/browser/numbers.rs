@@ -100,7 +100,7 @@ async fn first_page_of_three_servers_and_a_thousand_nodes_is_complete_within_a_s
 }
 
 #[tokio::test]
-async fn large_key_list_is_capped_and_searched_on_server() {
+async fn large_key_list_is_capped_and_searched_without_values() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -124,9 +124,7 @@ async fn large_key_list_is_capped_and_searched_on_server() {
     tab.shows("10 names").await;
     let asked = tab.seen().requests;
     assert!(
-        asked
-            .iter()
-            .any(|line| line.ends_with("/v1/kv/key-0012?keys&separator=/")),
+        asked.iter().any(|line| line.ends_with("/v1/kv/?keys")),
         "{asked:?}"
     );
     assert!(

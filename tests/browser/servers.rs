@@ -37,7 +37,7 @@ async fn largest_prefix_and_its_writer_are_shown() {
     tab.shows("The state takes 1.4 MiB of").await;
     for (table, row) in [
         ("Largest prefixes", "app/flood/\t3\t1.4 MiB"),
-        ("Heaviest callers", "1.4 MiB"),
+        ("Busiest callers", "1.4 MiB"),
     ] {
         let text = tab
             .run(&format!(

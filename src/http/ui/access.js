@@ -6,12 +6,12 @@ const ACCESS_MOST = 500;
 pages.access = (at) => ({
   title: "Access",
   body: [
+    serviceToken(at),
     h("div", { key: "tools", class: "tools" }, search("Filter")),
     listing("Enrolled nodes", "secure-join/nodes", ["Node", "State", "Method", "Instance", "Renewed"], (node) =>
       [node.Node, node.Revoked ? "revoked" : "enrolled", node.Method, node.Instance, node.RenewTime]),
     listing("Tokens", "acl/tokens", ["Description", "Accessor", "Grants", "Scope", "Expires"], (one) =>
       [one.Description || "(none)", one.AccessorID, grants(one).join(", "), one.Local ? "local" : "global", one.ExpirationTime ?? "never"]),
-    serviceToken(at),
     listing("Roles", "acl/roles", ["Name", "Description", "Grants"], (role) => [role.Name, role.Description, grants(role).join(", ")]),
     listing("Policies", "acl/policies", ["Name", "Description", "Datacenters"], (policy) =>
       [policy.Name, policy.Description, policy.Datacenters?.join(", ") || "all"], (policy) => links.page("acls", "policies", policy.ID)),
@@ -27,7 +27,7 @@ function serviceToken(at) {
     try {
       at.made = { name, secret: JSON.parse((await send("acl/token", { method: "PUT", body })).text).SecretID };
     } catch (error) {
-      at.made = { error: error instanceof Refused ? error.message : "the agent is not responding; look for the token in the list above." };
+      at.made = { error: error instanceof Refused ? error.message : "the agent is not responding; look for the token in the list below." };
     }
     renew();
     draw();

@@ -19,9 +19,10 @@ const NONE = { value: undefined, error: "", at: 0, until: 0 };
 /**
  * The last answer to a question; it is asked for by itself. `value` is null where nothing is there.
  * An optional answer only adds a detail, so its refusal does not make the page ask for a token.
+ * A `body` is that of a transaction that only reads.
  */
-function ask(path, { read = JSON.parse, every = CALM, isState = false, isOptional = false } = {}) {
-  needed.set(path, { read, every, isState, isOptional });
+function ask(path, { read = JSON.parse, every = CALM, isState = false, isOptional = false, body } = {}) {
+  needed.set(path, { read, every, isState, isOptional, body });
   return answers.get(path) ?? NONE;
 }
 
@@ -57,12 +58,14 @@ async function send(path, { method = "GET", body, signal, patience = PATIENCE, s
   return { text, headers: response.headers };
 }
 
-async function load(path, { read, every, isState }) {
+async function load(path, { read, every, isState, body }) {
   const answer = answers.get(path) ?? { ...NONE };
   answers.set(path, answer);
   answer.isBusy = true;
+  answer.body = body;
   try {
-    const { text, headers } = await send(isState && !isLed() ? `${path}${path.includes("?") ? "&" : "?"}stale` : path);
+    const { text, headers } = await send(isState && !isLed() ? `${path}${path.includes("?") ? "&" : "?"}stale` : path,
+      { method: body ? "PUT" : "GET", body });
     answer.value = read(text);
     answer.error = "";
     answer.isDenied = false;
@@ -73,7 +76,7 @@ async function load(path, { read, every, isState }) {
     answer.error = error instanceof Refused ? error.message : "the agent is not responding";
     answer.isDenied = error.cause === 403 && /Permission denied|ACL not found/.test(error.message);
     if (answer.isDenied) answer.value = undefined;
-    answer.until = now() + (answer.isDenied || error.cause === 401 ? every : RETRY);
+    answer.until = now() + (answer.isDenied || [400, 401, 404].includes(error.cause) ? every : RETRY);
   }
   if (answers.get(path) === answer) isRestricted ||= answer.isDenied || answer.isFiltered;
   answer.at = now();
@@ -87,7 +90,7 @@ function loadNeeded() {
   for (const [path, how] of needed) {
     const answer = answers.get(path) ?? NONE;
     const isOld = settings.live && now() >= answer.until;
-    if (!answer.isBusy && (isOld || answer.until === 0)) load(path, how);
+    if (!answer.isBusy && (isOld || answer.until === 0 || answer.body !== how.body)) load(path, how);
   }
 }
 

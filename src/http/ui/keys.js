@@ -1,34 +1,31 @@
-// Keys, one folder at a time. Names are narrowed by the server: a cluster may have 100,000 of them.
+// Keys, one folder at a time. Only a search reads all names below it: a cluster may have 100,000.
 
 const KEYS_MOST = 1_000;
 
-/** What was listed last, to be shown while the next letters are asked for. */
+/** What was listed last, to be shown until the names for a search have arrived. */
 let listed = { prefix: "", names: [] };
 
 pages.keys = ({ prefix }) => {
-  const text = query("filter");
-  const from = prefix + text;
-  // The server can only match a prefix, so a search for any part needs all names below the folder.
-  const inner = query("contains").toLowerCase();
-  // A browser cannot ask for what begins with a single dot; then the list above it is searched.
-  const path = `kv/${isStep(from) ? "" : part(from)}?keys${inner ? "" : "&separator=/"}`;
+  const text = query("filter").toLowerCase();
+  // The server can only match a prefix, so a search needs all names below the folder.
+  const path = `kv/${part(prefix)}?keys${text ? "" : "&separator=/"}`;
   const answer = askState(path);
   if (answer.value !== undefined) listed = { prefix, names: answer.value ?? [] };
   // The locked keys, and the entries of this folder below which one is.
   const held = askState(`kv/${isStep(prefix) ? "" : part(prefix)}?keys&locked`).value ?? [];
   const locked = new Set(held.flatMap((name) => [name, name.slice(0, name.indexOf("/", prefix.length) + 1)]));
-  const matches = (name) => name.startsWith(from) && (!inner || name.slice(prefix.length).toLowerCase().includes(inner));
+  const matches = (name) => name.startsWith(prefix) && name.slice(prefix.length).toLowerCase().includes(text);
   const names = listed.prefix === prefix ? listed.names.filter(matches) : [];
   return {
     title: prefix || "Keys",
     body: panel(prefix ? "In this folder" : "All keys", path,
       crumbs(prefix),
-      h("div", { key: "tools", class: "tools" }, search("Prefix"), search("Any part", "contains"),
+      h("div", { key: "tools", class: "tools" }, search("Search"),
         answer.value !== undefined && tally(count(names.length, "name"), answer),
         h("a", { class: "button", href: links.create(prefix) }, "New key"),
         prefix.endsWith("/") && h("button", { type: "button", class: "danger quiet", onclick: () => askDeleteFolder(prefix) }, "Delete folder")),
       trouble(answer),
-      answer.value !== undefined && !names.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, inner ? "No name contains that." : text ? "No name begins with that." : "No keys here."),
+      answer.value !== undefined && !names.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, text ? "No name contains that." : "No keys here."),
       names.length > 0 && table("Names", ["Name", "Kind"], cut(names, KEYS_MOST, 2, (name) => keyRow(name, prefix, locked)))),
   };
 };

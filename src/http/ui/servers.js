@@ -30,16 +30,25 @@ function limitsPanel() {
   const isFull = Parts.some((part) => part.Bytes >= part.Limit * 0.75);
   const numbers = (...all) => all.map((one) => h("td", { class: "number" }, one.toLocaleString("en")));
   return panel("Quota and callers", "operator/limits", trouble(limits),
-    Quota > 0 && h("p", { key: "size", class: "summary" }, isFull ? state("warn", "Nearly full.") : state("good", "There is room."),
+    Quota > 0 && h("p", { key: "size", class: "summary" }, isFull ? state("warn", "Nearly full.") : state("good", "Within the quota."),
       ` The state takes ${size(Bytes)} of ${size(Quota)}.`),
     Prefixes.length > 0 && table("Largest prefixes", ["Prefix", "Keys", "Size"], Prefixes.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), ...numbers(one.Keys, size(one.Bytes))))),
-    Additions.length > 0 && table("Who has added the most", ["Token", "Top node", "Part", "Added at least"], Additions.map((one, at) =>
-      h("tr", { key: at }, h("th", { scope: "row" }, one.AccessorID || "none"), h("td", {}, one.Node), h("td", {}, one.Part),
+    Additions.length > 0 && table("Top writers", ["Token", "Node", "Category", "Added lately"], Additions.map((one, at) =>
+      h("tr", { key: at }, h("th", { scope: "row" }, tokenName(one.AccessorID)), h("td", {}, one.Node), h("td", {}, one.Part),
         ...numbers(size(one.Bytes))))),
-    Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>
-      h("tr", { key: at }, h("th", { scope: "row" }, one.AccessorID || "none"), h("td", {}, one.Node),
+    Callers.length > 0 && table("Busiest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>
+      h("tr", { key: at }, h("th", { scope: "row" }, tokenName(one.AccessorID)), h("td", {}, one.Node),
         ...numbers(one.Requests, one.Refused, size(one.BytesWritten), size(one.BytesRead))))));
+}
+
+/** A token by its description, if the reader may see that. Descriptions hardly change. */
+function tokenName(accessor) {
+  if (!accessor) return "none";
+  const read = (text) => JSON.parse(text)?.Description ?? "";
+  const description = token && ask(`acl/token/${part(accessor)}`, { read, every: Infinity, isOptional: true }).value;
+  // The commands that limit a token take its whole accessor.
+  return description ? [description, h("div", { class: "id faint" }, accessor)] : accessor;
 }
 
 /** The servers of another datacenter, as its leader sees them. */

@@ -15,13 +15,40 @@ pages.sessions = () => {
   };
 };
 
-const sessionsTable = (sessions) =>
-  table("Sessions", ["Session", "Node", "TTL", "When it ends", "Action"], cut(sessions, SESSIONS_MOST, 5, (one) => h("tr", { key: one.ID },
+/** The most keys that one transaction may read. */
+const LOCKS_MOST = 128;
+
+/** The locked keys by the session that holds them. `isWhole` is false if a session may hold others. */
+function askLocks() {
+  const locked = ask("kv/?keys&locked", { isState: true, isOptional: true });
+  const keys = locked.value ?? [];
+  const isListed = locked.value !== undefined && !mayHide(locked) && keys.length <= LOCKS_MOST;
+  if (!keys.length) return { bySession: new Map(), isWhole: isListed };
+  const body = JSON.stringify(keys.slice(0, LOCKS_MOST).map((key) => ({ KV: { Verb: "get-or-empty", Key: key } })));
+  const results = ask("txn", { body, isState: true, isOptional: true }).value?.Results ?? [];
+  return {
+    bySession: Map.groupBy(results.map((result) => result.KV), (entry) => entry.Session),
+    isWhole: isListed && results.length === keys.length,
+  };
+}
+
+function heldKeys(session, { bySession, isWhole }) {
+  const entries = bySession.get(session.ID);
+  if (!entries) return isWhole ? "none" : "not known";
+  return [entries.map((entry) => h("div", {}, h("a", { href: links.key(entry.Key) }, entry.Key))), !isWhole && "and possibly others"];
+}
+
+function sessionsTable(sessions) {
+  const locks = askLocks();
+  const columns = ["Session", "Node", "Locked keys", "TTL", "When it ends", "Action"];
+  return table("Sessions", columns, cut(sessions, SESSIONS_MOST, columns.length, (one) => h("tr", { key: one.ID },
     h("th", { scope: "row" }, one.Name && [one.Name, " "], short(one.ID)),
     h("td", {}, h("a", { href: links.page("nodes", one.Node) }, one.Node)),
+    h("td", { class: "name" }, heldKeys(one, locks)),
     h("td", {}, one.TTL || "none"),
     h("td", {}, fateOfKeys(one)),
     h("td", {}, h("button", { type: "button", class: "small danger quiet", onclick: () => askEndSession(one.ID, "End this session?") }, "End")))));
+}
 
 const fateOfKeys = (session) => (session.Behavior === "delete" ? "its keys are deleted" : "its keys are released");
 
