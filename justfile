@@ -93,7 +93,7 @@ nomad:
 browser *ARGS:
     cargo test -p quorate-browser -- --test-threads=1 --nocapture {{ARGS}}
 
-# Run gossip between 50 and between 150 agents in simulated time with many seeds, and print the figures of gossip.md.
+# Run gossip between 50 and between 150 agents in simulated time with many seeds, and print the figures of internals/gossip.md.
 crowd:
     cargo test --release {{small}} -p quorate --lib crowd -- --ignored --nocapture
 

@@ -189,7 +189,7 @@ async fn servers_are_replaced_after_a_new_gossip_key_with_and_without_a_leader()
             .shell
             .env
             .push(("QUORATE_HTTP_ADDR".to_owned(), addr));
-        for line in commands("recovery.md", "Replacing all servers") {
+        for line in commands("servers.md", "Remove a server") {
             deployment.run(&line).await;
         }
         deployment.servers.remove(0).ended().await;
