@@ -113,6 +113,58 @@ async fn guides_for_a_running_cluster_print_what_they_show() {
     }
 }
 
+/// Runs the guides for daily work on the client. The drill then brings back a key that one of them
+/// has written.
+#[tokio::test]
+async fn guides_to_services_keys_and_backups_work_on_the_secured_cluster() {
+    let mut deployment = Deployment::start().await;
+    let (client, throwaway) = (deployment.world.addr(4), deployment.world.addr(9));
+    let store = deployment.world.path("backups");
+    std::fs::create_dir(&store).unwrap();
+    let api = env("QUORATE_HTTP_ADDR", &format!("{client}:8500"));
+    deployment.shell.env.extend(api);
+    deployment.shell.replacements.extend([
+        ("127.0.0.99", throwaway.to_string()),
+        (
+            "s3://example-backups/quorate",
+            format!("file://{}", store.display()),
+        ),
+    ]);
+    let guides = [
+        page("services.md"),
+        page("dns.md"),
+        page("keys.md"),
+        page("monitoring.md"),
+        section("servers.md", "Check the servers"),
+        section("backups.md", "Commands"),
+        section("backups.md", "A drill"),
+    ];
+    let mut agents = Vec::new();
+    for example in examples(&guides.concat()) {
+        let command = &example.command;
+        if command.starts_with("dig ") {
+            // The machine may lack `dig`, so the test sends the query itself.
+            for name in command.split(' ').filter(|word| word.contains(".service.")) {
+                deployment.resolves(4, name, 4).await;
+            }
+        } else if command.starts_with("quorate agent") {
+            let flags = agents_of(&mut deployment.shell, command).await.remove(0);
+            agents.push(Agent::start(throwaway, flags));
+        } else {
+            await_example(&mut deployment.shell, &example).await;
+        }
+    }
+    assert_eq!(agents.len(), 1);
+
+    deployment.run("quorate kv delete shop/mode").await;
+    deployment.run("quorate kv put shop/newer kept").await;
+    for example in examples(&section("backups.md", "Restore only some keys")) {
+        try_example(&mut deployment.shell, &example).await.unwrap();
+    }
+    let keys = deployment.run("quorate kv get -recurse shop/").await;
+    assert_eq!(keys, "shop/mode:live\nshop/newer:kept");
+}
+
 /// The flags of the agents that a line of the shell would start.
 async fn agents_of(shell: &mut Shell, line: &str) -> Vec<Vec<String>> {
     let script = format!("quorate() {{ echo \"$@\" >&3; }}\nexec 3>&1\n{line}\nwait");
