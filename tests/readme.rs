@@ -1,7 +1,66 @@
-//! Checks the documentation where a program can: names of tests, links and figures.
+//! Checks the documentation where a program can: names of tests, links, figures and length.
 
 use std::collections::BTreeSet;
 use std::path::Path;
+
+/// Reads a file, given its path in the repository.
+fn read(path: &str) -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
+}
+
+/// The paths of the pages in a folder, without those in its subfolders.
+fn pages_in(folder: &str) -> Vec<String> {
+    let entries = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
+    entries
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
+        .map(|path| format!("{folder}/{}", path.file_name().unwrap().display()))
+        .collect()
+}
+
+/// The operators' manual, apart from the README.
+fn operators_pages() -> Vec<String> {
+    let pages = [pages_in("src/docs"), pages_in("providers")].concat();
+    assert!(pages.len() > 30, "{pages:?}");
+    pages
+}
+
+/// Counts as `wc -w` does.
+fn words_in(path: &str) -> usize {
+    read(path).split_whitespace().count()
+}
+
+#[test]
+fn manual_has_at_most_50_000_words() {
+    let pages: usize = operators_pages().iter().map(|page| words_in(page)).sum();
+    let words = words_in("README.md") + pages;
+    assert!(
+        words <= 50_000,
+        "{words} words: leave something out, or move it to src/docs/internals"
+    );
+}
+
+#[test]
+fn changelog_has_at_most_2_500_words() {
+    let words = words_in("CHANGELOG.md");
+    assert!(words <= 2_500, "{words} words: shorten the older releases");
+}
+
+/// The book and the packages contain only what the README leads to.
+#[test]
+fn every_page_is_in_a_table_of_contents() {
+    let readme = read("README.md");
+    let (_, contents) = readme.split_once("## Documentation").unwrap();
+    let mut missing = operators_pages();
+    missing.retain(|page| !contents.contains(&format!("]({page})")));
+
+    let index = read("src/docs/internals/README.md");
+    missing.extend(pages_in("src/docs/internals").into_iter().filter(|page| {
+        let name = page.rsplit('/').next().unwrap();
+        name != "README.md" && !index.contains(&format!("]({name})"))
+    }));
+    assert_eq!(missing, [""; 0]);
+}
 
 /// Adds the names of all functions below a directory.
 fn functions_in(dir: &Path, names: &mut BTreeSet<String>) {
@@ -49,8 +108,6 @@ fn every_test_that_a_page_names_exists() {
 
 #[test]
 fn readme_repeats_only_figures_of_the_benchmarks_page() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap();
     let (readme, page) = (read("README.md"), read("src/docs/benchmarks.md"));
     let figures = readme.split("## Speed").nth(1).unwrap();
     let figures = figures.split("\n## ").next().unwrap();
@@ -107,7 +164,7 @@ fn links_between_pages_resolve() {
         .flat_map(|dir| std::fs::read_dir(root.join(dir)).unwrap());
     let files = files.map(|entry| entry.unwrap().path());
     let (mut checked, mut dead) = (0, Vec::new());
-    for page in files.filter(|path| path.extension().is_some_and(|it| it == "md")) {
+    for page in files.filter(|path| path.extension().is_some_and(|extension| extension == "md")) {
         let text = std::fs::read_to_string(&page).unwrap();
         let links = text
             .split("](")
@@ -120,7 +177,7 @@ fn links_between_pages_resolve() {
             } else {
                 page.with_file_name(file)
             };
-            let has_anchor = |text: String| anchors(&text).iter().any(|it| it == anchor);
+            let has_anchor = |text: String| anchors(&text).iter().any(|found| found == anchor);
             if !target.exists()
                 || !(anchor.is_empty() || std::fs::read_to_string(target).is_ok_and(has_anchor))
             {
