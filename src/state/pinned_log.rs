@@ -40,6 +40,7 @@ const LOGS: &[(&str, WriteLog)] = &[
     ("restores", restores),
     ("secondary", secondary),
     ("cluster-version", cluster_version),
+    ("revoked-nodes", revoked_nodes),
 ];
 
 #[test]
@@ -436,5 +437,15 @@ fn secondary(log: &mut Log) {
 fn cluster_version(log: &mut Log) {
     for minor in [6, 8, 7] {
         log.apply(Command::RaiseVersion(Version::new(0, minor)));
+    }
+}
+
+/// Only the first registration lists its node, because the cluster has recorded no version yet.
+fn revoked_nodes(log: &mut Log) {
+    for (key, name) in [(1, "early"), (2, "late")] {
+        log.enrol(enrolment::Change::Admit(admission(name, key)));
+        log.enrol(enrolment::Change::Revoke(name.to_owned()));
+        log.apply(on_node(name, None, Vec::new()));
+        log.apply(Command::RaiseVersion(Version::new(0, 6)));
     }
 }

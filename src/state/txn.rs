@@ -379,7 +379,10 @@ impl State {
             TxnVerb::Cas if now.unwrap_or(0) != cas => {
                 return Err(format!("failed to set node {shown:?}, index is stale"));
             }
-            TxnVerb::Set | TxnVerb::Cas => self.set_node(index, node, changes)?,
+            TxnVerb::Set | TxnVerb::Cas => {
+                self.check_not_revoked(node)?;
+                self.set_node(index, node, changes)?;
+            }
             TxnVerb::DeleteCas if now != Some(cas) => {
                 return Err(format!("failed to delete node {shown:?}, index is stale"));
             }

@@ -47,6 +47,10 @@ impl State {
                 found.map_err(bad_check)?;
             }
         }
+        // A server may have the name of a revoked client. The leader registers it with this service.
+        if own != Some("consul") {
+            self.check_not_revoked(&registration.node)?;
+        }
         if !registration.skip_node_update || !self.has_node(node.as_str()) {
             self.set_node(index, &registration.node, changes)
                 .map_err(|error| format!("failed inserting node: {error}"))?;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::acl::Kind;
 use crate::state::map::changed_keys;
-use crate::state::{Applied, Changes, State, acl};
+use crate::state::{Applied, Changes, NodeInfo, State, acl};
 use crate::types::{Announcement, NodeId};
 
 /// What the next command deletes.
@@ -44,6 +44,24 @@ impl State {
         let is_taken = || self.enrolled_id(name).is_some_and(|it| it != id);
         says.server().is_none()
             && (self.enrolment.is_revoked(name) || is_taken() && self.node_id(name) != Some(id))
+    }
+
+    /// Refuses to add a revoked node to the catalog. The servers refuse that node's requests, but one
+    /// that was already on its way can follow the revocation in the log.
+    pub(in crate::state) fn check_not_revoked(&self, node: &NodeInfo) -> Result<(), String> {
+        let name = node.name.as_str();
+        // Servers before 0.6 lack this rule, and only a cluster without them records its version.
+        if self.version.is_none() || self.has_node(name) {
+            return Ok(());
+        }
+        // A name that was freed may go to an external node, which has no id.
+        let is_freed = self.enrolment.record(name).is_none();
+        if !self.enrolment.is_revoked(name) || is_freed && node.id.is_none() {
+            return Ok(());
+        }
+        Err(format!(
+            "the node {name} is revoked; `quorate secure-join forget` lifts a revocation"
+        ))
     }
 
     #[cfg(test)]

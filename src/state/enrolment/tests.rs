@@ -3,7 +3,7 @@
 use super::*;
 use crate::acl::{Body, Kind, Token};
 use crate::state::tests::{on_node, service, set};
-use crate::state::{Applied, Command, RestoreStep, State, acl};
+use crate::state::{Applied, Command, RestoreStep, State, Version, acl};
 
 fn apply(state: &mut State, now_ms: u64, change: Change) -> Result<(), String> {
     let change = Box::new(change);
@@ -205,6 +205,34 @@ fn replacement_deletes_the_former_token_unless_the_record_has_changed() {
     assert_eq!(state.server_cas_of("NEW").unwrap(), [[7; 32]]);
     apply(&mut state, 0, Change::Forget("new".to_owned())).unwrap();
     assert_eq!(state.server_cas_of("new"), None);
+}
+
+#[test]
+fn registration_after_a_revocation_lists_only_a_server() {
+    let mut state = State::default();
+    admit(&mut state, "web", 1, |_| {}).unwrap();
+    apply(&mut state, 0, Change::Revoke("web".to_owned())).unwrap();
+    let external = on_node("WEB", service("job", "job"), Vec::new());
+    let mut client = external.clone();
+    if let Command::Register(registrations) = &mut client {
+        registrations[0].node.id = Some(NodeId::new(1));
+    }
+    let server = on_node("web", service("consul", "consul"), Vec::new());
+    let lists = |state: &State, command: &Command| state.after(command).has_node("web");
+    assert!(lists(&state, &client), "as on the servers of 0.5");
+
+    state = state.after(&Command::RaiseVersion(Version::new(0, 6)));
+    assert!(!lists(&state, &client));
+    assert!(!lists(&state, &external));
+    assert!(lists(&state, &server));
+    assert_eq!(state.after(&server).dry_run(&client).0, Applied::Done);
+
+    let freeing = Replacement::freeing(state.enrolment().record("web").unwrap()).unwrap();
+    apply(&mut state, 0, Change::Replace(Box::new(freeing))).unwrap();
+    assert!(!lists(&state, &client));
+    assert!(lists(&state, &external));
+    admit(&mut state, "web", 2, |_| {}).unwrap();
+    assert!(lists(&state, &client));
 }
 
 #[test]

@@ -70,22 +70,15 @@ impl Season {
         self.world.terminate(at);
     }
 
-    /// Revokes a client, which must leave the catalog within a round of the leader, and stay out of it.
+    /// Revokes a client, which must leave the catalog at once and stay out of it.
     pub(super) fn revoke_client(&mut self) -> Option<()> {
         let at = self.world.choose(&self.clients())?;
         self.world.computers[at].is_terminated = true;
         let name = self.world.computers[at].role.name.clone();
         let token = self.token_of(at)?;
         self.request(FAMILY, &format!("PUT /v1/secure-join/revoke/{name}"), "")?;
-        let read_node = format!("GET /v1/catalog/node/{name}");
-        for round in 0..3 {
-            let mut node = self.request(FAMILY, &read_node, "")?;
-            // A registration that was admitted before the revocation can be applied after it. The
-            // leader removes the node again in its next round.
-            if round == 0 && !node.json().is_null() {
-                self.pass(1_500);
-                node = self.request(FAMILY, &read_node, "")?;
-            }
+        for _ in 0..3 {
+            let node = self.request(FAMILY, &format!("GET /v1/catalog/node/{name}"), "")?;
             let own = self.send(FAMILY, &token, "GET /v1/acl/token/self", "")?;
             self.pass(WATCH_MS);
             let is_ready = self.world.computers[at].is_ready();
