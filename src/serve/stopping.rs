@@ -1,4 +1,4 @@
-//! The servers that have told this leader that they are about to stop.
+//! Which servers are about to stop: those that have told this leader so, and those that drain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -8,10 +8,19 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use crate::host::lock;
-use crate::types::RaftId;
+use crate::raft::Raft;
+use crate::types::{CLOUD_NOTICE, RaftId};
 
 /// How long a server counts as stopping. By then it is unhealthy, or has restarted.
 const STOP_TIME: Duration = Duration::from_secs(5);
+
+/// The servers that drain because of a notice of their cloud, according to the catalog.
+pub(crate) fn draining_servers(raft: &Raft) -> BTreeSet<RaftId> {
+    let state = raft.shared_state();
+    let servers = raft.status().peers.into_iter();
+    let draining = servers.filter(|server| state.health(&server.peer.name, CLOUD_NOTICE).is_some());
+    draining.map(|server| server.id).collect()
+}
 
 /// Passes announcements from the server port to autopilot.
 #[derive(Debug, Default)]

@@ -137,12 +137,3 @@ pub(crate) fn join_address(text: &str) -> Result<Address, NodeError> {
     };
     parsed.map_err(NodeError::Invalid)
 }
-
-/// Logs a completed leadership transfer. Also logs a warning if `is_settled` is `false`, which
-/// means that this server did not learn the outcome of its last writes (see [`Raft::step_down`]).
-pub(crate) fn handed_over(is_settled: bool) {
-    info!(target: "agent.server", "leadership handed over");
-    if !is_settled {
-        warn!(target: "agent.server", "the next leader did not report whether it has the last writes");
-    }
-}

@@ -94,3 +94,26 @@ fn learner_relieves_a_leaving_voter_at_once_if_few_would_stay() {
     view.peers[2].matched = 0;
     assert_eq!(carried_out(view).0, [1], "the learner lags");
 }
+
+#[test]
+fn next_leader_answers_and_runs_longest_even_with_a_shorter_log() {
+    let candidate = |number: u8, outlook, matched| Candidate {
+        peer: Peer {
+            matched,
+            ..peer(number, true)
+        },
+        outlook,
+    };
+    let mut best_first = [
+        candidate(2, Outlook::Stays, 20),
+        candidate(3, Outlook::Stays, 10),
+        candidate(4, Outlook::Drains, 30),
+        candidate(5, Outlook::Stops, 40),
+    ];
+    assert_eq!(next_leader(&best_first[..2]), None, "any of them will do");
+    for (at, number) in (2..=5).enumerate() {
+        assert_eq!(next_leader(&best_first), Some(RaftId::new(number)));
+        best_first[at].peer.is_answering = false;
+    }
+    assert_eq!(next_leader(&best_first), None);
+}

@@ -1,5 +1,6 @@
 //! Decides when the leader takes a backup for one destination, and takes it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -12,7 +13,8 @@ use crate::api::backups::Verified;
 use crate::backup::{Location, Name};
 use crate::bucket::{Bucket, BucketError};
 use crate::raft::Freshness;
-use crate::types::{CLOUD_NOTICE, ClusterId, RaftId};
+use crate::serve::stopping::draining_servers;
+use crate::types::{ClusterId, RaftId};
 use crate::why::WarningCode;
 
 /// The pause after a failure. It doubles, up to the interval.
@@ -39,7 +41,7 @@ struct Schedule<'a> {
     /// How many requests for a backup have been met.
     met_requests: u64,
     /// The servers that had a notice when the state was last saved.
-    draining: Vec<RaftId>,
+    draining: BTreeSet<RaftId>,
     is_young: bool,
 }
 
@@ -60,7 +62,7 @@ pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
         pruner: Pruner::default(),
         saved_index: 0,
         met_requests: 0,
-        draining: Vec::new(),
+        draining: BTreeSet::new(),
         is_young: false,
     };
     while let Some(cluster) = backups.leading().await {
@@ -117,23 +119,12 @@ impl Schedule<'_> {
             let has_writes = state.keys_and_acls_index() > self.saved_index;
             if state.restore_index() > self.saved_index
                 || self.backups.status.requests() > self.met_requests
-                || self
-                    .draining_now()
-                    .iter()
-                    .any(|server| !self.draining.contains(server))
+                || !draining_servers(&self.backups.raft).is_subset(&self.draining)
                 || self.is_young && has_writes && began.elapsed() >= YOUNG_PAUSE
             {
                 return;
             }
         }
-    }
-
-    fn draining_now(&self) -> Vec<RaftId> {
-        let state = self.backups.raft.shared_state();
-        let servers = self.backups.raft.status().peers.into_iter();
-        let draining =
-            servers.filter(|entry| state.health(&entry.peer.name, CLOUD_NOTICE).is_some());
-        draining.map(|entry| entry.id).collect()
     }
 
     /// Returns the age of the verified backup; `None` without a quorum, which is no fault of the store.
@@ -154,7 +145,7 @@ impl Schedule<'_> {
         // The list comes before the state, so that no listed backup is newer than that.
         let mut history = bucket.backups().await?;
         let requests = status.requests();
-        let draining = self.draining_now();
+        let draining = draining_servers(raft);
         if raft.read_barrier(Freshness::Quorum).await.is_err() {
             return Ok(None);
         }

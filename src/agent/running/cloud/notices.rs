@@ -10,14 +10,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::{Parts, trouble};
-use crate::agent::running::handed_over;
-use crate::agent::server::leader::peers;
+use crate::autopilot::{Candidate, Outlook};
 use crate::cloud::{Announced, Ending, Stage};
 use crate::host::lock;
 use crate::raft::Raft;
 use crate::telemetry::rfc3339;
 use crate::types::duration::millis;
-use crate::types::{CLOUD_NOTICE, FleetInterval, Health, MemberStatus, RaftId, chain};
+use crate::types::{FleetInterval, chain};
 use crate::why::{Warning, WarningCode};
 
 /// How often the time of a notice is compared with the clock.
@@ -201,17 +200,17 @@ impl Notices<'_> {
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
     async fn withdraw(&self, leaves: bool) -> bool {
         let parts = self.parts;
-        if let Some(raft) = parts.raft.as_ref().filter(|it| it.status().is_leader())
-            && let Some(successor) = staying_voter(parts, raft)
+        // Servers that all drain would otherwise pass the leadership around.
+        let can_take_over =
+            |voter: &Candidate| voter.outlook == Outlook::Stays && voter.peer.is_answering;
+        if let Some(raft) = &parts.raft
+            && raft.status().is_leader()
+            && parts.other_voters(raft).iter().any(can_take_over)
+            && let Err(error) = parts.pass_leadership(raft).await
         {
-            match raft.step_down(Some(successor)).await {
-                Ok(is_settled) => handed_over(is_settled),
-                Err(error) => {
-                    warn!(target: "agent.server", error = %chain(&error), "cannot hand leadership over");
-                    if !leaves {
-                        return false;
-                    }
-                }
+            warn!(target: "agent.server", error = %chain(&error), "cannot hand leadership over");
+            if !leaves {
+                return false;
             }
         }
         if !leaves {
@@ -237,25 +236,6 @@ impl Notices<'_> {
 /// one that returns may be needed for the quorum.
 fn is_replaceable(parts: &Parts, raft: &Raft) -> bool {
     let status = raft.status();
-    status.voters().all(|it| it.id != status.id) || staying_voter(parts, raft).is_some()
-}
-
-/// The best of the other live voters whose machines have no notice.
-fn staying_voter(parts: &Parts, raft: &Raft) -> Option<RaftId> {
-    let (status, state) = (raft.status(), raft.shared_state());
-    let stays = |name: &str| {
-        parts
-            .gossip
-            .named(name)
-            .iter()
-            .any(|it| it.status == MemberStatus::Alive)
-            && state.health(name, CLOUD_NOTICE) != Some(Health::Critical)
-    };
-    let voters = peers(&status)
-        .into_iter()
-        .filter(|it| it.is_voter && it.raft_id != status.id);
-    let best = voters
-        .filter(|it| stays(&it.name))
-        .max_by_key(|it| (it.is_answering, it.matched));
-    best.map(|it| it.raft_id)
+    let stays = |voter: &Candidate| voter.outlook == Outlook::Stays;
+    status.voters().all(|voter| voter.id != status.id) || parts.other_voters(raft).iter().any(stays)
 }

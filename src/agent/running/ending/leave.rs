@@ -13,16 +13,16 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use crate::agent::common::End;
-use crate::agent::running::{Parts, handed_over};
+use crate::agent::running::Parts;
 use crate::agent::server::leader::{peers, servers};
 use crate::api::ApiCaller;
-use crate::autopilot::{Peer, Server, breaks_quorum};
+use crate::autopilot::{Server, breaks_quorum};
 use crate::datadir::DataDir;
 use crate::host::lock;
 use crate::http::NodeError;
 use crate::peers::{Probe, Question};
 use crate::protocol::call;
-use crate::raft::{Raft, Status};
+use crate::raft::Raft;
 use crate::types::{MemberStatus, RaftId, Reason, chain, short_list};
 
 /// How often a leaving server asks whether it has been removed from raft.
@@ -163,10 +163,9 @@ impl Parts {
             Some(_) => {}
             None => self.why.note_step("handing leadership over".to_owned()),
         }
-        match raft.step_down(self.successor(&raft.status())).await {
-            Ok(is_settled) => {
+        match self.pass_leadership(raft).await {
+            Ok(()) => {
                 *failed = None;
-                handed_over(is_settled);
                 self.why.note_step("leadership handed over".to_owned());
             }
             Err(error) => {
@@ -180,23 +179,6 @@ impl Parts {
                 *failed = Some((Instant::now(), why));
             }
         }
-    }
-
-    /// Picks the voter that should take over leadership. A voter qualifies only if it responds and
-    /// is not leaving. Among those, the voter with the longest log is chosen. Returns `None` if no
-    /// voter qualifies; leadership may then go to any voter.
-    fn successor(&self, status: &Status) -> Option<RaftId> {
-        let servers = servers(&self.gossip.servers());
-        let stays = |peer: &&Peer| {
-            let mut alive = servers.iter().filter(|s| s.status == MemberStatus::Alive);
-            peer.is_answering && alive.any(|server| server.raft_id == peer.raft_id)
-        };
-        let peers = peers(status);
-        let others = peers
-            .iter()
-            .filter(|peer| peer.is_voter && peer.raft_id != status.id);
-        let successor = others.filter(stays).max_by_key(|peer| peer.matched)?;
-        Some(successor.raft_id)
     }
 
     /// Records in the data directory that this agent left, so that the next start does not rejoin

@@ -1,5 +1,6 @@
 //! The ways in which an agent ends in order: it leaves, it is removed, or it only stops.
 
+mod handover;
 mod leave;
 pub(crate) mod removal;
 mod stop;

@@ -1,15 +1,13 @@
 //! What a server does before it stops: it hands leadership over, gives up its vote if enough others
 //! vote, and takes a last backup unless another server goes on leading.
 
-use std::cmp::Reverse;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 
-use crate::agent::running::{Parts, handed_over};
-use crate::agent::server::leader::peers;
+use crate::agent::running::Parts;
 use crate::autopilot::voters_to_keep;
 use crate::bucket::BucketError;
 use crate::gossip::members::alive_servers;
@@ -27,32 +25,14 @@ const BACKUP_PAUSE: Duration = Duration::from_secs(1);
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Parts {
-    /// Hands leadership over, if this server leads and another one is alive. Servers that stop too are
-    /// the last choice.
+    /// Hands leadership over, if this server leads and another one is alive.
     pub(crate) async fn step_down(&self) {
         let Some(raft) = &self.raft else { return };
         if !raft.status().is_leader() || alive_servers(&self.gossip.servers()).count() < 2 {
             return;
         }
-        let stopping = self
-            .router
-            .local()
-            .map(|local| local.stopping_servers.ids());
-        let stopping = stopping.unwrap_or_default();
-        let mut staying = peers(&raft.status());
-        staying
-            .retain(|peer| peer.is_voter && peer.is_answering && !stopping.contains(&peer.raft_id));
-        let own = raft.status().id;
-        let others = staying.iter().filter(|peer| peer.raft_id != own);
-        let best = others.max_by_key(|peer| (peer.matched, Reverse(peer.last_answer)));
-        let successor = best
-            .filter(|_| !stopping.is_empty())
-            .map(|peer| peer.raft_id);
-        match raft.step_down(successor).await {
-            Ok(is_settled) => handed_over(is_settled),
-            Err(error) => {
-                warn!(target: "agent.server", error = %error, "cannot hand leadership over");
-            }
+        if let Err(error) = self.pass_leadership(raft).await {
+            warn!(target: "agent.server", error = %error, "cannot hand leadership over");
         }
     }
 

@@ -29,12 +29,10 @@ use crate::protocol::cluster_version::Versions;
 use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::serve::acl::AclAdmin;
-use crate::serve::stopping::StoppingServers;
+use crate::serve::stopping::{StoppingServers, draining_servers};
 use crate::state::Command;
 use crate::tls::Tls;
-use crate::types::{
-    AutopilotConfig, CLOUD_NOTICE, ClusterId, Member, MemberStatus, NodeId, RaftId,
-};
+use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
 
 use crate::protocol::upgrade;
 use catalog::Catalog;
@@ -180,7 +178,8 @@ impl Reconciler {
         // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
         // pending changes.
         for _ in 0..=(self.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
-            let stopping = self.stopping();
+            let mut stopping = self.stopping_servers.ids();
+            stopping.extend(draining_servers(&self.raft));
             let Some(view) = self.view(cluster, &config, stability, &stopping) else {
                 return;
             };
@@ -223,16 +222,6 @@ impl Reconciler {
                 .find(|it| is_new && it.node_id == node_id)?;
             Some(Duty::Update(server.clone()))
         })
-    }
-
-    /// The servers that are about to stop, because of a signal or a notice of their cloud.
-    fn stopping(&self) -> BTreeSet<RaftId> {
-        let state = self.raft.shared_state();
-        let peers = self.raft.status().peers.into_iter();
-        let draining = peers.filter(|entry| state.health(&entry.peer.name, CLOUD_NOTICE).is_some());
-        let mut stopping = self.stopping_servers.ids();
-        stopping.extend(draining.map(|entry| entry.id));
-        stopping
     }
 
     /// Returns whether it has changed the configuration.

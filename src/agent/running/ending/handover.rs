@@ -1,0 +1,52 @@
+//! Hands leadership over before a stop, a leave or a drain. [`next_leader`] chooses to whom.
+
+use tracing::{info, warn};
+
+use crate::agent::running::Parts;
+use crate::agent::server::leader::peers;
+use crate::autopilot::{Candidate, Outlook, Peer, next_leader};
+use crate::gossip::members::alive_servers;
+use crate::raft::{Raft, TransferError};
+use crate::serve::stopping::draining_servers;
+
+impl Parts {
+    /// The other voters, and how long each is expected to run.
+    pub(crate) fn other_voters(&self, raft: &Raft) -> Vec<Candidate> {
+        let status = raft.status();
+        let members = self.gossip.servers();
+        let draining = draining_servers(raft);
+        let local = self.router.local();
+        let stopping = local
+            .map(|local| local.stopping_servers.ids())
+            .unwrap_or_default();
+        let candidate = |peer: Peer| {
+            let is_alive = alive_servers(&members).any(|(_, role)| role.raft_id == peer.raft_id);
+            let outlook = if !is_alive || stopping.contains(&peer.raft_id) {
+                Outlook::Stops
+            } else if draining.contains(&peer.raft_id) {
+                Outlook::Drains
+            } else {
+                Outlook::Stays
+            };
+            Candidate { peer, outlook }
+        };
+        let mut voters = peers(&status);
+        voters.retain(|peer| peer.is_voter && peer.raft_id != status.id);
+        voters.into_iter().map(candidate).collect()
+    }
+
+    /// Transfers leadership, and waits briefly for the outcome of the last writes.
+    pub(crate) async fn pass_leadership(&self, raft: &Raft) -> Result<(), TransferError> {
+        let chosen = next_leader(&self.other_voters(raft));
+        let is_settled = match raft.step_down(chosen).await {
+            // Raft notices a silent voter or a hanging disk sooner than autopilot does.
+            Err(TransferError::NoTarget) if chosen.is_some() => raft.step_down(None).await?,
+            result => result?,
+        };
+        info!(target: "agent.server", "leadership handed over");
+        if !is_settled {
+            warn!(target: "agent.server", "the next leader did not report whether it has the last writes");
+        }
+        Ok(())
+    }
+}
