@@ -8,6 +8,9 @@ const DRAIN_LEAD: Duration = Duration::from_secs(150);
 /// The agent leaves this long before the end, which is what a leave may take. Until then, the
 /// machine's programs keep DNS and their sessions.
 const LEAVE_LEAD: Duration = Duration::from_secs(15);
+/// Locks pass on from this long before the end. Until the leave, `quorate lock` then has 5 s to learn
+/// of it, 5 s to stop its program, and 5 s to spare.
+const IMMINENT_LEAD: Duration = Duration::from_secs(30);
 /// A provider cuts a lead that is implausibly long, so that time moves with each reading. A smaller
 /// delay than this is therefore no postponement.
 const POSTPONEMENT_MIN: Duration = Duration::from_mins(3);
@@ -38,6 +41,11 @@ pub(crate) enum Stage {
 }
 
 impl Announced {
+    /// Whether these are the machine's last seconds. A machine that outlives its time may run for long.
+    pub(crate) fn is_imminent(&self, now: Duration) -> bool {
+        (self.at.saturating_sub(IMMINENT_LEAD)..self.at).contains(&now)
+    }
+
     pub(crate) fn stage(&self, now: Duration) -> Stage {
         match self.at.saturating_sub(now) {
             left if left <= LEAVE_LEAD && self.is_final => Stage::Leave,
@@ -131,6 +139,16 @@ mod tests {
         ending.observe(Duration::ZERO, Vec::new(), true);
         ending.observe(Duration::ZERO, vec![reboot], true);
         assert_eq!(stage(&ending, 0), Some(Stage::Drain));
+    }
+
+    #[test]
+    fn end_is_imminent_from_before_the_leave_until_its_time() {
+        let spot = notice("spot", 120, true);
+        let is_imminent = |now| spot.is_imminent(Duration::from_secs(now));
+        assert_eq!(
+            [89, 90, 119, 120].map(is_imminent),
+            [false, true, true, false]
+        );
     }
 
     fn stage(ending: &Ending, now: u64) -> Option<Stage> {

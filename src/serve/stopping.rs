@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::host::lock;
 use crate::raft::Raft;
-use crate::types::{CLOUD_NOTICE, RaftId};
+use crate::types::{CLOUD_NOTICE, ENDING, RaftId};
 
 /// How long a server counts as stopping. By then it is unhealthy, or has restarted.
 const STOP_TIME: Duration = Duration::from_secs(5);
@@ -20,6 +20,14 @@ pub(crate) fn draining_servers(raft: &Raft) -> BTreeSet<RaftId> {
     let servers = raft.status().peers.into_iter();
     let draining = servers.filter(|server| state.health(&server.peer.name, CLOUD_NOTICE).is_some());
     draining.map(|server| server.id).collect()
+}
+
+/// Whether the catalog says that this server's machine is in its last seconds.
+pub(super) fn is_ending(raft: &Raft) -> bool {
+    let status = raft.status();
+    let own = status.peer(status.id);
+    let notice = own.and_then(|own| raft.shared_state().node_check(&own.peer.name, CLOUD_NOTICE));
+    notice.is_some_and(|entry| entry.check.kind == ENDING)
 }
 
 /// Passes announcements from the server port to autopilot.

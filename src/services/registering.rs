@@ -11,7 +11,7 @@ use super::table::{Moment, Origin, Table};
 use super::{Services, run};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
-use crate::types::{CLOUD_NOTICE, Check, Health, STANDBY, Service};
+use crate::types::{CLOUD_NOTICE, Check, Health, Service};
 
 /// Id of the check that marks a node in maintenance mode.
 pub const NODE_MAINTENANCE: &str = crate::types::NODE_MAINTENANCE;
@@ -206,8 +206,8 @@ impl Services {
 
     /// Takes all services out of DNS because of a notice, or with `None` puts them back. The check
     /// has its own id, so that an operator's maintenance is left alone. It is not stored, because
-    /// the next start asks the cloud again.
-    pub(crate) fn set_cloud_notice(&self, notice: Option<&str>, is_standby: bool) {
+    /// the next start asks the cloud again. `kind` replaces the check's usual type.
+    pub(crate) fn set_cloud_notice(&self, notice: Option<&str>, kind: Option<&str>) {
         self.change(|table, at| {
             table.remove_check(CLOUD_NOTICE, at);
             if let Some(notice) = notice {
@@ -216,8 +216,8 @@ impl Services {
                     name: "Cloud Notice".to_owned(),
                     ..maintenance(None, notice)
                 };
-                if is_standby {
-                    STANDBY.clone_into(&mut check.kind);
+                if let Some(kind) = kind {
+                    kind.clone_into(&mut check.kind);
                 }
                 table.set_check(
                     check,

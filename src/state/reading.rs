@@ -73,6 +73,11 @@ impl State {
         self.tables.catalog.health(&lower(node), check)
     }
 
+    /// Looks up the check with this `id` on `node`.
+    pub(crate) fn node_check(&self, node: &str, id: &str) -> Option<CheckEntry> {
+        self.tables.catalog.check(&lower(node), id)
+    }
+
     /// Looks up the service instance with this `id` on `node`.
     pub(crate) fn service(&self, node: &str, id: &str) -> Option<Arc<Service>> {
         let entry = self.tables.catalog.service(&lower(node), id);

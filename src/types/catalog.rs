@@ -17,6 +17,8 @@ pub(crate) const CLOUD_NOTICE: &str = "_cloud_notice";
 /// The type of that check on a machine that its cloud has put out of service. DNS never returns such
 /// a machine, whereas one that drains is the last resort.
 pub(crate) const STANDBY: &str = "standby";
+/// The type of that check in the last seconds before a final end. Locks pass on during that time.
+pub(crate) const ENDING: &str = "ending";
 pub(crate) const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// An instance of a service on a node.

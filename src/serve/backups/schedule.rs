@@ -13,7 +13,7 @@ use crate::api::backups::Verified;
 use crate::backup::{Location, Name};
 use crate::bucket::{Bucket, BucketError};
 use crate::raft::Freshness;
-use crate::serve::stopping::draining_servers;
+use crate::serve::stopping::{draining_servers, is_ending};
 use crate::types::{ClusterId, RaftId};
 use crate::why::WarningCode;
 
@@ -26,8 +26,8 @@ const TICK: Duration = Duration::from_millis(500);
 const RENEWAL: Duration = Duration::from_hours(24);
 /// A cluster is young while it has fewer backups than this, and than it may keep.
 const YOUNG_BELOW: usize = 10;
-/// The least time between two backups of a young cluster.
-const YOUNG_PAUSE: Duration = Duration::from_secs(5);
+/// The least time between two backups of a young cluster, or of a leader in its last seconds.
+const SHORT_PAUSE: Duration = Duration::from_secs(5);
 
 /// One destination on one server.
 struct Schedule<'a> {
@@ -38,8 +38,6 @@ struct Schedule<'a> {
     pruner: Pruner,
     /// The index up to which the verified backup has the state.
     saved_index: u64,
-    /// How many requests for a backup have been met.
-    met_requests: u64,
     /// The servers that had a notice when the state was last saved.
     draining: BTreeSet<RaftId>,
     is_young: bool,
@@ -61,7 +59,6 @@ pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
         location,
         pruner: Pruner::default(),
         saved_index: 0,
-        met_requests: 0,
         draining: BTreeSet::new(),
         is_young: false,
     };
@@ -110,17 +107,18 @@ impl Schedule<'_> {
         }
     }
 
-    /// Returns after a restore, after a notice for any server, and after a young cluster's writes.
+    /// Returns after a restore, after a notice for any server, and soon while new writes are at risk.
     async fn needed_early(&self) {
         let began = Instant::now();
         loop {
             sleep(TICK).await;
             let state = self.backups.raft.shared_state();
             let has_writes = state.keys_and_acls_index() > self.saved_index;
+            // A leader that has found no successor may lose its machine without a signal.
+            let is_at_risk = self.is_young && has_writes || is_ending(&self.backups.raft);
             if state.restore_index() > self.saved_index
-                || self.backups.status.requests() > self.met_requests
                 || !draining_servers(&self.backups.raft).is_subset(&self.draining)
-                || self.is_young && has_writes && began.elapsed() >= YOUNG_PAUSE
+                || is_at_risk && began.elapsed() >= SHORT_PAUSE
             {
                 return;
             }
@@ -144,7 +142,6 @@ impl Schedule<'_> {
         let bucket = stores.open(self.location).await?;
         // The list comes before the state, so that no listed backup is newer than that.
         let mut history = bucket.backups().await?;
-        let requests = status.requests();
         let draining = draining_servers(raft);
         if raft.read_barrier(Freshness::Quorum).await.is_err() {
             return Ok(None);
@@ -181,7 +178,6 @@ impl Schedule<'_> {
             self.saved_index = name.index;
         } else {
             self.saved_index = upload.index();
-            self.met_requests = requests;
             self.draining = draining;
         }
         let age = age.unwrap_or_default();
@@ -203,7 +199,7 @@ impl Schedule<'_> {
             successions::review(self.backups, &bucket, cluster).await;
         }
         let pruned = self.pruner.prune(&bucket, history, name, stores).await;
-        self.pruner.warn(warnings, pruned.err());
+        self.pruner.warn(warnings, pruned.err().as_ref());
         Ok(Some(age))
     }
 

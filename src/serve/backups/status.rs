@@ -1,7 +1,7 @@
 //! What a server's tasks for backups share with the handlers of its requests.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::time::Instant;
 
@@ -19,8 +19,6 @@ pub(crate) struct BackupStatus {
     is_successor: AtomicBool,
     /// Whether this server's disk may have outlived its machine, and so its cluster (ADR 58).
     may_be_replaced: AtomicBool,
-    /// How often a backup was asked for out of turn.
-    requests: AtomicU64,
     /// The old cluster's machines that still existed when the cloud was last asked.
     pub(crate) existing_machines: Mutex<Vec<String>>,
     /// This server's machine, once its cloud has named it.
@@ -49,7 +47,6 @@ impl BackupStatus {
         Self {
             is_successor: AtomicBool::new(false),
             may_be_replaced: AtomicBool::new(false),
-            requests: AtomicU64::new(0),
             existing_machines: Mutex::default(),
             machine: Mutex::default(),
             finding: Mutex::default(),
@@ -86,15 +83,6 @@ impl BackupStatus {
     pub(crate) fn set_may_be_replaced(&self, may_be_replaced: bool) {
         self.may_be_replaced
             .store(may_be_replaced, Ordering::Relaxed);
-    }
-
-    /// Makes this server take a backup now, or as soon as it leads.
-    pub(crate) fn request(&self) {
-        self.requests.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn requests(&self) -> u64 {
-        self.requests.load(Ordering::Relaxed)
     }
 
     /// Whether the state is still the empty one that a backup is about to replace.

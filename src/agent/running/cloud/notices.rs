@@ -16,7 +16,7 @@ use crate::host::lock;
 use crate::raft::Raft;
 use crate::telemetry::rfc3339;
 use crate::types::duration::millis;
-use crate::types::{FleetInterval, chain};
+use crate::types::{ENDING, FleetInterval, STANDBY, chain};
 use crate::why::{Warning, WarningCode};
 
 /// How often the time of a notice is compared with the clock.
@@ -36,6 +36,14 @@ struct Notices<'a> {
     began: Instant,
     ending: Mutex<Ending>,
     read: Notify,
+}
+
+/// What the log, the warning and the check say.
+#[derive(PartialEq, Eq)]
+struct Shown {
+    notice: Announced,
+    stage: Stage,
+    check_type: Option<&'static str>,
 }
 
 /// Runs until the agent stops, or returns at once if there is nothing to poll.
@@ -94,11 +102,12 @@ impl Notices<'_> {
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     async fn act(&self) {
         let parts = self.parts;
-        let mut shown = None;
+        let mut shown: Option<Shown> = None;
         let mut compare_at = Duration::ZERO;
         loop {
             let _read_or_ticked = timeout(TICK, self.read.notified()).await;
-            if let Some((notice, Stage::Drain | Stage::Leave)) = &shown
+            if let Some(Shown { notice, stage, .. }) = &shown
+                && *stage > Stage::Serve
                 && !parts.services.has_cloud_notice()
             {
                 lock(&self.ending).dismiss(notice);
@@ -110,18 +119,18 @@ impl Notices<'_> {
                 .map_or(Stage::Serve, |notice| self.stage(notice, now));
             let is_ending =
                 stage > Stage::Serve && notice.as_ref().is_some_and(|notice| notice.is_final);
-            let current = notice.clone().map(|notice| (notice, stage));
+            let current = notice.map(|notice| Shown {
+                check_type: self.check_type(&notice, now),
+                notice,
+                stage,
+            });
             if shown != current {
                 shown = current;
-                self.show(notice.as_ref(), now);
+                self.show(shown.as_ref(), now);
             }
             if stage > Stage::Serve && now >= compare_at {
                 compare_at = now + COMPARE_EVERY.at(parts.peers.fleet());
                 parts.services.look_again();
-                // A leader that cannot leave may lose its machine without a signal.
-                if stage == Stage::Leave && notice.is_some_and(|notice| now < notice.at) {
-                    parts.backups.request();
-                }
             }
             let may_leave = is_ending
                 && parts
@@ -150,18 +159,30 @@ impl Notices<'_> {
         notice.stage(now).min(last)
     }
 
+    fn check_type(&self, notice: &Announced, now: Duration) -> Option<&'static str> {
+        if notice.is_standby {
+            return Some(STANDBY);
+        }
+        (self.leaves_by_itself(notice) && notice.is_imminent(now)).then_some(ENDING)
+    }
+
     /// Brings the log, the warning and the check in line with a notice, or with the end of the last.
-    fn show(&self, notice: Option<&Announced>, now: Duration) {
+    fn show(&self, shown: Option<&Shown>, now: Duration) {
         let Parts {
             why,
             services,
             host,
             ..
         } = self.parts;
-        let Some(notice) = notice else {
+        let Some(Shown {
+            notice,
+            stage,
+            check_type,
+        }) = shown
+        else {
             info!(target: "agent.cloud", "the notice is over, or was dismissed; serving again");
             why.warnings.set(WarningCode::CloudNotice, None);
-            return services.set_cloud_notice(None, false);
+            return services.set_cloud_notice(None, None);
         };
         let at_ms = host
             .now_ms()
@@ -178,7 +199,7 @@ impl Notices<'_> {
             "the cloud has announced that this machine {event}: {}",
             notice.what
         );
-        let drains = notice.stage(now) > Stage::Serve;
+        let drains = *stage > Stage::Serve;
         let drain = if drains {
             "The agent has taken its services out of DNS."
         } else {
@@ -194,7 +215,7 @@ impl Notices<'_> {
         info!(target: "agent.cloud", notice = line, "{drain}");
         let warning = Warning::new(&line, format!("{drain} {end}"));
         why.warnings.set(WarningCode::CloudNotice, Some(warning));
-        services.set_cloud_notice(drains.then_some(&line), notice.is_standby);
+        services.set_cloud_notice(drains.then_some(&line), *check_type);
     }
 
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
