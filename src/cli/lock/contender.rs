@@ -12,11 +12,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::cli::connect::ServerOptions;
-use crate::http::{Client, ClientError, LockedKvJson};
+use crate::http::{Client, ClientError, Got, LockedKvJson};
 use crate::types::duration;
 
 const KV: &str = "/v1/kv/";
@@ -45,6 +45,20 @@ pub(super) enum LockError {
     OtherLimit(usize),
     #[error("the session has ended")]
     SessionEnded,
+    #[error("the cloud is about to end the agent's machine")]
+    MachineEnding,
+    #[error("the session no longer holds the lock")]
+    NotHeld,
+}
+
+/// What matters here of the answer to the creation or renewal of a session.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct SessionAnswer {
+    #[serde(rename = "ID")]
+    id: String,
+    #[serde(rename = "MachineEnding")]
+    is_machine_ending: bool,
 }
 
 /// The value of a semaphore's key.
@@ -87,22 +101,25 @@ impl Contender {
         prefix: &str,
         limit: usize,
         name: &str,
-    ) -> Result<Self, ClientError> {
+    ) -> Result<Self, LockError> {
         let behavior = if limit > 1 { "delete" } else { "release" };
         let body = json!({"Name": name, "TTL": duration::format(TTL), "Behavior": behavior});
         let body = Bytes::from(body.to_string());
         let made = client
             .put("/v1/session/create", "", &server.params(), body)
             .await?;
-        let made: Value = made.json()?;
-        let session = made.get("ID").and_then(Value::as_str).unwrap_or_default();
+        let session: SessionAnswer = made.json()?;
+        // A holder that is restarted must not take the lock back. The unused session expires.
+        if session.is_machine_ending {
+            return Err(LockError::MachineEnding);
+        }
         let parts = prefix.split('/').filter(|part| !part.is_empty());
         Ok(Self {
             client,
             server,
             prefix: parts.flat_map(|part| [part, "/"]).collect(),
             limit,
-            session: session.to_owned(),
+            session: session.id,
         })
     }
 
@@ -147,13 +164,13 @@ impl Contender {
         };
         tokio::select! {
             acquired = acquiring => acquired,
-            () = self.keep_alive() => Err(LockError::SessionEnded),
+            cause = self.keep_alive() => Err(cause),
         }
     }
 
-    /// Waits until this session loses the lock. If the lock's state cannot be read even after
-    /// `retries` retries, the lock also counts as lost.
-    pub(super) async fn lost(&self, retries: u32) {
+    /// Waits until this session loses the lock or has to give it up, and returns the cause. If the
+    /// lock's state cannot be read even after `retries` retries, the lock also counts as lost.
+    pub(super) async fn lost(&self, retries: u32) -> LockError {
         let watching = async {
             let (mut index, mut failures) = (0, 0);
             loop {
@@ -165,13 +182,14 @@ impl Contender {
                         (index, failures) = (0, failures + 1);
                         sleep(RETRY).await;
                     }
-                    _ => return,
+                    Ok(_) => return LockError::NotHeld,
+                    Err(error) => return error,
                 }
             }
         };
         tokio::select! {
-            () = watching => {}
-            () = self.keep_alive() => {}
+            cause = watching => cause,
+            cause = self.keep_alive() => cause,
         }
     }
 
@@ -198,28 +216,33 @@ impl Contender {
         Ok(())
     }
 
-    /// Keeps renewing the session. Returns when the session was destroyed or may have expired.
-    async fn keep_alive(&self) {
+    /// Keeps renewing the session. Returns when the session was destroyed, may have expired, or is about
+    /// to end with its machine.
+    async fn keep_alive(&self) -> LockError {
         let mut expires = Instant::now() + TTL;
         while Instant::now() < expires {
             let sent = Instant::now();
             match timeout_at(expires, self.on_session("/v1/session/renew/")).await {
-                Ok(Ok(())) => {
+                Ok(Ok(renewed)) => {
+                    let sessions: Vec<SessionAnswer> = renewed.json().unwrap_or_default();
+                    if sessions.iter().any(|session| session.is_machine_ending) {
+                        return LockError::MachineEnding;
+                    }
                     expires = sent + TTL;
                     sleep(TTL / 3).await;
                 }
-                Ok(Err(ClientError::Status { status: 404, .. })) | Err(_) => return,
+                Ok(Err(ClientError::Status { status: 404, .. })) | Err(_) => break,
                 Ok(Err(_temporary)) => sleep(RETRY).await,
             }
         }
+        LockError::SessionEnded
     }
 
-    async fn on_session(&self, endpoint: &str) -> Result<(), ClientError> {
+    async fn on_session(&self, endpoint: &str) -> Result<Got, ClientError> {
         let params = self.server.params();
         self.client
             .put(endpoint, &self.session, &params, Bytes::new())
             .await
-            .map(drop)
     }
 
     /// Reads the lock's current holders. A nonzero `index`, taken from an earlier read, makes this

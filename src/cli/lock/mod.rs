@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use self::child::Child;
-use self::contender::Contender;
+use self::contender::{Contender, LockError};
 use super::connect::{AgentOptions, ServerOptions};
 use super::process::{Interrupt, program_command};
 use super::{DONE, Failure, World};
@@ -23,7 +23,8 @@ const CHILD_FAILED: u8 = 2;
 /// Run a program while holding a lock
 ///
 /// If the lock is lost, the program gets SIGTERM, and SIGKILL five seconds later. Another holder
-/// may already run during that time.
+/// may already run during that time. With `cloud.enabled`, the program is stopped in the same way
+/// 30 seconds before the cloud ends the machine, and only then is the lock released.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate lock service/backup ./backup.sh")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
@@ -167,9 +168,14 @@ impl Lock {
                 child.stop().await;
                 return Ok(DONE);
             }
-            () = contender.lost(self.monitor_retry) => {
+            cause = contender.lost(self.monitor_retry) => {
                 child.stop().await;
-                return Err(Failure::new("Lock lost, the program was stopped"));
+                return Err(Failure::new(match cause {
+                    LockError::MachineEnding => {
+                        format!("Lock given up, the program was stopped: {cause}")
+                    }
+                    _ => format!("Lock lost, the program was stopped: {cause}"),
+                }));
             }
         };
         self.log(world, "Child terminated, releasing lock");

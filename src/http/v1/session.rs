@@ -1,5 +1,7 @@
 //! `/v1/session/`: sessions, which hold locks.
 
+use serde::Serialize;
+
 use super::catalog::write;
 use crate::api::query;
 use crate::http::json::catalog::SessionJson;
@@ -9,7 +11,29 @@ use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
 use crate::state::{Applied, Command, SessionsOf};
-use crate::types::{SESSION_TTL_MAX, SessionId, duration};
+use crate::types::{CLOUD_NOTICE, ENDING, SESSION_TTL_MAX, SessionId, duration};
+
+/// An answer to the holder of a session. Its token may have no right to read the node's checks, so
+/// the answer itself says when to release the session's locks.
+#[derive(Serialize)]
+struct ForHolder<T> {
+    #[serde(flatten)]
+    answer: T,
+    /// Whether this agent's machine is in its last seconds.
+    #[serde(rename = "MachineEnding", skip_serializing_if = "std::ops::Not::not")]
+    is_machine_ending: bool,
+}
+
+impl<T> ForHolder<T> {
+    fn new(context: &Context, answer: T) -> Self {
+        let services = context.node.services();
+        let notice = services.and_then(|services| services.check(CLOUD_NOTICE));
+        Self {
+            answer,
+            is_machine_ending: notice.is_some_and(|entry| entry.check.kind == ENDING),
+        }
+    }
+}
 
 /// Creates a session, and returns its id.
 pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> HandlerResult {
@@ -30,7 +54,8 @@ pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> Ha
     if let Applied::Refused(text) = context.node.apply(Command::BeginSession(session)).await? {
         return Err(Refusal::failed(format!("apply failed: {text}")));
     }
-    Reply::json(&params, &serde_json::json!({"ID": id.to_string()}))
+    let created = serde_json::json!({"ID": id.to_string()});
+    Reply::json(&params, &ForHolder::new(&context, created))
 }
 
 /// Destroys a session. Responds with `true` even if the session does not exist.
@@ -49,7 +74,10 @@ pub(in crate::http) async fn renew(context: Context, request: ApiRequest) -> Han
         None => None,
     };
     match renewed {
-        Some(entry) => Reply::json(&request.params, &[SessionJson::from(&entry)]),
+        Some(entry) => {
+            let session = ForHolder::new(&context, SessionJson::from(&entry));
+            Reply::json(&request.params, &[session])
+        }
         None => Err(Refusal::not_found(format!(
             "Session id '{}' not found",
             request.rest

@@ -145,3 +145,42 @@ async fn last_instance_stays_in_dns_until_sigterm_unless_it_is_on_standby() {
     client.signal("TERM").await;
     assert_eq!(client.ended().await, Some(0));
 }
+
+#[tokio::test]
+#[ignore = "waits for a reading of the notices, and for a renewal of the session"]
+async fn lock_passes_on_without_its_delay_once_the_program_on_an_ending_machine_has_stopped() {
+    let world = World::new();
+    let imds = Imds::start("i-1", "eu-west-1b").await.unwrap();
+    // The only server does not leave, so nothing but the holder can free the lock.
+    let ending = world.agent_in(1, &["-server", "-bootstrap", IN_AWS, WEB], env(&imds));
+    let staying = world.agent(2, &[&format!("-retry-join={}", ending.addr()), WEB]);
+    web_is(&ending, &[&ending, &staying]).await;
+    let lock = async |agent: &Agent, timeout: &str, program: &str| {
+        let address = format!("{}:8500", agent.addr());
+        quorate(&["lock", timeout, "job", program], Some(address)).await
+    };
+    let running = world.path("running");
+    let file = running.display();
+    let program = format!("trap 'sleep 1; rm {file}; exit' TERM; : >{file}; sleep 100 & wait");
+    let notice = async {
+        eventually("the program runs", || async {
+            running.exists().then_some(())
+        })
+        .await;
+        imds.set_spot_notice(Some(Duration::from_secs(30)));
+        eventually("the lock is free", || async {
+            let (_, entry) = staying.try_get("/v1/kv/job/.lock").await?;
+            (!entry.contains("\"Session\"")).then_some(())
+        })
+        .await;
+        assert!(!running.exists());
+    };
+    let (holder, ()) = tokio::join!(lock(&ending, "-timeout=0s", &program), notice);
+    assert_eq!(holder.code, Some(1), "{holder:?}");
+
+    let restarted = lock(&ending, "-timeout=1ms", "true").await;
+    assert_eq!(restarted.code, Some(1), "{restarted:?}");
+    // This single attempt would fail during a lock delay.
+    let standby = lock(&staying, "-timeout=1ms", "true").await;
+    assert_eq!(standby.code, Some(0), "{standby:?}");
+}
