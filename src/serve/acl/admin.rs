@@ -292,6 +292,32 @@ impl AclAdmin {
         }
     }
 
+    /// Replaces the secret file's management token with its digest. Earlier releases have stored the
+    /// token itself, and a restored backup can bring it back.
+    async fn hide_initial_management(&self) {
+        let config = &self.guard.config;
+        let state = self.raft.shared_state();
+        let is_own = self.replica.followed(&state).is_none() && !self.replica.lacks_primary();
+        let initial = config.initial_management.as_ref();
+        let initial = initial.filter(|_| is_own && config.hides_initial_management);
+        let stored = initial.and_then(|secret| state.acls().by_secret(secret.expose()));
+        let Some(mut object) = stored.cloned() else {
+            return;
+        };
+        match &mut object.body {
+            Body::Token(token) if !token.secret.is_digest() && self.replica.may_store_digests() => {
+                token.secret = Secret::digest_of(token.secret.expose());
+            }
+            _ => return,
+        }
+        let update = Change::Update(object).into();
+        // After a failure, the next round tries again.
+        let response = self.writes.write_beyond_quota(&update).await;
+        if matches!(response, Response::Written(Applied::Done)) {
+            info!(target: "agent.acl", "replaced the stored management token with its digest");
+        }
+    }
+
     /// The leader's regular duties. Also creates the initial management token if `is_start`: at the
     /// start of a term, and after a restore. Returns whether it has done all that it can.
     pub(crate) async fn maintain(&self, is_start: bool) -> bool {
@@ -319,6 +345,7 @@ impl AclAdmin {
             self.replica.catch_up_soon();
         }
         self.create_initial_management(!is_start).await?;
+        Box::pin(self.hide_initial_management()).await;
         let retired = self.guard.config.retired_tokens.iter();
         let retired =
             retired.filter_map(|secret| Some(state.acls().by_secret(secret.expose())?.id.clone()));

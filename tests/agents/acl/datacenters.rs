@@ -452,6 +452,40 @@ async fn refused_replication_token_is_reported_and_revocations_still_arrive() {
 }
 
 #[tokio::test]
+async fn stored_management_token_becomes_a_digest_in_both_datacenters() {
+    let world = World::new();
+    let file = world.path("secret").display().to_string();
+    quorate(&["secure-join", "init", &file], None).await;
+    let shown = quorate(&["secure-join", "show", "management-token", &file], None).await;
+    let root = shown.stdout.trim();
+    let secret = format!("-secret-file={file}");
+    let flags = ["-server", "-bootstrap-expect=1", PRIMARY, &secret];
+    // With this setting the token itself is stored, as earlier releases did.
+    let plain = format!(r#"-hcl=acl {{ tokens {{ initial_management = "{root}" }} }}"#);
+    let mut primary = world.agent(1, &[&flags[..], &[&plain]].concat());
+    let join = format!("-retry-join-wan={}", world.addr(1));
+    let more = ["-datacenter=dc2", "-retry-interval-wan=1s", &join];
+    let secondary = world.agent(2, &[&flags[..], &more].concat());
+    status(&secondary, has_copied).await;
+    let before = get(&secondary, root, "acl/token/self").await.json();
+    assert_eq!(before["SecretID"], root);
+
+    primary.kill().await;
+    let primary = world.agent(1, &flags);
+    for server in [&primary, &secondary] {
+        let listed = eventually("the list has only a digest", || async {
+            let (code, listed) = server
+                .try_get(&format!("/v1/acl/tokens?token={root}"))
+                .await?;
+            (code == 200 && !listed.contains(root)).then_some(listed)
+        })
+        .await;
+        assert!(listed.contains(before["AccessorID"].as_str().unwrap()));
+        assert_eq!(write(server, root, "a").await, 200);
+    }
+}
+
+#[tokio::test]
 async fn one_secret_file_serves_a_primary_and_a_secondary_that_enrols_alone() {
     let world = World::new();
     let file = world.path("secret").display().to_string();
