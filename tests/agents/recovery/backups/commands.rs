@@ -1,0 +1,73 @@
+//! `quorate snapshot` with the URL of a store.
+
+use super::*;
+
+#[tokio::test]
+async fn commands_save_inspect_and_restore_by_url() {
+    let site = Site::new();
+    let server = &site.world.servers(1, &[])[0];
+    server.led().await;
+    server.write("k", "saved").await;
+    let said = site.succeeds(1, "snapshot save KEY URL").await;
+    let url = site.list().await.remove(0);
+    assert!(said.trim().ends_with(&url), "{said}");
+    assert!(
+        site.succeeds(1, &format!("snapshot inspect KEY {url}"))
+            .await
+            .contains("KVS")
+    );
+    server.write("k", "later").await;
+    site.succeeds(1, "snapshot restore KEY URL").await;
+    assert_eq!(first_answer(server, "k").await, "saved");
+
+    let other = quorate(&["keygen"], None).await.stdout;
+    let other = site.world.write("other", &other).display().to_string();
+    for (line, words) in [
+        ("snapshot restore URL".to_owned(), "-secret-file"),
+        (
+            format!("snapshot inspect -key-file={other} URL"),
+            "another key",
+        ),
+        (
+            format!("snapshot save -key-file={other} URL"),
+            "current key",
+        ),
+        (
+            "snapshot restore -datacenter=dc2 KEY URL".to_owned(),
+            "no backup of datacenter dc2",
+        ),
+        ("snapshot list URL/missing".to_owned(), "No such file"),
+        ("snapshot save -stale KEY URL".to_owned(), "neither -stale"),
+    ] {
+        let refused = site.run(1, &line).await;
+        assert!(
+            refused.code == Some(1) && refused.stderr.contains(words),
+            "{refused:?}"
+        );
+    }
+    let elsewhere = ["-server", "-bootstrap", "-datacenter=dc2"];
+    let elsewhere = site.world.agent(2, &elsewhere);
+    elsewhere.led().await;
+    let refused = site.run(2, "snapshot restore KEY URL").await;
+    assert!(refused.stderr.contains("of datacenter dc2"), "{refused:?}");
+}
+
+#[tokio::test]
+async fn restore_asks_which_backup_after_a_cluster_was_replaced_by_hand() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    let empty = site.server_with(2, &["-bootstrap-expect=1"]);
+    verified(&empty, "", 0).await;
+    site.succeeds(2, &format!("operator raft replace-cluster {id}"))
+        .await;
+    eventually("the store has the succession", || async {
+        let listed = site.succeeds(2, "snapshot list URL").await;
+        listed.contains("replaced").then_some(())
+    })
+    .await;
+    let refused = site.run(2, "snapshot restore KEY URL").await;
+    assert!(
+        refused.code == Some(1) && refused.stderr.contains(&id),
+        "{refused:?}"
+    );
+}

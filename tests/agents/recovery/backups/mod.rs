@@ -1,0 +1,162 @@
+//! Scheduled backups into a folder, and new servers that restore them. No cloud can confirm anything
+//! here; `enrol::disaster` has one.
+
+mod commands;
+mod restoring;
+mod taking;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::support::{Agent, Output, World, eventually, quorate, throughout, within};
+
+const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
+const OTHER_KEY: &str = r#"-hcl=backup { key = "ZmVkY2JhOTg3NjU0MzIxMA==" }"#;
+/// The server with the lowest id proposes.
+const LOWEST: &str = "-node-id=00000000-0000-4000-8000-000000000001";
+const RESTORES: &str = "-hcl=backup { restore_at_bootstrap = true }";
+/// An unoptimised server on a busy machine takes 20 s for each pass over a backup of several parts.
+const TRANSFER_TIMEOUT: Duration = Duration::from_mins(3);
+
+/// Servers with the same place for backups.
+pub(in crate::agents) struct Site {
+    pub(in crate::agents) world: World,
+    pub(in crate::agents) url: String,
+    pub(in crate::agents) env: Vec<(String, String)>,
+}
+
+impl Site {
+    pub(in crate::agents) fn new() -> Self {
+        let world = World::new();
+        std::fs::create_dir(world.path("store")).unwrap();
+        world.write("key", &format!("{KEY}\r\n"));
+        let url = format!("file://{}", world.path("store").display());
+        let env = Vec::new();
+        Self { world, url, env }
+    }
+
+    /// Starts a server that forms a cluster alone, and restores if it can.
+    pub(in crate::agents) fn server(&self, n: u8) -> Agent {
+        self.server_with(n, &[RESTORES, "-bootstrap-expect=1"])
+    }
+
+    fn server_with(&self, n: u8, more: &[&str]) -> Agent {
+        let url = format!("-backup-url={}", self.url);
+        let block = format!(r#"-hcl=backup {{ key = "{KEY}" interval = "1s" retain = 2 }}"#);
+        let flags = [&["-server", &url, &block], more].concat();
+        self.world.agent_in(n, &flags, self.env.clone())
+    }
+
+    /// Starts a server whose URL names the folder `store` below `home`. Servers with different
+    /// homes are like those on which a mount has failed.
+    fn server_in(&self, home: &str, n: u8, more: &[&str]) -> Agent {
+        let home = self.world.path(home);
+        std::fs::create_dir_all(home.join("store")).unwrap();
+        let block = format!(
+            r#"-hcl=backup {{ url = "file:///proc/self/cwd/store" key = "{KEY}" interval = "1s" }}"#
+        );
+        let more = [&["-server", RESTORES, &block], more].concat();
+        let mut flags = self.world.flags(n);
+        flags.extend(more.into_iter().map(str::to_owned));
+        let through = vec!["env".to_owned(), format!("--chdir={}", home.display())];
+        Agent::start_through(through, self.world.addr(n), flags)
+    }
+
+    /// Runs a command against agent `n`. `URL` and `KEY` stand for the place and its key.
+    pub(in crate::agents) async fn run(&self, n: u8, line: &str) -> Output {
+        let key = format!("-key-file={}", self.world.path("key").display());
+        let line = line.replace("URL", &self.url).replace("KEY", &key);
+        let at = (
+            "QUORATE_HTTP_ADDR".to_owned(),
+            format!("{}:8500", self.world.addr(n)),
+        );
+        let env = [&self.env[..], &[at]].concat();
+        crate::support::quorate_with(&line.split(' ').collect::<Vec<_>>(), env).await
+    }
+
+    pub(in crate::agents) async fn succeeds(&self, n: u8, line: &str) -> String {
+        let output = self.run(n, line).await;
+        assert_eq!(output.code, Some(0), "{line}: {output:?}");
+        output.stdout
+    }
+
+    /// The URLs of the backups, the newest of each cluster last.
+    pub(in crate::agents) async fn list(&self) -> Vec<String> {
+        let all = self.succeeds(1, "snapshot list -format=json URL").await;
+        let all: Vec<Value> = serde_json::from_str(&all).unwrap();
+        let url = |destination: &Value| destination["URL"].as_str().unwrap().to_owned();
+        all.iter().map(url).collect()
+    }
+
+    /// Checks that `replace-cluster` fails with these words.
+    async fn refuses(&self, n: u8, arguments: &str, words: &str) {
+        let line = format!("operator raft replace-cluster {arguments}");
+        let refused = self.run(n, &line).await;
+        assert!(refused.stderr.contains(words), "{refused:?}");
+    }
+
+    /// Lets a server go on that waits to restore the backup of `old`.
+    pub(in crate::agents) async fn replace(&self, n: u8, old: &str) {
+        let said = self
+            .succeeds(n, &format!("operator raft replace-cluster {old}"))
+            .await;
+        assert!(said.contains("The servers restore"), "{said}");
+    }
+}
+
+/// Writes a key, and returns the URL of a verified backup that has it.
+pub(in crate::agents) async fn back_up(server: &Agent, key: &str, value: &str) -> String {
+    server.write(key, value).await;
+    let index = server
+        .header(&format!("/v1/kv/{key}"), "x-consul-index")
+        .await;
+    verified(server, "", index.parse().unwrap()).await
+}
+
+/// Waits for a verified backup with at least this index, and returns its URL.
+pub(in crate::agents) async fn verified(agent: &Agent, token: &str, index: u64) -> String {
+    within(TRANSFER_TIMEOUT, "a backup has the write", || async {
+        let (_, report) = agent
+            .try_get(&format!("/v1/operator/backups?token={token}"))
+            .await?;
+        let report: Value = serde_json::from_str(&report).ok()?;
+        let url = report["Destinations"][0]["Verified"]["URL"].as_str()?;
+        let file = url.split('?').next()?.rsplit('/').next()?;
+        (file.split('-').next()?.parse::<u64>().ok()? >= index).then(|| url.to_owned())
+    })
+    .await
+}
+
+/// Waits until `info -why` has all these words.
+pub(in crate::agents) async fn explains(agent: &Agent, words: &[&str]) {
+    eventually(&format!("{} says {words:?}", agent.addr()), || async {
+        let (_, why) = agent.try_get("/v1/agent/why").await?;
+        words.iter().all(|word| why.contains(word)).then_some(())
+    })
+    .await;
+}
+
+/// Reads a key as soon as the agent answers, and fails if its first answer is that there is none.
+pub(in crate::agents) async fn first_answer(agent: &Agent, key: &str) -> String {
+    within(TRANSFER_TIMEOUT, "the agent answers", || async {
+        let (status, body) = agent.try_get(&format!("/v1/kv/{key}?raw&stale")).await?;
+        assert_ne!(status, 404, "{}", agent.log_text());
+        (status == 200).then_some(body)
+    })
+    .await
+}
+
+/// Kills a cluster's only server once it has a backup in which `k` is `kept`. Returns the cluster's id.
+async fn lose(mut old: Agent) -> String {
+    old.led().await;
+    back_up(&old, "k", "kept").await;
+    let id = old.cluster_id().await;
+    old.kill().await;
+    id
+}
+
+fn file(url: &str) -> PathBuf {
+    url.strip_prefix("file://").unwrap().into()
+}

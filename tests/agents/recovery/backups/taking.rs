@@ -1,0 +1,194 @@
+//! When the servers take backups, which ones they keep, and what they warn of.
+
+use super::*;
+
+#[tokio::test]
+async fn leader_keeps_its_newest_backups_and_uploads_only_a_changed_state() {
+    let site = Site::new();
+    let server = site.server(1);
+    server.led().await;
+    let first = back_up(&server, "k", "a-private-value").await;
+    let stored = std::fs::read(file(&first)).unwrap();
+    assert!(stored.starts_with(b"QRBACKUP1\n"));
+    back_up(&server, "k", "2").await;
+    let last = back_up(&server, "k", "3").await;
+    let kept = eventually("two are left", || async {
+        Some(site.list().await).filter(|names| names.len() == 2 && names[1] == last)
+    })
+    .await;
+    assert!(!kept.contains(&first));
+    let coordinate =
+        r#"{"Node": "n1", "Coord": {"Vec": [1,0,0,0,0,0,0,0], "Error": 1, "Height": 1}}"#;
+    assert_eq!(server.put("/v1/coordinate/update", coordinate).await.0, 200);
+    throughout(Duration::from_secs(3), || async {
+        assert_eq!(site.list().await, kept);
+    })
+    .await;
+    let status = site.succeeds(1, "status").await;
+    assert!(status.contains("store: verified "), "{status}");
+    let metrics = server.get("/v1/agent/metrics?format=prometheus").await.1;
+    assert!(
+        metrics.contains("\nquorate_backup_age_seconds "),
+        "{metrics}"
+    );
+
+    // The leader notices that the newest has been damaged, and stores the same state again.
+    std::fs::write(file(&last), "damaged").unwrap();
+    server.logged("the newest backup cannot be used").await;
+    eventually("there is another", || async {
+        site.run(1, "snapshot inspect KEY URL")
+            .await
+            .code
+            .filter(|code| *code == 0)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn follower_warns_while_the_leader_lacks_the_setting() {
+    let site = Site::new();
+    let leader = site.world.agent(1, &["-server", "-bootstrap"]);
+    leader.led().await;
+    let follower = site.server_with(2, &[&format!("-retry-join={}", leader.addr())]);
+    explains(
+        &follower,
+        &["backup-failed", "the leader n1 stores no backups"],
+    )
+    .await;
+    eventually("the follower votes, and takes over", || async {
+        let ran = site.run(1, "operator raft transfer-leader").await;
+        ran.code.filter(|code| *code == 0)
+    })
+    .await;
+    back_up(&follower, "k", "1").await;
+    let (_, why) = follower.get("/v1/agent/why").await;
+    assert!(!why.contains("backup-failed"), "{why}");
+}
+
+#[tokio::test]
+async fn follower_warns_if_it_does_not_find_the_leaders_backup() {
+    let site = Site::new();
+    let leader = site.server_in("empty", 1, &["-bootstrap-expect=1"]);
+    leader.led().await;
+    let follower = site.server_in("mounted", 2, &[&format!("-retry-join={}", leader.addr())]);
+    explains(&follower, &["backup-failed", "see the same store"]).await;
+}
+
+#[tokio::test]
+async fn backups_with_another_key_are_reported_and_push_out_no_others() {
+    let site = Site::new();
+    let mut first = site.server(1);
+    first.led().await;
+    back_up(&first, "k", "1").await;
+    back_up(&first, "k", "2").await;
+    first.kill().await;
+    let readable = site.list().await;
+
+    let mut wrong = site.server_with(1, &["-bootstrap-expect=1", OTHER_KEY]);
+    wrong.led().await;
+    let pruned = back_up(&wrong, "k", "3").await;
+    back_up(&wrong, "k", "4").await;
+    back_up(&wrong, "k", "5").await;
+    eventually("it has pruned its own", || async {
+        (!site.list().await.contains(&pruned)).then_some(())
+    })
+    .await;
+    wrong.kill().await;
+    let mut unreadable = site.list().await;
+    assert!(unreadable.starts_with(&readable), "{unreadable:?}");
+    unreadable.drain(..readable.len());
+
+    let repaired = site.server(1);
+    verified(&repaired, "", 0).await;
+    throughout(Duration::from_secs(1), || async {
+        let all = site.list().await;
+        assert!(all.len() >= unreadable.len() + 2, "{all:?}");
+    })
+    .await;
+    let join = format!("-retry-join={}", repaired.addr());
+    let follower = site.server_with(2, &[OTHER_KEY, &join]);
+    explains(&follower, &["backup-failed", "the same backup.key"]).await;
+}
+
+#[tokio::test]
+async fn destinations_of_consuls_snapshot_agent_each_get_backups() {
+    let site = Site::new();
+    let folders = ["a", "b"].map(|name| site.world.path("store").join(name));
+    let places = folders.clone().map(|folder| {
+        std::fs::create_dir(&folder).unwrap();
+        serde_json::json!({"path": folder})
+    });
+    let file = serde_json::json!({
+        "backup": {"key": KEY},
+        "snapshot_agent": {
+            "token": "a-consul-token",
+            "snapshot": {"interval": "1s", "retain": 1},
+            "backup_destinations": {"local_storage": places},
+        },
+    });
+    let file = site.world.write("consul.json", &file.to_string());
+    let server = &site
+        .world
+        .servers(1, &[&format!("-config-file={}", file.display())])[0];
+    server.led().await;
+    back_up(server, "k", "1").await;
+    eventually("each folder has one backup", || async {
+        let all = site.list().await;
+        let is_in = |(url, folder): (&String, _)| self::file(url).starts_with(folder);
+        (all.len() == 2 && all.iter().zip(&folders).all(is_in)).then_some(())
+    })
+    .await;
+    assert!(
+        !server
+            .get("/v1/agent/self")
+            .await
+            .1
+            .contains("a-consul-token")
+    );
+}
+
+#[tokio::test]
+async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting_for_its_time() {
+    let site = Site::new();
+    let hourly = r#"-hcl=backup { interval = "1h" }"#;
+    let mut old = site.server_with(1, &[RESTORES, "-bootstrap-expect=1", hourly]);
+    verified(&old, "", 0).await;
+    // With this second backup, the cluster has all that it retains, and is no longer young.
+    back_up(&old, "k", "first").await;
+    old.write("k", "undone").await;
+    site.succeeds(1, "snapshot restore KEY URL").await;
+    let restored = old.header("/v1/kv/?keys", "x-consul-index").await;
+    verified(&old, "", restored.parse().unwrap()).await;
+
+    old.write("k", "last").await;
+    let id = old.cluster_id().await;
+    let (store, away) = (site.world.path("store"), site.world.path("away"));
+    std::fs::rename(&store, &away).unwrap();
+    old.signal("TERM").await;
+    old.logged("cannot take a last backup, will retry").await;
+    std::fs::rename(&away, &store).unwrap();
+    old.ended().await;
+    let new = site.server(2);
+    explains(&new, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    assert_eq!(first_answer(&new, "k").await, "last");
+    explains(&new, &["backup-restored", "restored the backup of 20"]).await;
+}
+
+#[tokio::test]
+async fn leader_takes_a_backup_when_another_server_gets_a_notice() {
+    use crate::agents::cloud::aws::{IN_AWS, env};
+    let mut site = Site::new();
+    let never_young = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
+    let leader = site.server_with(1, &["-bootstrap-expect=1", never_young]);
+    verified(&leader, "", 0).await;
+    leader.write("k", "1").await;
+    let index = leader.header("/v1/kv/k", "x-consul-index").await;
+    let imds = crate::support::imds::Imds::start("i-2", "eu-west-1a")
+        .await
+        .unwrap();
+    imds.set_spot_notice(Some(Duration::from_mins(2)));
+    site.env = env(&imds);
+    let _ending = site.server_with(2, &[IN_AWS, &format!("-retry-join={}", leader.addr())]);
+    verified(&leader, "", index.parse().unwrap()).await;
+}
