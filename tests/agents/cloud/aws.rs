@@ -184,3 +184,22 @@ async fn lock_passes_on_without_its_delay_once_the_program_on_an_ending_machine_
     let standby = lock(&staying, "-timeout=1ms", "true").await;
     assert_eq!(standby.code, Some(0), "{standby:?}");
 }
+
+#[tokio::test]
+#[ignore = "waits until a client counts as failed"]
+async fn leader_without_a_cloud_warns_while_a_client_in_one_has_failed() {
+    let world = World::new();
+    let imds = Imds::start("i-2", "eu-west-1b").await.unwrap();
+    let server = &world.servers(1, &[])[0];
+    let join = format!("-retry-join={}", server.addr());
+    let mut client = world.agent_in(2, &[&join, IN_AWS], env(&imds));
+    eventually("the node has its instance", || async {
+        let (_, node) = server.try_get("/v1/catalog/node/n2").await?;
+        node.contains("quorate-instance").then_some(())
+    })
+    .await;
+    client.kill().await;
+    warns(server, "cloud-lookup-failed", true).await;
+    client.restart();
+    warns(server, "cloud-lookup-failed", false).await;
+}

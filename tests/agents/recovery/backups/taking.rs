@@ -1,6 +1,9 @@
 //! When the servers take backups, which ones they keep, and what they warn of.
 
 use super::*;
+use crate::agents::cloud::aws::{IN_AWS, env};
+use crate::support::Clock;
+use crate::support::imds::Imds;
 
 #[tokio::test]
 async fn leader_keeps_its_newest_backups_and_uploads_only_a_changed_state() {
@@ -177,18 +180,88 @@ async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting
 
 #[tokio::test]
 async fn leader_takes_a_backup_when_another_server_gets_a_notice() {
-    use crate::agents::cloud::aws::{IN_AWS, env};
     let mut site = Site::new();
     let never_young = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
     let leader = site.server_with(1, &["-bootstrap-expect=1", never_young]);
     verified(&leader, "", 0).await;
     leader.write("k", "1").await;
     let index = leader.header("/v1/kv/k", "x-consul-index").await;
-    let imds = crate::support::imds::Imds::start("i-2", "eu-west-1a")
-        .await
-        .unwrap();
+    let imds = Imds::start("i-2", "eu-west-1a").await.unwrap();
     imds.set_spot_notice(Some(Duration::from_mins(2)));
     site.env = env(&imds);
     let _ending = site.server_with(2, &[IN_AWS, &format!("-retry-join={}", leader.addr())]);
     verified(&leader, "", index.parse().unwrap()).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for two of the backups that are 5 s apart"]
+async fn leader_without_a_successor_takes_backups_in_its_last_seconds() {
+    let mut site = Site::new();
+    let imds = Imds::start("i-1", "eu-west-1a").await.unwrap();
+    site.env = env(&imds);
+    let never_young = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
+    let leader = site.server_with(1, &["-bootstrap-expect=1", IN_AWS, never_young]);
+    verified(&leader, "", 0).await;
+    imds.set_spot_notice(Some(Duration::from_secs(30)));
+    // The drain itself accounts for only one of them.
+    back_up(&leader, "k", "1").await;
+    back_up(&leader, "k", "2").await;
+}
+
+#[tokio::test]
+async fn unchanged_state_is_stored_again_after_a_day() {
+    let mut site = Site::new();
+    let is_yesterday = site.world.path("yesterday");
+    site.env = Clock::new(&site.world).env_while(-25 * 3_600, &is_yesterday);
+    let server = site.server(1);
+    server.led().await;
+    // The server's own registration is over by the second backup.
+    back_up(&server, "k", "1").await;
+    let old = back_up(&server, "k", "2").await;
+    std::fs::remove_file(is_yesterday).unwrap();
+    eventually("there is a newer backup", || async {
+        (verified(&server, "", 0).await != old).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn store_gets_the_keys_of_the_provider_in_retry_join() {
+    use tokio::io::{AsyncBufReadExt as _, BufReader};
+    let mut site = Site::new();
+    let imds = Imds::start("i-1", "eu-west-1a").await.unwrap();
+    site.env = env(&imds);
+    let listen = async || {
+        tokio::net::TcpListener::bind((site.world.addr(9), 0))
+            .await
+            .unwrap()
+    };
+    let store = listen().await;
+    let silent_ec2 = listen().await;
+    site.url = format!(
+        "s3://backups?endpoint=http://{}",
+        store.local_addr().unwrap()
+    );
+    let join = format!(
+        "-retry-join=provider=aws region=eu-west-1 tag_key=a tag_value=b endpoint=http://{} \
+         access_key_id=of-the-provider secret_access_key=secret",
+        silent_ec2.local_addr().unwrap()
+    );
+    let _server = site.server_with(1, &[RESTORES, "-bootstrap-expect=1", &join]);
+    let signature = async {
+        let mut headers = BufReader::new(store.accept().await.unwrap().0).lines();
+        loop {
+            let header = headers.next_line().await.unwrap().unwrap();
+            if header.starts_with("authorization:") {
+                return header;
+            }
+        }
+    };
+    let signature = tokio::time::timeout(TRANSFER_TIMEOUT, signature)
+        .await
+        .unwrap();
+    assert!(
+        signature.contains("Credential=of-the-provider/"),
+        "{signature}"
+    );
 }
