@@ -125,6 +125,10 @@ simulate-disaster SEED:
 simulate-rehearsal SEED:
     cargo run --release -p quorate-simulation -- --rehearsal {{SEED}}
 
+# Run that year with and without cloud.enabled, and fail if the setting makes it worse: just simulate-comparison 7
+simulate-comparison SEED:
+    cargo run --release -p quorate-simulation -- --comparison {{SEED}}
+
 # Count the lookups of a simulated fleet, and replace all its servers; an odd seed names a successor: just simulate-fleet 500 1
 simulate-fleet CLIENTS SEED:
     cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}

@@ -7,7 +7,8 @@
 //! `--cloud SEED` runs agents that know their cloud, which announces, lies, lags and throttles.
 //! `--disaster SEED` loses all servers of a cluster that has backups.
 //! `--rehearsal SEED` takes servers through a year in a scaling group.
-//! `simulate --many N [FIRST]` runs all but the fleet for many seeds. It also fails if a
+//! `--rehearsal-without-cloud SEED` does so without `cloud.enabled`, and `--comparison SEED` compares both.
+//! `simulate --many N [FIRST]` runs all but the fleet and the comparison for many seeds. It also fails if a
 //! fault, a check or a rare branch was never reached, which takes about 120 seeds.
 //!
 //! Exits with 0 if all checks pass. Otherwise prints a command that reproduces the failure and
@@ -47,6 +48,8 @@ use std::process::ExitCode;
 
 use cold::{Cold, Figures};
 use many::{COUNT, COUNTS_FLAG, TIME};
+use rehearsal::Cloud;
+use rehearsal::comparison::{self, WITHOUT_CLOUD_FLAG};
 use season::Season;
 
 /// A tenth of a run's time would go to the C library's allocator.
@@ -82,7 +85,11 @@ fn main() -> ExitCode {
         ("--wan", &[seed]) => checked(seed, output, || wan::run(seed)),
         ("--cloud", &[seed]) => checked(seed, output, || zones::run(seed)),
         ("--disaster", &[seed]) => checked(seed, output, || disaster::run(seed)),
-        ("--rehearsal", &[seed]) => checked(seed, output, || rehearsal::run(seed)),
+        ("--rehearsal", &[seed]) => checked(seed, output, || rehearsal::run(seed, Cloud::Enabled)),
+        (WITHOUT_CLOUD_FLAG, &[seed]) => {
+            checked(seed, output, || rehearsal::run(seed, Cloud::Disabled))
+        }
+        ("--comparison", &[seed]) => comparison::run(seed),
         ("--datacenters", &[seed]) => checked(seed, output, wan::run_many),
         ("--fleet", &[clients, seed]) => {
             checked(seed, output, || fleet::run(clients as usize, seed))
@@ -95,7 +102,8 @@ fn main() -> ExitCode {
 fn usage() -> ExitCode {
     println!(
         "usage: simulate [--quiet | --counts] \
-         [--cloud | --cold | --disaster | --discovery | --rehearsal | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
+         [--cloud | --cold | --disaster | --discovery | --rehearsal | --rehearsal-without-cloud | \
+         --comparison | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)
 }

@@ -1,6 +1,7 @@
 //! A year in the life of servers in a scaling group, with the quiet times left out. A client writes
 //! throughout, and nobody runs a command. Half of the runs are secured.
 
+pub mod comparison;
 #[path = "../../support/scaling_group.rs"]
 mod scaling_group;
 
@@ -8,9 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use comparison::Outcome;
 use quorate::raft::Status;
 use quorate::types::ClusterId;
 use rand::RngExt as _;
+use rand::rngs::StdRng;
 use scaling_group::{Event, Group, Operation, Policy};
 
 use crate::checks::Check;
@@ -35,7 +38,17 @@ const PAUSE_MS: u64 = 15_000;
 /// The time for a whole operation. A refresh of five slow machines takes longest.
 const OPERATION_MS: u64 = 1_500_000;
 
+/// The value of `cloud.enabled` on all agents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cloud {
+    Enabled,
+    Disabled,
+}
+
 struct Run {
+    cloud: Cloud,
+    /// Draws only the operations, so that they do not depend on what the agents do.
+    rng: StdRng,
     world: World,
     vendor: Vendor,
     security: Option<Arc<Security>>,
@@ -53,7 +66,7 @@ struct Run {
 }
 
 /// Runs the year of a seed. Every tenth has ten times the clients.
-pub fn run(seed: u64) {
+pub fn run(seed: u64, cloud: Cloud) {
     let mut world = World::without_checks();
     let fastest = world.rng.random_range(5_000..=120_000);
     let policy = Policy {
@@ -66,6 +79,8 @@ pub fn run(seed: u64) {
     };
     world.tell(&format!("{policy:?}"));
     let mut run = Run {
+        cloud,
+        rng: entropy::rng(4),
         world,
         vendor: Vendor::default(),
         security: (seed % 2 == 1).then(|| Security::new(0)),
@@ -91,8 +106,8 @@ pub fn run(seed: u64) {
 impl Run {
     fn draw(&mut self) -> Vec<Operation> {
         let size = self.computers.len();
-        let count = self.world.rng.random_range(1..=size.max(1));
-        match self.world.rng.random_range(0..12) {
+        let count = self.rng.random_range(1..=size.max(1));
+        match self.rng.random_range(0..12) {
             0 => vec![Operation::Deploy],
             1 => vec![Operation::DeployBroken],
             2 | 3 => vec![Operation::Resize(if size == 3 { 5 } else { 3 })],
@@ -128,8 +143,10 @@ impl Run {
         });
         let is_sudden = matches!(operations, [Operation::Lose(_) | Operation::LoseZone]);
         let is_replaced = self.clusters.len() > clusters;
-        if taken * 2 < size {
-            let pause = self.longest_pause(began);
+        let pause = self.longest_pause(began);
+        // The promises hold with the setting. Without it, the year goes on while the cluster returns.
+        let is_promised = self.cloud == Cloud::Enabled;
+        if is_promised && taken * 2 < size {
             Check::MajorityKeepsServing.that(!is_replaced && pause <= PAUSE_MS, || {
                 format!(
                     "{operations:?}: no write for {pause} ms, in {:?}",
@@ -143,7 +160,18 @@ impl Run {
             (true, true) => began - 1_000,
             (true, false) => began.saturating_sub(BACKUP_INTERVAL_MS + 5_000),
         };
-        self.check_writes(|time| (may_be_lost_since..=began + 1_000).contains(&time));
+        let lost_writes = self.check_writes(|time| {
+            !is_promised || (may_be_lost_since..=began + 1_000).contains(&time)
+        });
+        if !story::has_failed() {
+            let outcome = Outcome {
+                operations: format!("{operations:?}"),
+                pause_ms: pause,
+                lost_writes,
+                is_replaced,
+            };
+            println!("{}", outcome.line());
+        }
         if is_sudden && is_replaced {
             self.return_with_old_disks();
         }
@@ -198,11 +226,12 @@ impl Run {
         pauses.max().unwrap_or(0)
     }
 
-    fn check_writes(&mut self, may_be_lost: impl Fn(u64) -> bool) {
+    /// Returns how many acknowledged writes are lost.
+    fn check_writes(&mut self, may_be_lost: impl Fn(u64) -> bool) -> usize {
         let mut lost = self.written.lock().unwrap().clone();
         let listed = self.request(WRITER, "GET /v1/kv/w/?keys&consistent");
         if story::has_failed() {
-            return;
+            return 0;
         }
         let keys = listed.as_ref().map(Response::json).unwrap_or_default();
         for key in keys.as_array().into_iter().flatten() {
@@ -220,13 +249,14 @@ impl Run {
             .lock()
             .unwrap()
             .retain(|time| !lost.contains(time));
+        lost.len()
     }
 
     fn add(&mut self, zone: char, is_server: bool) -> usize {
-        let mut words = vec![
-            format!("--retry-join={}", cloud::JOIN),
-            r#"--hcl=cloud { enabled = true provider = "aws" }"#.to_owned(),
-        ];
+        let mut words = vec![format!("--retry-join={}", cloud::JOIN)];
+        if self.cloud == Cloud::Enabled {
+            words.push(r#"--hcl=cloud { enabled = true provider = "aws" }"#.to_owned());
+        }
         words.extend(is_server.then(|| format!(
             r#"--hcl=backup {{ url = "s3://backups?endpoint=http://{}" key = "MDEyMzQ1Njc4OWFiY2RlZg=="
             interval = "{BACKUP_INTERVAL_MS}ms" retain = 3 restore_at_bootstrap = true }}"#,
