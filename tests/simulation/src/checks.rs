@@ -85,6 +85,8 @@ counted! {
         ReasonFitsAFault,
         // A program that runs away.
         StateStaysWithinQuota,
+        QuotaKeepsRoomForOthers,
+        QuotaKeepsRoomForVitalWrites,
         RunawayProgramIsNamed,
         RateLimitHolds,
         // Procedures.

@@ -9,13 +9,17 @@ use serde_json::json;
 use super::{FAMILY, Season};
 use crate::checks::Check;
 use crate::operator::Run as _;
-use crate::process::Running;
+use crate::process::{Response, Running};
 use crate::security::EXPIRING;
 
 /// Each new leader takes the program for modest until it has written 256 KiB. The room that this
 /// quota keeps for modest callers is four times that.
 const QUOTA: u64 = 16 << 20;
 const VALUE_BYTES: usize = 128 << 10;
+/// The sizes of the values that fill the room which the large ones leave.
+const SMALL_VALUE_BYTES: [usize; 5] = [32 << 10, 8 << 10, 2 << 10, 512, 0];
+/// Each size fits about four times. This bound is for a quota that refuses nothing.
+const SMALL_VALUES_MAX: usize = 16;
 const CONNECTIONS: usize = 4;
 /// The writes per second that the operator finally allows.
 const RATE: u64 = 2;
@@ -31,6 +35,8 @@ impl Season {
     pub(super) fn run_away(&mut self) -> Option<()> {
         let set = format!("PUT {LIMITS}");
         self.request(FAMILY, &set, json!({ "Quota": QUOTA }).to_string())?;
+        let policies = json!({"Policies": [{"Name": "application"}]}).to_string();
+        let bystander = self.request(FAMILY, "PUT /v1/acl/token", policies)?.json();
         let (leader, servers) = (
             self.world.leader(FAMILY)?,
             self.world.server_numbers(FAMILY),
@@ -60,6 +66,7 @@ impl Season {
         })?;
         let is_named = why.contains(own["AccessorID"].as_str()?) && why.contains("app/flood/");
         Check::RunawayProgramIsNamed.that(is_named, || format!("{}", why.json()["Warnings"]));
+        self.check_reserves(at, bystander["SecretID"].as_str()?)?;
 
         let limit =
             |rate| json!({ "AccessorID": own["AccessorID"], "WriteRate": rate }).to_string();
@@ -76,6 +83,41 @@ impl Season {
         });
         drop(statuses);
         self.request(FAMILY, &set, limit(0)).map(drop)
+    }
+
+    /// Lets the program take its last bytes. Its release of a lock, which is vital, and another
+    /// token's key must still fit.
+    fn check_reserves(&mut self, at: usize, bystander: &str) -> Option<()> {
+        let session = self.put(at, bystander, "PUT /v1/session/create", 0)?;
+        Check::QuotaKeepsRoomForOthers.that(session.status == 200, || session.to_string());
+        let session = session.json()["ID"].as_str()?.to_owned();
+        let lock = "PUT /v1/kv/app/flood/lock";
+        self.put(at, bystander, &format!("{lock}?acquire={session}"), 0)?;
+        for bytes in SMALL_VALUE_BYTES {
+            for number in 0..SMALL_VALUES_MAX {
+                let request = format!("PUT /v1/kv/app/flood/small-{bytes}-{number}");
+                if self.put(at, EXPIRING, &request, bytes)?.status != 200 {
+                    break;
+                }
+            }
+        }
+        // Both values are larger than the room that the other programs free meanwhile.
+        let released = self.put(at, EXPIRING, &format!("{lock}?release={session}"), 1 << 10)?;
+        Check::QuotaKeepsRoomForVitalWrites
+            .that(released.json() == json!(true), || released.to_string());
+        let written = self.put(at, bystander, "PUT /v1/kv/app/flood/bystander", 8 << 10)?;
+        Check::QuotaKeepsRoomForOthers.that(written.status == 200, || written.to_string());
+        self.request(FAMILY, &format!("PUT /v1/session/destroy/{session}"), "")
+            .map(drop)
+    }
+
+    /// Sends a body of this size. The quota counts a token at each node, so the caller names the agent.
+    fn put(&mut self, at: usize, token: &str, request: &str, bytes: usize) -> Option<Response> {
+        let token = token.to_owned();
+        let request = request.to_owned();
+        self.act(at, move |agent| async move {
+            agent.send(&token, &request, vec![b'x'; bytes]).await
+        })
     }
 
     fn start_loop(&mut self, at: usize) -> Option<Arc<Counts>> {
