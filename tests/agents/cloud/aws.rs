@@ -203,3 +203,27 @@ async fn leader_without_a_cloud_warns_while_a_client_in_one_has_failed() {
     client.restart();
     warns(server, "cloud-lookup-failed", false).await;
 }
+
+#[tokio::test]
+#[ignore = "waits for two counts of the clients"]
+async fn leader_names_the_clients_that_lack_the_setting() {
+    let world = World::new();
+    let imds = Imds::start("i-1", "eu-west-1b").await.unwrap();
+    let server = world.agent_in(1, &["-server", "-bootstrap", IN_AWS], env(&imds));
+    let join = format!("-retry-join={}", server.addr());
+    let _in_the_cloud = world.agent_in(2, &[&join, IN_AWS], env(&imds));
+    let _elsewhere = world.agent(3, &[&join, r#"-hcl=advertise_reconnect_timeout = "1h""#]);
+    let _lacking = world.agent(4, &[&join]);
+    warns(&server, "clients-without-cloud", true).await;
+    let why = server.get_json("/v1/agent/why").await;
+    let mut warnings = why["Warnings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(ToString::to_string);
+    let warning = warnings
+        .find(|warning| warning.contains("clients-without-cloud"))
+        .unwrap();
+    let named = ["n1", "n2", "n3", "n4"].map(|name| warning.contains(name));
+    assert_eq!(named, [false, false, false, true], "{warning}");
+}

@@ -3,6 +3,7 @@
 //!
 //! All of it runs beside the agent, so a slow or wrong cloud delays nothing else.
 
+mod census;
 mod failed;
 mod notices;
 
@@ -122,13 +123,17 @@ pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
             }
         }
     }
-    let own_machine = async {
+    let with_cloud = async {
         if let Some(cloud) = &cloud {
-            tokio::join!(learn_place(&parts, cloud), notices::run(&parts, cloud));
+            tokio::join!(
+                learn_place(&parts, cloud),
+                notices::run(&parts, cloud),
+                census::run(&parts)
+            );
         }
     };
     tokio::join!(
-        Box::pin(own_machine),
+        Box::pin(with_cloud),
         Box::pin(failed::run(&parts, cloud.as_ref()))
     );
 }

@@ -1,0 +1,62 @@
+//! On a leader that knows its cloud, counts the clients whose machines it could not ask about.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::Parts;
+use crate::cloud::{META_CLOUD, META_RECONNECT, META_ZONE};
+use crate::host::every;
+use crate::state::State;
+use crate::types::{Member, MemberStatus, NodeName, short_list};
+use crate::why::{Warning, WarningCode};
+
+/// A client is reported at its second count, because a new one first has to learn its place.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// Runs until the agent stops. Returns at once on a client.
+pub(super) async fn run(parts: &Parts) {
+    let mut tick = every(INTERVAL);
+    let mut earlier = BTreeSet::new();
+    while let Some(raft) = &parts.raft {
+        tick.tick().await;
+        let mut lacking = BTreeSet::new();
+        if raft.status().is_leader() {
+            let state = raft.shared_state();
+            let roster = parts.gossip.roster();
+            let clients = roster.iter().filter(|member| lacks_cloud(member, &state));
+            lacking.extend(clients.map(|member| member.says.name.clone()));
+        }
+        let lasting: Vec<&NodeName> = lacking.intersection(&earlier).collect();
+        let warning = (!lasting.is_empty()).then(|| warning(&lasting));
+        parts
+            .why
+            .warnings
+            .set(WarningCode::ClientsWithoutCloud, warning);
+        earlier = lacking;
+    }
+}
+
+/// A client outside any cloud is fine if it has the setting and a zone, or a timeout of its own.
+fn lacks_cloud(member: &Member, state: &State) -> bool {
+    let node = member.says.node_id;
+    let lacks = |name: &str| state.node_meta(node, name).is_none();
+    member.status == MemberStatus::Alive
+        && member.says.server().is_none()
+        && state.name_of_node(node).is_some()
+        && [META_CLOUD, META_ZONE, META_RECONNECT]
+            .into_iter()
+            .all(lacks)
+}
+
+fn warning(clients: &[&NodeName]) -> Warning {
+    Warning::new(
+        format!(
+            "the catalog names no cloud for {} of the clients, which would stay listed after a \
+             termination: {}",
+            clients.len(),
+            short_list(clients)
+        ),
+        "Set `cloud.enabled` on these clients, or `advertise_reconnect_timeout` if they run in no \
+         cloud. If a client has the setting, run `quorate info -why` there.",
+    )
+}
