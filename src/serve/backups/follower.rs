@@ -73,7 +73,10 @@ async fn compare(backups: &Backups, opened: &mut Option<Name>) -> Option<Warning
              one of them. If that is {name}, its backups reach nobody else, so run `quorate operator \
              raft transfer-leader` until it is repaired."
         ),
-        BucketError::Store(_) => "Repair the store, or this server's rights there.".to_owned(),
+        BucketError::Store(_) => {
+            let general = "The cause is unknown. Check the store, and this server's rights there.";
+            error.remedy().unwrap_or(general).to_owned()
+        }
     };
     let line = format!("this server cannot open the last backup of the leader {name}: {error}");
     Some(Warning::new(line, advice))

@@ -92,7 +92,7 @@ pub(crate) struct Backups {
     /// Set once the first store has refused a second create.
     pub(crate) has_conditional_writes: AtomicBool,
     /// The errors by destination. That of the list of servers has none.
-    pub(crate) errors: Mutex<BTreeMap<Option<usize>, String>>,
+    pub(crate) errors: Mutex<BTreeMap<Option<usize>, Warning>>,
 }
 
 impl Backups {
@@ -125,19 +125,30 @@ impl Backups {
     fn note(&self, destination: Option<usize>, error: Option<&BucketError>) {
         let mut errors = lock(&self.errors);
         match error {
-            Some(error) => errors.insert(destination, error.to_string()),
+            Some(error) => errors.insert(destination, failure(error)),
             None => errors.remove(&destination),
         };
         // The list of servers is stored at the first destination.
         let at = destination.unwrap_or(0);
         let of_list = errors.get(&None).filter(|_| at == 0);
+        let shown = errors.get(&Some(at)).or(of_list);
         self.status
-            .set_error(at, errors.get(&Some(at)).or(of_list).cloned());
-        let advice = "Check that the bucket or folder exists and has room, and that the servers may \
-                      list, read, write and delete there. If only this server cannot, run `quorate \
-                      operator raft transfer-leader`. The leader keeps trying.";
-        let warning = errors.values().next_back();
-        let warning = warning.map(|it| Warning::new(it, advice));
+            .set_error(at, shown.map(|warning| warning.line.clone()));
+        let warning = errors.values().next_back().cloned();
         self.warnings.set(WarningCode::BackupFailed, warning);
     }
+}
+
+fn failure(error: &BucketError) -> Warning {
+    let remedy = error.remedy().unwrap_or(
+        "The cause is unknown. Check that the bucket or folder exists and has room, and that the \
+         servers may list, read, write and delete there.",
+    );
+    Warning::new(
+        error.to_string(),
+        format!(
+            "{remedy} If only this server is affected, run `quorate operator raft transfer-leader`. \
+             The leader keeps trying."
+        ),
+    )
 }

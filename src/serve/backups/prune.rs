@@ -72,12 +72,21 @@ impl Pruner {
     }
 
     /// Raises the warning, or clears it unless it is about another destination.
-    pub(super) fn warn(&mut self, warnings: &Warnings, error: Option<BucketError>) {
-        let advice = "New backups are not affected. Let the servers delete there, or set backup.retain \
-                      to 0 and let the bucket expire old backups.";
+    pub(super) fn warn(&mut self, warnings: &Warnings, error: Option<&BucketError>) {
         if std::mem::replace(&mut self.has_warned, error.is_some()) || self.has_warned {
-            let warning = error.map(|error| Warning::new(error.to_string(), advice));
+            let warning = error.map(not_pruned);
             warnings.set(WarningCode::BackupsNotPruned, warning);
         }
     }
+}
+
+fn not_pruned(error: &BucketError) -> Warning {
+    let remedy = error.remedy().unwrap_or("Let the servers delete there.");
+    Warning::new(
+        error.to_string(),
+        format!(
+            "New backups are not affected. {remedy} Or set backup.retain to 0, and let the bucket \
+             expire old backups."
+        ),
+    )
 }

@@ -127,13 +127,13 @@ impl Sweeper<'_> {
         self.inquiry
             .end_round(now, answers.as_ref().err().map(asked_pause));
         match answers.as_deref() {
-            Ok([own, answers @ ..]) => self.judge(cloud, own, nodes.into_iter().zip(answers)),
+            Ok([own, answers @ ..]) => self.judge(own, nodes.into_iter().zip(answers)),
             Ok([]) => Vec::new(),
             Err(error) => {
                 let what = "the cloud cannot be asked about failed members";
                 warnings.set(
                     WarningCode::CloudLookupFailed,
-                    Some(trouble(what, error, cloud, EFFECT)),
+                    Some(trouble(what, error, EFFECT)),
                 );
                 self.doubted = None;
                 Vec::new()
@@ -144,7 +144,6 @@ impl Sweeper<'_> {
     /// Takes the answers of a round, and returns the members whose machines are gone.
     fn judge<'a>(
         &mut self,
-        cloud: &OwnCloud,
         own: &MachineAnswer,
         answers: impl Iterator<Item = (NodeId, &'a MachineAnswer)>,
     ) -> Vec<NodeId> {
@@ -175,7 +174,7 @@ impl Sweeper<'_> {
                 .unwrap_or_default();
             let what = format!("it is unknown whether the machine of {name} still exists");
             match answer.as_ref().and(own.as_ref()) {
-                Err(error) => trouble(&what, error, cloud, EFFECT),
+                Err(error) => trouble(&what, error, EFFECT),
                 Ok(_) => Warning::new(
                     format!("{what}: the cloud also denies this server's own machine"),
                     format!(

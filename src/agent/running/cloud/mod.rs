@@ -154,12 +154,7 @@ async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
         }
         let warning = read.as_ref().err().map(|error| {
             let effect = "The agent keeps trying. Until then its zone or its instance is unknown.";
-            trouble(
-                "the place of this machine cannot be read",
-                error,
-                cloud,
-                effect,
-            )
+            trouble("the place of this machine cannot be read", error, effect)
         });
         parts
             .why
@@ -184,24 +179,11 @@ const fn asked_pause(error: &ResolveError) -> Duration {
     }
 }
 
-/// A warning with the cloud's own error, and with the permissions if one may be missing.
-fn trouble(what: &str, error: &ResolveError, cloud: &OwnCloud, effect: &str) -> Warning {
-    // Only the errors of a metadata service name the cloud, and that service needs no permission.
-    let is_of_metadata = error.context().iter().any(|(name, _)| *name == "cloud");
-    let advice = match error.kind() {
-        _ if is_of_metadata && cloud.name() == "aws" => format!(
-            "Let the agent reach the metadata service. A container needs `aws ec2 \
-             modify-instance-metadata-options --instance-id ID --http-put-response-hop-limit 2`. \
-             {effect}"
-        ),
-        _ if is_of_metadata => format!("Let the agent reach the metadata service. {effect}"),
-        Kind::Denied | Kind::Credentials => {
-            format!(
-                "Check this machine's credentials. They need {}. {effect}",
-                cloud.machines().permissions()
-            )
-        }
-        _ => effect.to_owned(),
-    };
+/// A warning with the cloud's own error, and with its remedy if the provider knows one.
+fn trouble(what: &str, error: &ResolveError, effect: &str) -> Warning {
+    let is_refusal = matches!(error.kind(), Kind::Denied | Kind::Credentials);
+    let general = is_refusal.then_some("Check this machine's credentials and their permissions.");
+    let remedy = error.remedy().or(general);
+    let advice = remedy.map_or_else(|| effect.to_owned(), |remedy| format!("{remedy} {effect}"));
     Warning::new(format!("{what}: {}", chain(error)), advice)
 }

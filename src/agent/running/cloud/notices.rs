@@ -91,7 +91,7 @@ impl Notices<'_> {
         let warning = read.err().map(|error| {
             let effect = "The agent keeps trying. Until then it learns of no new notice, and a notice \
                           that it knows stays in force.";
-            trouble("the notices for this machine cannot be read", &error, self.cloud, effect)
+            trouble("the notices for this machine cannot be read", &error, effect)
         });
         self.parts
             .why
