@@ -225,6 +225,17 @@ impl View {
         length(1 + peers + unknown)
     }
 
+    /// Adds the addresses of the failed servers in `listed` to `unreached`, unless those servers count
+    /// anyway. A server that a join source still lists may be running behind a partition, whereas a
+    /// replaced machine leaves the list.
+    pub(crate) fn count_listed(&mut self, listed: BTreeMap<NodeId, Address>) {
+        for (node, address) in listed {
+            if self.peers.get(&node).is_some_and(|peer| !self.counts(peer)) {
+                self.unreached.insert(address);
+            }
+        }
+    }
+
     /// How many servers could agree to a bootstrap now: this server, and those that report being in
     /// no cluster or bootstrap attempt ([`Standing::Blank`]).
     pub(super) fn consent(&self) -> u64 {

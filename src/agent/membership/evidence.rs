@@ -2,11 +2,12 @@
 //! `start_join` entries. Each address may be a server. A majority of these potential servers must
 //! agree before a cluster is bootstrapped.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use crate::bootstrap::machines::{Addresses, Census, Claims};
-use crate::types::{Address, Member};
+use crate::gossip::members::alive;
+use crate::types::{Address, Member, MemberStatus, NodeId};
 
 /// Records which addresses the join sources resolved to, and which of those addresses responded.
 /// Each address may be a server, so the bootstrap protocol checks this record before creating a
@@ -58,6 +59,19 @@ impl Evidence {
             .collect()
     }
 
+    /// The failed members whose addresses are still listed, and have not passed to a live member.
+    pub(crate) fn failed_but_listed(&self, members: &[Member]) -> BTreeMap<NodeId, Address> {
+        let is_taken =
+            |addr: SocketAddr| alive(members).any(|other| other.says.gossip_addr == addr);
+        members
+            .iter()
+            .filter(|member| member.status == MemberStatus::Failed)
+            .map(|member| &member.says)
+            .filter(|says| self.listed.contains(&says.gossip_addr) && !is_taken(says.gossip_addr))
+            .map(|says| (says.node_id, Address::from(says.gossip_addr)))
+            .collect()
+    }
+
     /// A client counts only if it is listed itself. Otherwise the client on a Kubernetes node would
     /// answer for a server in one of the node's pods.
     fn known(&self, members: &[Member]) -> Addresses {
@@ -74,6 +88,22 @@ impl Evidence {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::fake::server;
+
+    #[test]
+    fn failed_server_is_listed_until_its_address_is_dropped_or_taken() {
+        let mut members = [
+            server(1, "old", MemberStatus::Failed),
+            server(2, "new", MemberStatus::Alive),
+        ];
+        let address = members[0].says.gossip_addr;
+        let mut evidence = Evidence::default();
+        assert!(evidence.failed_but_listed(&members).is_empty());
+        evidence.listed.insert(address);
+        assert_eq!(evidence.failed_but_listed(&members).len(), 1);
+        std::sync::Arc::make_mut(&mut members[1].says).gossip_addr = address;
+        assert!(evidence.failed_but_listed(&members).is_empty());
+    }
 
     #[test]
     fn address_is_unreached_until_contacted() {

@@ -64,6 +64,27 @@ fn failed_blank_servers_leave_electorate() {
 }
 
 #[test]
+fn smaller_side_of_a_partition_waits_for_failed_servers_that_are_still_listed() {
+    let side = |failed: &[u128]| {
+        let mut view = view(1, &[2, 3, 4, 5, 6, 7]);
+        for &number in failed {
+            view.peer_mut(number).status = MemberStatus::Failed;
+        }
+        // This server counts anyway, and must not count twice.
+        view.peer_mut(7).last_said = None;
+        let listed = failed.iter().map(|&number| {
+            let address = format!("10.0.0.{number}:8301");
+            (NodeId::new(number), address.parse().unwrap())
+        });
+        view.count_listed(listed.collect());
+        assert_eq!(view.electorate(), 7);
+        view
+    };
+    assert_eq!(code(&side(&[4, 5, 6, 7])), "waiting-unknown-peers");
+    assert_eq!(decide(&side(&[5, 6, 7])), propose(&[1, 2, 3], &[2, 3, 4]));
+}
+
+#[test]
 fn strict_safety_waits_for_failed_blank_server() {
     let mut view = view(1, &[2, 3, 4]);
     view.peer_mut(4).status = MemberStatus::Failed;

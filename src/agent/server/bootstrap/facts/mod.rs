@@ -93,7 +93,7 @@ impl BootstrapDriver {
         let fates = fates
             .iter()
             .filter(|(raft_id, (_, at))| is_fresh(raft_id, at));
-        View {
+        let mut view = View {
             own: Own {
                 server: self.settings.server.clone(),
                 expectation: self.settings.expectation,
@@ -109,7 +109,9 @@ impl BootstrapDriver {
                 .collect(),
             is_overdue: bound.is_some() && bound_for >= OVERDUE,
             ledger,
-        }
+        };
+        view.count_listed(evidence.failed_but_listed(&members));
+        view
     }
 
     /// Whether the local raft node is empty, has started, or has committed an entry.
