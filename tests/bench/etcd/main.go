@@ -1,7 +1,7 @@
 // Command etcd measures three servers each of Quorate, etcd and Consul with one load generator.
 //
 // It is written in Go so that etcd is called through its own client. The programs take turns, and the
-// table shows the median of the runs.
+// table shows the median of the runs. Two light callers work beside the measured ones.
 package main
 
 import (
@@ -24,7 +24,7 @@ const (
 	watchers = 1_000
 	window   = 2 * time.Second
 	// Positions in cluster.hosts.
-	leader, follower = 0, 1
+	leader, follower, company = 0, 1, 2
 )
 
 var value = strings.Repeat("x", 100)
@@ -65,9 +65,11 @@ func main() {
 		for p, program := range programs {
 			log.Printf("run %d of %d: %v", run+1, *runs, program)
 			c := start(program)
+			stopCompany := c.startCompany()
 			for r, row := range rows {
 				figures[[2]int{r, p}] = append(figures[[2]int{r, p}], row.measure(c))
 			}
+			stopCompany()
 			c.stop()
 		}
 	}
@@ -88,6 +90,27 @@ func key(n int) string { return fmt.Sprintf("load/%08d", n) }
 func write(c client) error { return c.put(key(rand.N(keys)), fmt.Sprintf("%0100d", rand.Int())) }
 
 func read(c client) error { return c.get(key(rand.N(keys))) }
+
+// startCompany starts a writer and a reader with 100 requests a second each, at a server of their own.
+func (c *cluster) startCompany() (stop func()) {
+	var isOver atomic.Bool
+	var group sync.WaitGroup
+	// The watchers must not see these writes.
+	writeOwnKey := func(light client) error { return light.put("company", value) }
+	for _, call := range []func(client) error{writeOwnKey, read} {
+		light := must(c.program.connect(c.hosts[company]))
+		group.Go(func() {
+			defer light.close()
+			for tick := time.Tick(10 * time.Millisecond); !isOver.Load(); <-tick {
+				check(call(light))
+			}
+		})
+	}
+	return func() {
+		isOver.Store(true)
+		group.Wait()
+	}
+}
 
 // rate returns the calls per second, on the number of connections that suits the program best.
 func (c *cluster) rate(server, callers int, call func(client) error) (best float64) {

@@ -1,8 +1,8 @@
 //! Three servers under load: keys, services, DNS, blocking queries, and the memory that they take.
 //!
 //! `cargo bench --bench load` prints the median of three runs. `--beside` and `--with` add a
-//! comparison program, as in the `life` benchmark. `--only` with `keys`, `services` or `greedy`
-//! selects a part of the benchmark.
+//! comparison program, as in the `life` benchmark. `--only` with `keys`, `services` or `company`
+//! selects a part of the benchmark. Every rate is measured beside two light callers.
 //!
 //! The programs run one after the other. With `--alternate`, both clusters run at once and take turns
 //! in short steps, because a shared machine's speed varies more within a minute than two builds
@@ -21,7 +21,7 @@ mod acl;
 #[path = "../client.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
 mod client;
-mod fairness;
+mod company;
 #[path = "../rows.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
 mod rows;
@@ -40,6 +40,7 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use client::{Client, Dns, Http, Load, TOKENS, drive, millis_since};
+use company::{Latencies, beside};
 use futures_util::future::join_all;
 use rows::{Figures, Program, Wish, quantile, until};
 use serde_json::{Value, json};
@@ -52,6 +53,8 @@ const WINDOW: Duration = Duration::from_millis(300);
 /// Positions in [`Cluster::servers`].
 const LEADER: usize = 0;
 const FOLLOWER: usize = 1;
+/// Without ACLs a caller is a node, so the light callers have a server to themselves.
+const COMPANY: usize = 2;
 const CONNECTIONS: usize = 64;
 const FEW_KEYS: u32 = 40_000;
 const MANY_KEYS: u32 = 400_000;
@@ -97,16 +100,8 @@ async fn measure(wish: &Wish, program: &Program) -> Figures {
         figures.extend(cluster.services().await);
         figures.extend(cluster.turn(cluster.blocking_queries()).await);
     }
-    if wish.takes("greedy") {
-        let cluster = Cluster::start(program).await;
-        figures.extend(
-            cluster
-                .turn(fairness::measure(
-                    &cluster.servers[LEADER],
-                    &cluster.servers[FOLLOWER],
-                ))
-                .await,
-        );
+    if wish.takes("company") {
+        figures.extend(Cluster::start(program).await.cost_of_company().await);
     }
     figures
 }
@@ -149,6 +144,51 @@ impl Cluster {
         result
     }
 
+    async fn turn_in_company<T>(&self, step: impl Future<Output = T>) -> T {
+        self.turn(beside(
+            self.servers[COMPANY].addr(),
+            &mut Latencies::default(),
+            step,
+        ))
+        .await
+    }
+
+    /// Compares a busy caller's rate alone and in company, and measures what the light callers see.
+    async fn cost_of_company(&self) -> Figures {
+        let mut figures = Figures::new();
+        for method in ["PUT", "GET"] {
+            let next =
+                |_, time| (time < WINDOW * 2).then(|| Http::request(method, "/v1/kv/bench", ""));
+            let busy = || drive::<Http>(self.servers[LEADER].addr(), CONNECTIONS, next);
+            let mut alone = Load::default();
+            let mut in_company = Load::default();
+            let mut light = Latencies::default();
+            for _ in 0..TURNS {
+                alone.add(self.turn(busy()).await);
+                in_company.add(
+                    self.turn(beside(self.servers[COMPANY].addr(), &mut light, busy()))
+                        .await,
+                );
+            }
+            let light = if method == "PUT" {
+                light.writes
+            } else {
+                light.reads
+            };
+            figures.extend([
+                (
+                    format!("{method}/s in company, % of the rate alone"),
+                    in_company.per_second() / alone.per_second() * 100.0,
+                ),
+                (
+                    format!("{method} of a light caller meanwhile, p99, ms"),
+                    quantile(&light, 0.99),
+                ),
+            ]);
+        }
+        figures
+    }
+
     /// Sends requests for [`TURNS`] windows. `request` gets the number of the request.
     async fn rate<C: Client>(
         &self,
@@ -164,7 +204,10 @@ impl Cluster {
         for _ in 0..TURNS {
             let next =
                 |_, time| (time < WINDOW).then(|| request(numbers.borrow_mut().next().unwrap()));
-            load.add(self.turn(drive::<C>(addr, connections, next)).await);
+            load.add(
+                self.turn_in_company(drive::<C>(addr, connections, next))
+                    .await,
+            );
         }
         load
     }
@@ -227,7 +270,7 @@ impl Cluster {
         for turn in 0..TURNS {
             let next = |n, _| (n < share).then(|| register(turn * share + n));
             let step = drive::<Http>(self.servers[LEADER].addr(), CONNECTIONS, next);
-            registered.add(self.turn(step).await);
+            registered.add(self.turn_in_company(step).await);
         }
         let memory = self.resident_mib();
         let health = |n| {
