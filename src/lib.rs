@@ -29,6 +29,7 @@ pub mod host;
 pub mod http;
 #[doc(hidden)]
 pub mod join;
+mod limits;
 mod login;
 #[doc(hidden)]
 pub mod peers;

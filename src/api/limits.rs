@@ -1,14 +1,14 @@
-//! What an operator asks about the quota and the callers. These types are sent between agents, and
-//! a [`Report`] is also the body of `/v1/operator/limits`.
+//! What an operator asks about the quota and the callers. A [`Report`] is sent between agents.
 
-use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
 use crate::acl::{Authorizer, Level, Resource};
+use crate::limits::callers::{Activity, Addition};
 use crate::state::limits::{EACH, Subject};
-use crate::state::quota::{Part, Share};
+use crate::state::parts::Part;
 
 /// Replaces a name that the reader has no right to see.
 const HIDDEN: &str = "<hidden>";
@@ -35,9 +35,9 @@ pub(crate) struct Report {
     pub(crate) bytes: usize,
     pub(crate) parts: Vec<Share>,
     pub(crate) prefixes: Vec<Prefix>,
-    /// The heaviest callers of the last five to ten minutes.
-    pub(crate) callers: Vec<Caller>,
-    /// The tokens whose data takes the most room, as far as the servers know.
+    /// The busiest callers of the last five to ten minutes.
+    pub(crate) callers: Vec<Activity>,
+    /// The callers that have added the most in that time.
     pub(crate) additions: Vec<Addition>,
     pub(crate) rates: Vec<Rate>,
     /// The servers whose callers are missing, because they did not answer.
@@ -66,31 +66,24 @@ impl Prefix {
     }
 }
 
-/// What one token has asked through the agent of one node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The bytes that one part of the state takes, and the most that it may take beside the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Caller {
-    /// Empty without ACLs, for an unknown token, and for the servers' own.
-    #[serde(rename = "AccessorID")]
-    pub(crate) accessor: String,
-    pub(crate) node: String,
-    pub(crate) requests: usize,
-    pub(crate) refused: usize,
-    pub(crate) bytes_written: usize,
-    pub(crate) bytes_read: usize,
+pub(crate) struct Share {
+    pub(crate) part: Part,
+    pub(crate) bytes: usize,
+    pub(crate) limit: usize,
 }
 
-/// What one token has added to a part of the state.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The body of `GET /v1/operator/limits`.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Addition {
-    #[serde(rename = "AccessorID")]
-    pub(crate) accessor: String,
-    /// The node through which it has lately added the most.
-    pub(crate) node: String,
-    pub(crate) part: Part,
-    /// At least this much of it is still there.
-    pub(crate) bytes: usize,
+pub(crate) struct AgentReport {
+    #[serde(flatten)]
+    pub(crate) servers: Report,
+    /// What the agent that was asked has lately refused itself, by rule.
+    #[serde(default)]
+    pub(crate) refused_by_agent: BTreeMap<String, usize>,
 }
 
 /// The limit of a token or a node, in requests per second at each server.
@@ -103,21 +96,6 @@ pub(crate) struct Rate {
     pub(crate) reads: Option<NonZeroU32>,
     #[serde(rename = "WriteRate")]
     pub(crate) writes: Option<NonZeroU32>,
-}
-
-impl Caller {
-    pub(crate) const fn add(&mut self, more: &Self) {
-        self.requests += more.requests;
-        self.refused += more.refused;
-        self.bytes_written += more.bytes_written;
-        self.bytes_read += more.bytes_read;
-    }
-
-    /// Sorts the heaviest caller first. A request costs a server about as much as sending 4 KiB, and
-    /// a byte that is written goes to every server and its disk.
-    pub(crate) const fn rank(&self) -> Reverse<usize> {
-        Reverse(self.requests * 4_096 + self.bytes_written * 8 + self.bytes_read)
-    }
 }
 
 impl Report {

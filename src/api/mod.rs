@@ -18,7 +18,9 @@ pub(crate) mod filter;
 pub(crate) mod limits;
 pub(crate) mod node;
 pub(crate) mod query;
+mod queue;
 mod reader;
+mod refusals;
 mod selected;
 mod selection;
 mod sharing;
@@ -34,9 +36,11 @@ pub(crate) use crate::types::ErrorKind;
 pub(crate) use access::{
     AccessControl, Edit, Replication, ReplicationStatus, Resolution, enforce, rehearse,
 };
-pub(crate) use budget::{Reservation, allocate, overloaded};
+pub(crate) use budget::allocate;
 pub(crate) use node::{Consistency, NodeError};
+pub(crate) use queue::{FairQueue, Turn};
 pub(crate) use reader::{Options, ReadResult, Reader};
+pub(crate) use refusals::{Refusals, overloaded};
 pub(crate) use selected::Selected;
 #[cfg(test)]
 pub(crate) use selection::Data;

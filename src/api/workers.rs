@@ -1,75 +1,49 @@
-//! Bounds the CPU time and the memory that large results and writes take.
+//! An agent's capacity for large work: threads, memory and writes in progress.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep};
 
-use super::budget::{Budget, CallerId, Reservation, overloaded};
-use super::{ApiCaller, NodeError};
-use crate::acl::Secret;
-use crate::host::{Host, Real};
-use crate::state::{Command, memory_of};
+use super::budget::Reservation;
+use super::{ApiCaller, ErrorKind, FairQueue, NodeError, Refusals, Turn, overloaded, refusals};
+use crate::host::{Host, Real, lock, run_blocking};
+use crate::limits::budget::{Budget, Form};
+use crate::limits::queue::FirstRequest;
+use crate::limits::{CallerId, Rule, WAIT_MAX, WRITES_CAPACITY};
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
-/// Work on more bytes than this has its own threads and memory, so that it does not keep out
+/// Work on more bytes than this has its own threads, so that it does not keep out
 /// ordinary lists.
 const MEDIUM_BYTES_MAX: usize = 16 << 20;
 /// What visiting one row of the state counts as.
 pub(crate) const ROW_BYTES: usize = 256;
-/// How long work may wait for a thread. Less than `rpc_hold_timeout`, so that a client agent gets
-/// the refusal before it gives up and repeats the request.
-const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
-/// The responses of one queue may take an eighth of the agent's memory, but within these bounds.
-const RESPONSES_MIN: usize = 32 << 20;
-const RESPONSES_MAX: usize = 512 << 20;
-/// A write of up to this many bytes takes about as much memory as its connection, and does not count.
-const SMALL_WRITE_MAX: usize = 16 << 10;
-/// Callers are hashed to this many lines in front of a queue, so nothing grows with their number.
-const LINES: usize = 256;
+/// The budget for large values is the agent's memory divided by this.
+const MEMORY_PER_BUDGET: usize = 4;
+/// How often a request that waits for memory tries again.
+const MEMORY_POLL: Duration = Duration::from_millis(50);
 
-/// Runs large work on a few blocking threads, and accounts for large buffers. Clones share both.
+/// A handle to an agent's capacity, for one caller. Clones share the capacity.
 #[derive(Debug, Clone)]
 pub(crate) struct Workers {
-    /// For medium and for large work.
-    queues: Arc<[Queue; 2]>,
-    /// Large writes that wait for raft or for a server.
-    writes: Arc<Budget>,
-    /// Whose work this handle runs.
+    shared: Arc<Shared>,
     caller: CallerId,
-    memory: usize,
+    /// Whether the request succeeds without this work, which then does not wait for memory.
+    is_optional: bool,
 }
 
-/// The threads and the memory for work of a similar size.
 #[derive(Debug)]
-struct Queue {
-    threads: Arc<Semaphore>,
-    /// Only the first of each line waits for a thread, so callers take turns.
-    lines: Vec<Mutex<()>>,
-    /// Encoded results that are being sent or received.
-    responses: Arc<Budget>,
-    /// Results that a server has computed, and that reads encode or wait on.
-    results: Arc<Budget>,
-}
-
-impl Queue {
-    fn new(threads: usize, responses: usize, results: usize) -> Self {
-        Self {
-            threads: Arc::new(Semaphore::new(threads)),
-            lines: std::iter::repeat_with(Mutex::default).take(LINES).collect(),
-            responses: Budget::new("responses that are being sent", responses),
-            results: Budget::new("results of reads", results),
-        }
-    }
-
-    async fn thread(&self, caller: CallerId) -> Option<OwnedSemaphorePermit> {
-        let line = usize::try_from(caller >> 32).unwrap_or_default() % LINES;
-        let _first = self.lines.get(line)?.lock().await;
-        Arc::clone(&self.threads).acquire_owned().await.ok()
-    }
+struct Shared {
+    medium_threads: FairQueue,
+    large_threads: FairQueue,
+    writes: FairQueue,
+    /// Writes to other datacenters, which hang when those are cut off.
+    remote_writes: FairQueue,
+    budget: Arc<Mutex<Budget>>,
+    refusals: Refusals,
+    memory: usize,
 }
 
 impl Default for Workers {
@@ -91,34 +65,54 @@ impl Workers {
         Self::new(2, memory)
     }
 
-    /// Half of the cores take medium work, and a quarter large work. Medium results get the most
-    /// memory, because every distinct blocking read holds one.
     fn new(cores: usize, memory: usize) -> Self {
-        let responses = (memory / 8).clamp(RESPONSES_MIN, RESPONSES_MAX);
-        let medium = Queue::new(cores.div_ceil(2), responses, memory / 4);
-        let large = Queue::new(cores.div_ceil(4), responses, memory / 8);
-        Self {
-            queues: Arc::new([medium, large]),
-            writes: Budget::new("writes in progress", (memory / 8).max(RESPONSES_MIN)),
-            caller: 0,
+        let shared = Shared {
+            medium_threads: FairQueue::new(cores.div_ceil(2), FirstRequest::Waits),
+            large_threads: FairQueue::new(cores.div_ceil(4), FirstRequest::Waits),
+            writes: FairQueue::new(WRITES_CAPACITY, FirstRequest::Starts),
+            remote_writes: FairQueue::new(WRITES_CAPACITY, FirstRequest::Starts),
+            budget: Arc::new(Budget::new(memory / MEMORY_PER_BUDGET).into()),
+            refusals: Refusals::default(),
             memory,
+        };
+        Self {
+            shared: shared.into(),
+            caller: CallerId::default(),
+            is_optional: false,
         }
     }
 
-    /// The same workers for one caller, who gets only a share of their time and memory.
+    /// The same workers for one caller.
     pub(crate) fn for_caller(&self, caller: &ApiCaller) -> Self {
         Self {
-            caller: id_of(caller),
+            caller: CallerId::of(caller),
             ..self.clone()
         }
     }
 
-    fn queue(&self, bytes: usize) -> &Queue {
-        let [medium, large] = &*self.queues;
-        if bytes <= MEDIUM_BYTES_MAX {
-            medium
+    /// The same workers for a step that can be left out, such as compression.
+    pub(crate) fn optional(&self) -> Self {
+        Self {
+            is_optional: true,
+            ..self.clone()
+        }
+    }
+
+    /// The bytes that this agent may use.
+    pub(crate) fn memory(&self) -> usize {
+        self.shared.memory
+    }
+
+    pub(crate) fn refusals(&self) -> &Refusals {
+        &self.shared.refusals
+    }
+
+    /// The queue for this caller's writes.
+    pub(crate) fn write_queue(&self, caller: &ApiCaller) -> &FairQueue {
+        if caller.datacenter.is_some() {
+            &self.shared.remote_writes
         } else {
-            large
+            &self.shared.writes
         }
     }
 
@@ -137,16 +131,63 @@ impl Workers {
         if bytes <= INLINE_BYTES_MAX {
             return work();
         }
-        // Boxed, so that small requests do not pay for the size of this future.
-        let turn = Box::pin(tokio::time::timeout(
-            QUEUE_TIME_MAX,
-            self.queue(bytes).thread(self.caller),
-        ));
-        let Ok(Some(permit)) = turn.await else {
-            return Err(overloaded("too many large reads are waiting"));
+        run_on(self.thread(bytes).await?, work).await
+    }
+
+    /// Like [`Self::run`], for work that reserves memory. It is repeated while there is none.
+    pub(crate) async fn run_reserving<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        work: impl FnOnce() -> Result<T, NodeError> + Clone + Send + 'static,
+    ) -> Result<T, NodeError> {
+        let began = Instant::now();
+        loop {
+            let thread = self.thread(bytes).await?;
+            let attempt = work.clone();
+            match run_on(thread, attempt).await {
+                Err(error) if error.kind() == ErrorKind::Overloaded => {
+                    self.pause(began, error).await?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn thread(&self, bytes: usize) -> Result<Turn, NodeError> {
+        let threads = if bytes <= MEDIUM_BYTES_MAX {
+            &self.shared.medium_threads
+        } else {
+            &self.shared.large_threads
         };
-        let working = crate::host::run_blocking(move || (work(), permit).0);
-        working.await.unwrap_or_else(|| Err(overloaded("stopping")))
+        let turn = threads.enter(self.caller, 1, WAIT_MAX).await;
+        turn.ok_or_else(|| {
+            self.refusals()
+                .refuse(Rule::Queue, "too many large reads are waiting")
+        })
+    }
+
+    /// Waits before the next attempt to get memory, or gives up with the `error` of the last one.
+    async fn pause(&self, began: Instant, error: NodeError) -> Result<(), NodeError> {
+        if self.is_optional {
+            return Err(error);
+        }
+        if began.elapsed() >= WAIT_MAX {
+            self.refusals().note(Rule::Memory);
+            return Err(error);
+        }
+        Box::pin(sleep(MEMORY_POLL)).await;
+        Ok(())
+    }
+
+    /// Like [`Self::reserve`], but waits for room.
+    pub(crate) async fn wait_for_memory(&self, bytes: usize) -> Result<Reservation, NodeError> {
+        let began = Instant::now();
+        loop {
+            match self.reserve(bytes) {
+                Ok(reservation) => return Ok(reservation),
+                Err(error) => self.pause(began, error).await?,
+            }
+        }
     }
 
     /// Counts a response of this size until the reservation is dropped.
@@ -154,9 +195,7 @@ impl Workers {
     /// # Errors
     /// [`overloaded`], if too much is held already.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, NodeError> {
-        self.queue(bytes)
-            .responses
-            .reserve(self.caller, bytes, None)
+        self.reserve_as(Form::Response, bytes, None)
     }
 
     /// Like [`Self::reserve`] for a computed result, which may take the place of an older one.
@@ -165,30 +204,24 @@ impl Workers {
         bytes: usize,
         replaced: Option<&Reservation>,
     ) -> Result<Reservation, NodeError> {
-        self.queue(bytes)
-            .results
-            .reserve(self.caller, bytes, replaced)
+        self.reserve_as(Form::Result, bytes, replaced)
     }
 
-    /// Counts a large write until the reservation is dropped. An operator's restore does not count.
-    ///
-    /// # Errors
-    /// [`overloaded`], if too much is held already.
-    pub(crate) fn reserve_write(
+    fn reserve_as(
         &self,
-        caller: &ApiCaller,
-        command: &Command,
-    ) -> Result<Option<Reservation>, NodeError> {
-        let bytes = memory_of(command);
-        if bytes <= SMALL_WRITE_MAX || matches!(command, Command::Restore { .. }) {
-            return Ok(None);
-        }
-        self.writes.reserve(id_of(caller), bytes, None).map(Some)
-    }
-
-    /// The bytes that this agent may use.
-    pub(crate) const fn memory(&self) -> usize {
-        self.memory
+        form: Form,
+        bytes: usize,
+        replaced: Option<&Reservation>,
+    ) -> Result<Reservation, NodeError> {
+        let budget = Arc::clone(&self.shared.budget);
+        let held = lock(&budget).reserve(self.caller, form, bytes, replaced.map(|old| old.held));
+        let held = held.ok_or_else(|| {
+            refusals::error(
+                Rule::Memory,
+                "other large reads hold the memory that this one needs",
+            )
+        })?;
+        Ok(Reservation { budget, held })
     }
 
     /// Runs `encode` on about this many `bytes`. A large result counts as held until its last clone
@@ -204,9 +237,19 @@ impl Workers {
         if bytes <= INLINE_BYTES_MAX {
             return encode().map(Bytes::from);
         }
-        let workers = self.clone();
+        // `bytes` is an estimate. Only work that has a thread reserves it, so few values are undercounted.
+        let began = Instant::now();
+        let (thread, mut reservation) = loop {
+            let thread = self.thread(bytes).await?;
+            match self.reserve(bytes) {
+                Ok(reservation) => break (thread, reservation),
+                Err(error) => {
+                    drop(thread);
+                    self.pause(began, error).await?;
+                }
+            }
+        };
         let work = move || {
-            let mut reservation = workers.reserve(bytes)?;
             let mut buffer = encode()?;
             buffer.shrink_to_fit();
             reservation.resize(buffer.len());
@@ -215,13 +258,20 @@ impl Workers {
                 _reservation: reservation,
             }))
         };
-        self.run(bytes, work).await
+        run_on(thread, work).await
     }
 }
 
-fn id_of(caller: &ApiCaller) -> CallerId {
-    let token = caller.token.as_ref().map(Secret::expose);
-    BuildHasherDefault::<DefaultHasher>::new().hash_one((token, &caller.origin))
+/// Runs `work` on a blocking thread. The turn lasts until it ends, even if the caller hangs up.
+async fn run_on<T: Send + 'static>(
+    turn: Turn,
+    work: impl FnOnce() -> Result<T, NodeError> + Send + 'static,
+) -> Result<T, NodeError> {
+    let working = run_blocking(move || {
+        let _turn = turn;
+        work()
+    });
+    working.await.unwrap_or_else(|| Err(overloaded("stopping")))
 }
 
 struct Held {
@@ -237,79 +287,32 @@ impl AsRef<[u8]> for Held {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use futures_util::future::{join, join_all};
-
     use super::*;
-    use crate::api::ErrorKind;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn small_and_medium_work_passes_a_full_queue_of_large_work() {
-        let workers = Workers::default();
-        let _busy = workers.queue(usize::MAX).threads.forget_permits(usize::MAX);
+        let workers = Workers::with_memory(1 << 30);
+        let _busy = workers.thread(usize::MAX).await.unwrap();
         for bytes in [1, MEDIUM_BYTES_MAX] {
             assert_eq!(workers.run(bytes, || Ok(7)).await, Ok(7));
         }
-        tokio::time::pause();
         let refused = workers.run(MEDIUM_BYTES_MAX + 1, || Ok(7)).await;
         assert_eq!(refused.unwrap_err().kind(), ErrorKind::Overloaded);
+        assert_eq!(workers.refusals().recent()["queue"], 1);
     }
 
-    #[tokio::test]
-    async fn modest_caller_waits_for_one_piece_of_a_greedy_callers_work() {
-        let (workers, order) = (Workers::default(), Arc::new(AtomicUsize::default()));
-        let threads = &workers.queue(0).threads;
-        threads.forget_permits(usize::MAX);
-        let run = async |token| {
-            let (own, order) = (
-                workers.for_caller(&ApiCaller::with_token(token)),
-                Arc::clone(&order),
-            );
-            let work = move || Ok(order.fetch_add(1, Ordering::Relaxed));
-            own.run(MEDIUM_BYTES_MAX, work).await.unwrap()
+    #[tokio::test(start_paused = true)]
+    async fn response_waits_for_memory_before_it_is_refused() {
+        let workers = Workers::with_memory(1 << 20);
+        let encode = || workers.encode(1 << 20, || Ok(vec![0; 1 << 20]));
+        let stalled = encode().await.unwrap();
+        assert_eq!(encode().await.unwrap_err().kind(), ErrorKind::Overloaded);
+        let sent = async {
+            sleep(WAIT_MAX / 2).await;
+            drop(stalled);
         };
-        let all = join_all(["greedy", "greedy", "greedy", "modest"].map(run));
-        let (places, ()) = join(all, async { threads.add_permits(1) }).await;
-        assert_eq!(places, [0, 2, 3, 1]);
-    }
-
-    #[tokio::test]
-    async fn responses_are_refused_until_held_ones_are_dropped() {
-        let workers = Workers::with_memory(320 << 20);
-        // The responses are larger than their estimate, as JSON is.
-        let encode = |mib: usize| workers.encode(mib << 20, move || Ok(vec![0; mib << 21]));
-        let stalled = encode(6).await.unwrap();
-        let refused = encode(9).await.unwrap_err();
-        assert_eq!(refused.kind(), ErrorKind::Overloaded);
-        encode(8).await.unwrap();
-        let other = workers.for_caller(&ApiCaller::with_token("other"));
-        other.reserve(MEDIUM_BYTES_MAX).unwrap();
-        drop(stalled);
-        encode(9).await.unwrap();
-    }
-
-    #[test]
-    fn large_writes_of_one_caller_leave_room_for_those_of_another() {
-        let workers = Workers::with_memory(0);
-        let large = crate::state::tests::set("a", &"x".repeat(1 << 20), None);
-        let write = |token, command| workers.reserve_write(&ApiCaller::with_token(token), command);
-        let writes = std::iter::repeat_with(|| write("greedy", &large));
-        let held: Vec<_> = writes.take(100).map_while(Result::ok).collect();
-        assert_eq!(held.len(), 15);
-        write("modest", &large).unwrap();
-        let small = crate::state::tests::set("a", "x", None);
-        write("greedy", &small).unwrap();
-    }
-
-    #[test]
-    fn response_above_the_limit_keeps_out_only_other_large_ones() {
-        let workers = Workers::with_memory(1 << 30);
-        let small = workers.reserve(MEDIUM_BYTES_MAX + 1).unwrap();
-        workers.reserve(200 << 20).unwrap_err();
-        drop(small);
-        let _huge = workers.reserve(200 << 20).unwrap();
-        workers.reserve(MEDIUM_BYTES_MAX + 1).unwrap_err();
-        workers.reserve(MEDIUM_BYTES_MAX).unwrap();
+        let (waited, ()) = tokio::join!(encode(), sent);
+        assert!(waited.is_ok());
+        assert_eq!(workers.refusals().recent()["memory"], 1);
     }
 }

@@ -104,7 +104,9 @@ pub(super) async fn reply<T: 'static>(
         let plain = body.clone();
         let compress = move |_: &T| compression::encode(&plain);
         // Without room for a second copy, the response is sent as it is.
-        if let Ok(compressed) = Box::pin(found.encode(workers, is_pretty, compress)).await {
+        if let Ok(compressed) =
+            Box::pin(found.encode(&workers.optional(), is_pretty, compress)).await
+        {
             (body, is_gzip) = (compressed, true);
         }
     }

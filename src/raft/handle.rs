@@ -33,7 +33,6 @@ use super::view::{self, RaftView};
 use super::watchers::Watch;
 use super::{RaftConfig, ServerState, age, lease};
 use crate::host::{Host as _, Real, Storage, SyncTimes, Volume};
-use crate::state::quota::ByPart;
 use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
 
@@ -387,11 +386,6 @@ impl Raft {
     /// How many keys are under a lock delay.
     pub(crate) fn lock_delay_count(&self) -> usize {
         self.inner.published.lock_delay_count()
-    }
-
-    /// The bytes that have been freed in each part of the state since this node started.
-    pub(crate) fn freed(&self) -> ByPart<usize> {
-        self.inner.published.freed()
     }
 
     /// Watches the index of the last entry applied to [`Self::state`]; 0 before the first.

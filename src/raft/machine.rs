@@ -7,7 +7,7 @@
 
 use std::io;
 use std::mem::take;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt};
@@ -22,8 +22,7 @@ use super::type_config::{
     Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, Written,
 };
 use super::watchers::{Watch, Watchers};
-use crate::host::lock;
-use crate::state::quota::{ByPart, Growth};
+use crate::state::parts::Growth;
 use crate::state::{Applied, Changes, Query, State};
 
 /// Maximum number of entries to apply before making the new state visible and responding to the
@@ -42,7 +41,6 @@ pub(super) struct Published {
     applied: watch::Sender<u64>,
     watchers: Arc<Watchers>,
     lock_delays: LockDelays,
-    freed: Mutex<ByPart<usize>>,
     pub(super) log_sizes: LogSizes,
 }
 
@@ -74,10 +72,6 @@ impl Published {
         self.lock_delays.count()
     }
 
-    pub(super) fn freed(&self) -> ByPart<usize> {
-        *lock(&self.freed)
-    }
-
     /// Like [`Self::state`], but shared instead of cloned.
     pub(super) fn shared_state(&self) -> Arc<State> {
         self.state.load_full()
@@ -102,7 +96,6 @@ pub(super) struct Machine {
     applied: Option<LogId>,
     membership: StoredMembership,
     rows_since_yield: usize,
-    growth: Growth,
     published: Arc<Published>,
     snapshots: Arc<SnapshotStore>,
     /// Dropping this sender signals that the state machine has stopped, even after a panic.
@@ -118,7 +111,6 @@ impl Machine {
             applied: watch::Sender::new(0),
             watchers: Arc::default(),
             lock_delays: LockDelays::default(),
-            freed: Mutex::default(),
             log_sizes: LogSizes::default(),
         });
         let (running, ended) = mpsc::channel(1);
@@ -127,7 +119,6 @@ impl Machine {
             applied: None,
             membership: StoredMembership::default(),
             rows_since_yield: 0,
-            growth: Growth::default(),
             published: Arc::clone(&published),
             snapshots,
             _running: running,
@@ -201,14 +192,15 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 let applied = self
                     .apply_one(entry, responder.is_some(), &mut changes)
                     .await;
-                if self.state.restore_index() == restored {
-                    self.growth.advance(before, self.state.sizes());
+                // Nobody has added what a restore brings.
+                let is_restore = self.state.restore_index() != restored;
+                let growth = if is_restore {
+                    Growth::default()
                 } else {
-                    self.growth.replace(before);
-                }
-                answers.extend(responder.map(|responder| (responder, (applied, self.growth))));
+                    self.state.sizes().since(before)
+                };
+                answers.extend(responder.map(|responder| (responder, (applied, growth))));
             }
-            *lock(&self.published.freed) = self.growth.freed;
             self.published.lock_delays.record(&changes);
             self.published.publish(self.state.clone(), self.applied);
             self.published.watchers.wake(&changes);
@@ -239,8 +231,6 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let state = loading.await.map_err(io::Error::other)?;
         save(&self.snapshots, meta.clone(), state.clone()).await?;
         let old = std::mem::replace(&mut self.state, state);
-        self.growth.replace(old.sizes());
-        *lock(&self.published.freed) = self.growth.freed;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.published.publish(self.state.clone(), self.applied);

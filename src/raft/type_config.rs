@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ErrorMessage;
 use crate::host::Location;
-use crate::state::quota::Growth;
+use crate::state::parts::Growth;
 use crate::state::{Applied, Command, State};
 pub(super) use crate::types::encoded_len;
 use crate::types::{NodeId, RaftId};

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
 use super::audit::Outcome;
-use super::limits::{Limiter, LinkQueues, Pace, Sender, Turns};
+use super::limits::{Limiter, Links, Sender};
 use super::reads::{Admitted, Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -59,9 +59,7 @@ pub(crate) struct Local {
     transfers: Transfers,
     session_ttl_min: Duration,
     pub(crate) limiter: Arc<Limiter>,
-    pub(super) turns: Arc<Turns>,
-    pub(super) pace: Arc<Pace>,
-    pub(crate) links: Arc<LinkQueues>,
+    pub(crate) links: Arc<Links>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
     pub(crate) stopping_servers: Arc<StoppingServers>,
@@ -80,7 +78,6 @@ impl Local {
         config: &AgentConfig,
     ) -> Self {
         let workers = Workers::of(clock.host());
-        let pace = Pace::with_cores(clock.host().cores());
         let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&clock)));
         let reads = Reads::new(
             raft.clone(),
@@ -88,12 +85,7 @@ impl Local {
             Arc::clone(&guard),
             stopping.clone(),
         );
-        let writes = Arc::new(Writes::new(
-            raft.clone(),
-            gossip.clone(),
-            workers.clone(),
-            workers.memory(),
-        ));
+        let writes = Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone()));
         let data_dir = config.data_dir.as_deref();
         let replica = Replica::new(
             Arc::clone(&guard),
@@ -117,6 +109,7 @@ impl Local {
             pool,
             guard,
             transfers: Transfers::default(),
+            limiter: Arc::new(Limiter::new(workers.refusals().clone())),
             workers,
             raft,
             gossip,
@@ -126,9 +119,6 @@ impl Local {
             timers: Arc::default(),
             snapshots: Arc::default(),
             session_ttl_min: config.session_ttl_min,
-            limiter: Arc::default(),
-            turns: Arc::default(),
-            pace: Arc::new(pace),
             links: Arc::default(),
             stopping_servers: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
@@ -231,13 +221,9 @@ impl Local {
         let sender = self.sender(caller, Some(&authorizer));
         let is_audited = request.is_change() || matches!(request, Request::SaveSnapshot(_));
         let entry = is_audited.then(|| self.audit(sender, request)).flatten();
-        let response = match self.turn(sender, request).await {
-            Ok(_turn) => {
-                self.run(caller, sender, request, Arc::clone(&authorizer))
-                    .await
-            }
-            Err(error) => Response::Failed(error),
-        };
+        let response = self
+            .run(caller, sender, request, Arc::clone(&authorizer))
+            .await;
         let outcome = Outcome::of(&response);
         if let Some(outcome) = outcome.filter(|_| !caller.is_server || caller.token.is_some()) {
             self.count(sender, request, &response, outcome);

@@ -4,10 +4,9 @@
 //!
 //! 1. `acl/guard.rs` checks the caller's rights. In a secondary datacenter, `acl/replica.rs` first
 //!    fetches unknown tokens from the primary.
-//! 2. `limits/account.rs` applies the rate limits (`limits/rates.rs`), and makes a caller that sends
-//!    many requests wait for its turn (`limits/fairness/`).
+//! 2. `limits/account.rs` applies the rate limits (`limits/rates.rs`).
 //! 3. `local.rs` passes the request to its handler, which the table below lists.
-//! 4. `limits/callers.rs` counts the request. If there is an audit log, `audit.rs` writes a line for
+//! 4. `limits/account.rs` counts the request. If there is an audit log, `audit.rs` writes a line for
 //!    a change, a snapshot, or a request that the guard or a rate limit has refused.
 //!
 //! | Request | Handler |

@@ -385,7 +385,11 @@ impl Reads {
         let filtering = selection.filtering(authorizer);
         let workers = self.workers.for_caller(caller);
         if selection.rows(&state, filtering, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
-            return refresh(slot, selection, &state, filtering, &workers);
+            match refresh(slot, selection, &state, filtering, &workers) {
+                // The path below waits for memory.
+                Err(error) if error.is_limit() => {}
+                result => return result,
+            }
         }
         drop(state);
         let compute = || {
@@ -408,7 +412,7 @@ impl Reads {
                         &own,
                     )
                 };
-                let (index, data) = workers.run(bytes, work).await?;
+                let (index, data) = workers.run_reserving(bytes, work).await?;
                 Ok(Reading {
                     index,
                     ..reading.with(Some(data))

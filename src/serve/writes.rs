@@ -7,15 +7,15 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use super::limits::{Additions, Callers, Quota, Sender, Standing};
+use super::limits::{Quota, Sender};
 use super::reads::{Rejection, barrier, failed};
-use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
+use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::gossip::Gossip;
 use crate::protocol::cluster_version::{self, cluster_version};
 use crate::protocol::{Response, upgrade};
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
 use crate::state::acl::Change;
-use crate::state::quota::{Part, Writer};
+use crate::state::parts::Growth;
 use crate::state::{Applied, Command, KvVerb, TxnOp, Version};
 use crate::types::{MemberStatus, short_list};
 
@@ -23,10 +23,8 @@ use crate::types::{MemberStatus, short_list};
 /// that has just died within this time, and the caller waits longer.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A lock delay outlives its session and its key, and takes up to 64 bytes. A busy caller gets no
-/// lock while there is more than one delay for this many bytes of the quota. With twice as many delays,
-/// its token gets none through other nodes either, because the loop may run on all of them.
-const QUOTA_PER_LOCK_DELAY: usize = 1 << 10;
+/// The memory of a lock delay. It outlives its session and its key, so it is not in the state's size.
+const LOCK_DELAY_BYTES: usize = 64;
 
 /// The writes of one server.
 #[derive(Debug)]
@@ -35,18 +33,14 @@ pub(crate) struct Writes {
     gossip: Gossip,
     workers: Workers,
     pub(super) quota: Quota,
-    pub(super) callers: Callers,
-    pub(super) additions: Additions,
     /// Lets one attempt to lock a key be in the log at a time. Indexed by a hash of the key.
     turns: [Mutex<()>; 256],
 }
 
 impl Writes {
-    pub(super) fn new(raft: Raft, gossip: Gossip, workers: Workers, memory: usize) -> Self {
+    pub(super) fn new(raft: Raft, gossip: Gossip, workers: Workers) -> Self {
         Self {
-            quota: Quota::new(memory, workers.clone()),
-            callers: Callers::default(),
-            additions: Additions::default(),
+            quota: Quota::new(workers.clone()),
             raft,
             gossip,
             workers,
@@ -67,34 +61,20 @@ impl Writes {
         }
         let newer = self.in_newer_form(command);
         let command = newer.as_deref().unwrap_or(command);
-        let standing = |quota| match sender {
-            Some(sender) => self.additions.standing(sender, quota),
-            None => Standing::new(Writer::Modest),
+        let delays = if command.locks().is_empty() {
+            0
+        } else {
+            self.raft.lock_delay_count()
         };
-        if !command.locks().is_empty() {
-            let quota = self.quota.of(&self.raft.shared_state());
-            let delays = self.raft.lock_delay_count();
-            let most = quota / QUOTA_PER_LOCK_DELAY;
-            let is_busy = |sender| {
-                let busy = self.callers.busy(sender, quota);
-                busy.at_node || busy.across_nodes && delays > most * 2
-            };
-            if delays > most && sender.is_some_and(is_busy) {
-                return failed(overloaded(&format!(
-                    "{delays} keys are in their lock delay, and this caller has written a lot"
-                )));
-            }
-        }
-        match self
-            .quota
-            .admit(self.raft.shared_state(), command, standing)
-            .await
-        {
-            Ok(_pending) => self.commit(command, sender).await,
-            Err(error) => {
-                sender.inspect(|sender| self.additions.note_refusal(*sender));
-                failed(error)
-            }
+        let admitting = self.quota.admit(
+            self.raft.shared_state(),
+            command,
+            sender,
+            delays * LOCK_DELAY_BYTES,
+        );
+        match admitting.await {
+            Ok(pending) => self.commit(command, |growth| pending.applied(growth)).await,
+            Err(error) => failed(error),
         }
     }
 
@@ -111,10 +91,10 @@ impl Writes {
     /// Like [`Self::write`], but skips the quota. It is for writes that an operator cannot do
     /// without.
     pub(super) async fn write_beyond_quota(&self, command: &Command) -> Response {
-        self.commit(command, None).await
+        self.commit(command, drop).await
     }
 
-    async fn commit(&self, command: &Command, sender: Option<Sender<'_>>) -> Response {
+    async fn commit(&self, command: &Command, on_applied: impl FnOnce(Growth)) -> Response {
         let _turns = if upgrade::is_universal(command) {
             Vec::new()
         } else {
@@ -124,14 +104,13 @@ impl Writes {
             }
         };
         let written = self.raft.write_measuring(command.clone()).await;
-        if let (Ok((_, growth)), Some(sender)) = (&written, sender) {
-            self.additions.count(sender, growth);
+        if let Ok((_, growth)) = &written {
+            on_applied(*growth);
         }
-        if let (Ok((_, growth)), Command::Acl(change)) = (&written, command)
-            && matches!(*change.0, Change::Replicate(_))
-        {
-            let state = self.raft.shared_state();
-            self.quota.note_copy(&state, growth.bytes[Part::Access]);
+        let is_copy =
+            matches!(command, Command::Acl(change) if matches!(*change.0, Change::Replicate(_)));
+        if is_copy || matches!(command, Command::Restore { .. }) {
+            self.quota.renew_reserve();
         }
         match written.map(|(applied, _growth)| applied) {
             // The keys grew after the dry run.

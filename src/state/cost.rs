@@ -57,9 +57,20 @@ impl State {
         }
     }
 
-    /// Whether a service of this name has an instance.
-    pub(crate) fn has_service(&self, name: &str) -> bool {
-        self.rows_of_service(name, 1) > 0
+    /// Whether the catalog already has the node and the service of a registration, unchanged.
+    pub(crate) fn has_node_and_service(&self, entry: &Registration) -> bool {
+        let node = entry.node.name.as_str();
+        let has_service = entry.service.as_ref().is_none_or(|service| {
+            let stored = self.tables.catalog.service(&lower(node), &service.id);
+            stored.is_some_and(|stored| *stored.service == *service)
+        });
+        has_service
+            && self.has_node(node)
+            && (entry.skip_node_update || !self.changes_node(&entry.node))
+    }
+
+    pub(crate) fn has_check(&self, node: &str, id: &str) -> bool {
+        self.tables.catalog.check(&lower(node), id).is_some()
     }
 
     fn rows_of_service(&self, name: &str, limit: usize) -> usize {

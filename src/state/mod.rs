@@ -19,13 +19,13 @@ mod key;
 mod kv;
 pub(crate) mod limits;
 mod map;
+pub(crate) mod parts;
 #[cfg(test)]
 mod pinned_log;
 mod prepared;
 #[cfg(test)]
 mod properties;
 mod query;
-pub(crate) mod quota;
 mod reading;
 mod removed;
 mod restore;

@@ -91,6 +91,11 @@ fn limits(parts: &Parts, tasks: &Tasks) {
             limiter.configure(settings.borrow_and_update().rates);
         }
     });
+    let refusals = parts.router.workers().refusals().clone();
+    tasks.spawn(
+        "refusals",
+        limits::warn_of_refusals(refusals, parts.why.warnings.clone()),
+    );
     if let Some(local) = parts.router.local().cloned() {
         tasks.spawn("quota", limits::watch(local, parts.why.warnings.clone()));
     }

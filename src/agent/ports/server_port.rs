@@ -381,8 +381,8 @@ fn serve(
             .ok_or_else(|| Refusal::new("this agent is no server"))?;
         let workers = router.workers().for_caller(&user);
         let mut response = if is_last_hop {
-            match router.hold_write(&user, &request) {
-                Ok(_held) => local.answer(&user, &request).await,
+            match crate::serve::limits::write_turn(&workers, Some(local), &user, &request).await {
+                Ok(_turn) => local.answer(&user, &request).await,
                 Err(error) => Response::Failed(error),
             }
         } else {

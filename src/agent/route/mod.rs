@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::acl::DefaultPolicy;
 use crate::agent::peers::Peers;
 use crate::agent::peers::datacenters::Datacenters;
-use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Reservation, Workers, overloaded};
+use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::gossip::members::alive_servers;
 use crate::host::Host;
@@ -31,7 +31,7 @@ use crate::peers::Probe;
 use crate::protocol::call::Call;
 use crate::protocol::{self, Request, Response, upgrade};
 use crate::rpc::{Outcome, Pool, RpcError};
-use crate::serve::limits::Limiter;
+use crate::serve::limits::{Limiter, write_turn};
 use crate::serve::local::Local;
 use crate::telemetry::series;
 use crate::types::{Datacenter, FleetInterval, MemberStatus, chain};
@@ -92,20 +92,20 @@ impl Router {
         hold: Duration,
         host: &dyn Host,
     ) -> Self {
+        let workers = local
+            .as_ref()
+            .map_or_else(|| Workers::of(host), |local| local.workers().clone());
+        let limiter = match &local {
+            Some(local) => Arc::clone(&local.limiter),
+            None => Arc::new(Limiter::new(workers.refusals().clone())),
+        };
         Self {
             own: gossip.own().datacenter,
             datacenters: None,
-            limiter: local
-                .as_ref()
-                .map(|it| Arc::clone(&it.limiter))
-                .unwrap_or_default(),
+            limiter,
             gossip,
             bulk: pool.sibling(),
-            workers: local
-                .as_ref()
-                .map(Local::workers)
-                .cloned()
-                .unwrap_or_else(|| Workers::of(host)),
+            workers,
             pool,
             local,
             hold,
@@ -175,7 +175,7 @@ impl Router {
             if self.local.is_none() {
                 self.limiter.admit_own(&request)?;
             }
-            let _held = self.hold_write(&caller, &request)?;
+            let _turn = write_turn(&self.workers, self.local(), &caller, &request).await?;
             let deadline = Instant::now() + self.hold + request.wait();
             let mut pause = PAUSE_MIN;
             loop {
@@ -201,18 +201,6 @@ impl Router {
                 pause = self.next_pause(pause);
                 request.limit_wait(deadline.saturating_duration_since(Instant::now() + self.hold));
             }
-        }
-    }
-
-    /// Counts the memory of a large write while this agent holds it.
-    pub(crate) fn hold_write(
-        &self,
-        caller: &ApiCaller,
-        request: &Request,
-    ) -> Result<Option<Reservation>, NodeError> {
-        match request {
-            Request::Write(command) => self.workers.reserve_write(caller, command),
-            _ => Ok(None),
         }
     }
 

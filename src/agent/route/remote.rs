@@ -17,6 +17,7 @@ use crate::peers::datacenters::{Trouble, TroubleKind};
 use crate::protocol::wan::{Part, Target, WanRequest};
 use crate::protocol::{self, Request, Response, upgrade};
 use crate::rpc::RpcError;
+use crate::serve::limits::LinkId;
 use crate::serve::local::Local;
 use crate::state::Version;
 use crate::state::{Answer, PreparedQuery, Query};
@@ -98,7 +99,18 @@ impl Router {
         let is_bulk = payload.len() > INLINE_BYTES_MAX || request.is_bulk();
         let pools = wan.pools(&name);
         let pool = if is_bulk { pools.bulk } else { pools.small };
-        let in_flight = match local.links.enter(caller, request, payload.len()).await {
+        let link = LinkId {
+            datacenter: name.clone(),
+            is_bulk,
+        };
+        let entering = local.links.enter(
+            link,
+            caller,
+            request,
+            payload.len(),
+            self.workers.refusals(),
+        );
+        let in_flight = match entering.await {
             Ok(in_flight) => in_flight,
             Err(error) => return Attempt::Fatal(error),
         };

@@ -4,16 +4,18 @@ use std::num::NonZeroU32;
 
 use serde_json::json;
 
-use crate::api::limits::{Prefix, Report};
+use crate::api::limits::{AgentReport, Prefix, Report};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
+use crate::http::Client;
+use crate::limits::quota::Thresholds;
 use crate::types::{bytes, short_list};
 
 const LIMITS: &str = "/v1/operator/limits";
 
-/// Show the quota of the state, the largest prefixes, the heaviest callers and their limits
+/// Show the quota of the state, the largest prefixes, the busiest callers and their limits
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate operator limits show")]
 pub(in crate::cli) struct Show {
@@ -90,12 +92,51 @@ impl Set {
             }),
         };
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let before = match self.quota {
+            Some(_) => fetch(&client, &params).await,
+            None => None,
+        };
         let response = client
             .put(LIMITS, "", &params, body.to_string().into())
             .await;
         response.map_err(Failure::context("Error setting the limit"))?;
         world.out.line("Limits updated");
+        if let Some(before) = before
+            && let Some(after) = fetch(&client, &params).await
+        {
+            let [old, new, used] = [before.quota, after.quota, after.bytes].map(bytes::format);
+            world.out.problem(format!(
+                "The quota was {old}, and is now {new}. The state takes {used}."
+            ));
+            warn(&after, world);
+        }
         Ok(())
+    }
+}
+
+/// The report for a command that has to succeed without it.
+async fn fetch(client: &Client, params: &[(&str, &str)]) -> Option<Report> {
+    client.get(LIMITS, "", params).await.ok()?.json().ok()
+}
+
+/// Warns if the state is so large that the servers refuse writes.
+pub(in crate::cli) async fn warn_if_full(
+    client: &Client,
+    params: &[(&str, &str)],
+    world: &mut World,
+) {
+    if let Some(report) = fetch(client, params).await {
+        warn(&report, world);
+    }
+}
+
+fn warn(report: &Report, world: &mut World) {
+    if let Some(refused) = Thresholds::new(report.quota).refused_at(report.bytes) {
+        let [used, quota] = [report.bytes, report.quota].map(bytes::format);
+        world.out.problem(format!(
+            "Warning: the state takes {used} and the quota is {quota}, so {refused}. To raise the quota, \
+             run `quorate operator limits set -quota=SIZE`."
+        ));
     }
 }
 
@@ -103,12 +144,21 @@ impl Show {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let response = client.get(LIMITS, "", &self.server.params()).await;
-        let report = response.and_then(|it| it.json::<Report>());
+        let report = response.and_then(|response| response.json::<AgentReport>());
         let report = report.map_err(Failure::context("Error reading the limits"))?;
         if self.format.is_json() {
             return print_json(&report, world);
         }
+        let refused = report
+            .refused_by_agent
+            .into_iter()
+            .map(|(rule, count)| [rule, count.to_string()]);
+        let report = report.servers;
         world.out.lines(lines(&report));
+        world
+            .out
+            .lines(table(["Rule", "RefusedByThisAgent"], refused));
+        warn(&report, world);
         if !report.silent_servers.is_empty() {
             let names = short_list(&report.silent_servers);
             world.out.problem(format!(
@@ -192,11 +242,20 @@ fn or_dash(accessor: &str) -> String {
 }
 
 fn additions(report: &Report) -> Vec<String> {
-    let rows = report.additions.iter().map(|it| {
-        let (part, added) = (it.part.as_str().to_owned(), bytes::format(it.bytes));
-        [or_dash(&it.accessor), it.node.clone(), part, added]
+    let least = Thresholds::new(report.quota).top_writer_bytes();
+    let rows = report.additions.iter().map(|addition| {
+        [
+            or_dash(&addition.accessor),
+            addition.node.clone(),
+            addition.part.as_str().to_owned(),
+            bytes::format(addition.bytes),
+            (addition.bytes >= least).to_string(),
+        ]
     });
-    table(["AccessorID", "TopNode", "Part", "AddedAtLeast"], rows)
+    table(
+        ["AccessorID", "Node", "Part", "AddedLately", "TopWriter"],
+        rows,
+    )
 }
 
 /// An empty line and a table, unless it has no rows.

@@ -42,7 +42,11 @@ pub(in crate::http) async fn compress(
         return Response::from_parts(parts, Body::empty());
     };
     let plain = whole.clone();
-    let Ok(compressed) = workers.encode(whole.len(), move || encode(&whole)).await else {
+    let Ok(compressed) = workers
+        .optional()
+        .encode(whole.len(), move || encode(&whole))
+        .await
+    else {
         return Response::from_parts(parts, Body::from(plain));
     };
     parts.headers.remove(CONTENT_LENGTH);

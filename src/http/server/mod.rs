@@ -46,6 +46,7 @@ use crate::api::{Reader, Workers};
 use crate::host::{Refused, Stream, drain, propagate_panic};
 use crate::http::server::endpoint::{Context, NodeFor};
 use crate::http::server::listener::{Connection, Listener, Origin};
+use crate::limits::Rule;
 use crate::tls::Tls;
 use crate::why::Warning;
 use clients::{ClientSlot, Clients};
@@ -68,9 +69,9 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff after `accept` fails. Such a failure usually means that file descriptors are exhausted.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// The response that Consul sends when a client has too many connections.
+/// The response to a client that has too many connections, with Consul's status.
 const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\n\
-    Content-Type: text/plain\r\nContent-Length: 38\r\n\r\ntoo many connections from this address";
+    Content-Type: text/plain\r\nContent-Length: 58\r\n\r\ntoo many connections from this address (rule: connections)";
 
 /// Serves the HTTP API of an agent until `stop` is ready.
 ///
@@ -276,7 +277,14 @@ impl Api {
             let exceeded = self.exceeded(accepted, &request);
             let admitted = exceeded.map_or(Ok(None), |it| self.slots.admit(it, &request));
             let (answer, permit) = match admitted {
-                Err(refusal) => (Either::Left(ready(refusal.into_response())), None),
+                Err(refusal) => {
+                    self.context
+                        .reader
+                        .workers()
+                        .refusals()
+                        .note(Rule::Connections);
+                    (Either::Left(ready(refusal.into_response())), None)
+                }
                 Ok(permit) => {
                     let request = request.map(Body::new);
                     (Either::Right(self.context.answer(request, origin)), permit)

@@ -51,7 +51,7 @@ pub(super) struct Slots {
     local: usize,
     /// [`OVERFLOW_MAX`], or fewer if the API takes few connections.
     overflow: usize,
-    /// Bounds the requests of clients at their limit that are not essential.
+    /// Bounds the requests of clients at their limit that are not vital.
     ordinary: Arc<Semaphore>,
     /// The limit in words.
     pub(super) limit: String,
@@ -115,14 +115,20 @@ impl Slots {
         exceeded: Exceeded,
         request: &Request<T>,
     ) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
-        if is_essential(request) {
+        if is_vital(request) {
             return Ok(None);
         } else if exceeded == Exceeded::Total {
-            return Err(overloaded(&format!("its HTTP API takes {}", self.limit)).into());
+            return Err(overloaded(&format!(
+                "its HTTP API takes {} (rule: connections)",
+                self.limit
+            ))
+            .into());
         }
         let permit = Arc::clone(&self.ordinary).try_acquire_owned().ok();
         let permit = permit.filter(|_| !may_last(request)).map(Some);
-        permit.ok_or_else(|| Refusal::over_limit("too many connections from this address"))
+        permit.ok_or_else(|| {
+            Refusal::over_limit("too many connections from this address (rule: connections)")
+        })
     }
 }
 
@@ -140,7 +146,7 @@ fn may_last<T>(request: &Request<T>) -> bool {
 
 /// Whether a request asks about the agent's condition, or a program needs it in order to keep its
 /// sessions and its place in DNS. Programs that share a token and an address share a limit.
-fn is_essential<T>(request: &Request<T>) -> bool {
+fn is_vital<T>(request: &Request<T>) -> bool {
     let path = request.uri().path().strip_prefix("/v1/");
     let (path, method) = (path.unwrap_or_default(), request.method());
     let is_diagnosis = path.starts_with("status/")
@@ -154,8 +160,13 @@ fn is_essential<T>(request: &Request<T>) -> bool {
         "agent/check/",
         "agent/service/",
     ];
-    method == Method::GET && is_diagnosis
-        || method == Method::PUT && folders.iter().any(|it| path.starts_with(it))
+    let mut parameters =
+        form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
+    let is_release = path.starts_with("kv/") && parameters.any(|(name, _)| name == "release");
+    path == "operator/limits"
+        || method == Method::GET && is_diagnosis
+        || method == Method::PUT
+            && (is_release || folders.iter().any(|folder| path.starts_with(folder)))
 }
 
 #[cfg(test)]

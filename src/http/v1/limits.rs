@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 
 use axum::http::Method;
 
+use crate::api::limits::AgentReport;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
@@ -17,7 +18,11 @@ const NAME_BYTES_MAX: usize = 256;
 /// Returns the report, or changes the quota or the rates of one caller.
 pub(in crate::http) async fn limits(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::GET {
-        return Reply::json(&request.params, &context.reader.limits().await?);
+        let report = AgentReport {
+            servers: context.reader.limits().await?,
+            refused_by_agent: context.reader.workers().refusals().recent(),
+        };
+        return Reply::json(&request.params, &report);
     }
     let params = request.params.clone();
     let mut body = request.into_object().await?;

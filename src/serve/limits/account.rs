@@ -1,11 +1,14 @@
 //! Applies the steps that depend on a request's sender: rate limits, fair queueing, counting and
 //! auditing.
 
-use super::fairness::Turn;
-use super::rates::{Class, Work};
 use super::{ENROLLED_ELSEWHERE, Sender};
 use crate::acl::{ApiCaller, Authorizer, Pass};
-use crate::api::limits::Caller;
+use crate::api::{NodeError, Turn, Workers};
+use crate::host::lock;
+use crate::limits::callers::Activity;
+use crate::limits::{
+    BYTES_PER_ROW_WRITTEN, CallerId, Class, LOCAL_WRITE_WAIT_MAX, Rule, WAIT_MAX, WRITES_CAPACITY,
+};
 use crate::protocol::{Payload, Request, Response};
 use crate::serve::audit::{Entry, Outcome};
 use crate::serve::local::Local;
@@ -13,10 +16,43 @@ use crate::serve::reads::{Rejection, failed};
 use crate::state::Command;
 use crate::types::encoded_len;
 
-/// Replicating this many bytes takes about as long as a small write.
-const BYTES_PER_WORK: usize = 4 << 10;
-/// A write of this many rows takes milliseconds to apply, during which no other write is applied.
-const VERY_LARGE_ROWS: usize = 4 << 10;
+/// Waits until this agent has capacity for a write. Hold the result until the request is answered.
+///
+/// Raft and the connections between agents serve writes in the order of their arrival. So a backlog
+/// waits here, where other callers can pass it.
+pub(crate) async fn write_turn(
+    workers: &Workers,
+    server: Option<&Local>,
+    caller: &ApiCaller,
+    request: &Request,
+) -> Result<Option<Turn>, NodeError> {
+    let Request::Write(command) = request else {
+        return Ok(None);
+    };
+    let state = server
+        .filter(|_| caller.datacenter.is_none())
+        .map(Local::state);
+    let id = CallerId::of(caller).in_class(Class::of_command(command, state.as_deref()));
+    let rows = state.map_or(1, |state| {
+        state.rows_written(command, WRITES_CAPACITY / BYTES_PER_ROW_WRITTEN)
+    });
+    let cost = encoded_len(command) + rows * BYTES_PER_ROW_WRITTEN;
+    let wait = if caller.origin.is_some() {
+        WAIT_MAX
+    } else {
+        LOCAL_WRITE_WAIT_MAX
+    };
+    if let Some(turn) = workers.write_queue(caller).enter(id, cost, wait).await {
+        return Ok(Some(turn));
+    }
+    let error = workers
+        .refusals()
+        .refuse(Rule::Queue, "too many writes of this caller are waiting");
+    if let Some(server) = server {
+        server.note_refusal(caller, request, &Response::Failed(error.clone()));
+    }
+    Err(error)
+}
 
 impl Local {
     pub(crate) fn sender<'a>(
@@ -43,38 +79,10 @@ impl Local {
         request: &Request,
     ) -> Result<(), Rejection> {
         let state = self.state();
-        if !self.limiter.has_rates(state.limits()) {
+        if !self.limiter.has_rates(state.limits()) || !self.answers(request) {
             return Ok(());
         }
-        let Some(class) = Class::of(request).filter(|_| self.answers(request)) else {
-            return Ok(());
-        };
-        self.limiter
-            .admit(class, &Work::of(request, &state), state.limits(), sender)
-            .map_err(failed)
-    }
-
-    /// Lets other callers go first while this one reads very often, or has many writes in progress.
-    /// Hold the result until the request is answered.
-    pub(crate) async fn turn(&self, sender: Sender<'_>, request: &Request) -> Turn<'_> {
-        let command = match (request, Class::of(request)) {
-            (Request::Write(command), Some(Class::Write)) => command,
-            // One write can wake thousands of a caller's blocking queries, which all return at once.
-            (_, Some(Class::Read)) if !is_blocking(request) && self.answers(request) => {
-                if let Some(at) = self.pace.begin_at(sender)? {
-                    Box::pin(tokio::time::sleep_until(at)).await;
-                }
-                return Ok(None);
-            }
-            _ => return Ok(None),
-        };
-        let rows = self.state().rows_written(command, VERY_LARGE_ROWS);
-        if rows >= VERY_LARGE_ROWS {
-            return Box::pin(self.turns.whole_turn(sender)).await;
-        }
-        let work = || rows + encoded_len(command) / BYTES_PER_WORK;
-        // Boxed, so that a read does not pay for the size of this future.
-        Box::pin(self.turns.turn(sender, work)).await
+        self.limiter.admit(sender, request, &state).map_err(failed)
     }
 
     /// Begins the audit log's line for a request, if there is such a log.
@@ -115,7 +123,7 @@ impl Local {
         // The contents of a restored backup do not count as the caller's writes.
         let is_restore = matches!(request, Request::Write(Command::Restore { .. }));
         let is_write = outcome == Outcome::Ok && request.is_change() && !is_restore;
-        let counts = Caller {
+        let counts = Activity {
             requests: 1,
             refused: matches!(
                 outcome,
@@ -130,18 +138,8 @@ impl Local {
                 Response::SnapshotChunk(chunk) => chunk.len(),
                 _ => 0,
             },
-            ..Caller::default()
+            ..Activity::default()
         };
-        self.writes
-            .callers
-            .count(sender.accessor, sender.node, &counts);
-    }
-}
-
-fn is_blocking(request: &Request) -> bool {
-    match request {
-        Request::Select(select) => select.min_index.is_some(),
-        Request::Read(read) => read.min_index.is_some(),
-        _ => false,
+        lock(&self.writes.quota.callers).count(sender, &counts);
     }
 }

@@ -1,37 +1,25 @@
-//! Keeps one program from taking the servers down, and shows the operator which one it is (ADR 54).
+//! Applies the rules of [`crate::limits`] to requests, and shows the operator who meets them.
 
 mod account;
-mod callers;
-mod fairness;
 mod filling;
-mod growth;
-mod memory;
+mod links;
 mod quota;
 mod rates;
 mod report;
 mod watch;
 
-pub(super) use callers::Callers;
-pub(super) use fairness::{LinkQueues, Pace, Turns};
-pub(super) use growth::{Additions, Standing};
+pub(crate) use account::write_turn;
+pub(crate) use links::{LinkId, Links};
 pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
-pub(crate) use watch::watch;
+pub(crate) use watch::{warn_of_refusals, watch};
 
-/// Identifies who has sent a request.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Sender<'a> {
-    /// The accessor of the request's token.
-    pub(super) accessor: &'a str,
-    /// The node whose agent has sent the request.
-    pub(super) node: &'a str,
-}
+pub(crate) use crate::limits::Caller as Sender;
 
-impl<'a> Sender<'a> {
-    pub(super) const fn new(accessor: &'a str, node: &'a str) -> Self {
-        Self { accessor, node }
-    }
-}
+use crate::api::Edit;
+use crate::limits::Class;
+use crate::protocol::Request;
+use crate::state::State;
 
 /// Stands for the accessor of a token that only the enrolled node's own datacenter knows.
 const ENROLLED_ELSEWHERE: &str = "enrolled";
@@ -42,4 +30,21 @@ fn is_shared(accessor: &str) -> bool {
         accessor,
         "" | "server" | ENROLLED_ELSEWHERE | crate::acl::ANONYMOUS_ID
     )
+}
+
+/// The class of a request. A client has no `state`.
+fn class_of(request: &Request, state: Option<&State>) -> Class {
+    match request {
+        Request::Write(command) => Class::of_command(command, state),
+        Request::Read(read) => Class::of_query(&read.query),
+        Request::Select(select) => select
+            .selection
+            .plain_query()
+            .map_or(Class::Data, Class::of_query),
+        Request::Acl(Edit::Put { is_new: true, .. } | Edit::Clone { .. } | Edit::Login { .. }) => {
+            Class::Record
+        }
+        // The rest are renewals, revocations, the operator's commands and the agents' own work.
+        _ => Class::Vital,
+    }
 }

@@ -5,24 +5,24 @@ use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
 
-use super::callers::heaviest;
-use super::growth::largest;
 use super::is_shared;
 use crate::acl::{Authorizer, Kind};
-use crate::api::limits::{Caller, Prefix, Rate, Report, Scope};
+use crate::api::limits::{Prefix, Rate, Report, Scope, Share};
 use crate::api::{NodeError, ROW_BYTES};
 use crate::gossip::members::other_servers;
 use crate::host::lock;
+use crate::limits::Class;
+use crate::limits::callers::{Activity, busiest, largest};
 use crate::protocol::{Response, call, upgrade};
 use crate::serve::local::Local;
 use crate::serve::majority;
 use crate::state::limits::{Change, EACH, Subject};
-use crate::state::quota::Writer;
+use crate::state::parts::Part;
 use crate::types::{Announcement, bytes};
 
 /// How many callers and prefixes a report lists.
 const SHOWN: usize = 10;
-/// How many callers each server contributes. A caller that none ranks so high is not heavy.
+/// How many callers each server contributes. A caller that none ranks so high is not busy.
 const CALLERS_PER_SERVER: usize = 64;
 /// The smallest quota that an operator can set, in bytes. A smaller value means that the unit was
 /// forgotten.
@@ -41,14 +41,15 @@ impl Local {
 
     /// Any server can report, also without a leader.
     pub(super) async fn limits(&self, scope: Scope) -> Result<Report, NodeError> {
-        let additions = self.writes.additions.all(&self.raft.freed());
+        let additions = lock(&self.writes.quota.callers).additions();
+        let activities = lock(&self.writes.quota.callers).activities();
         let report = Report {
-            additions: largest(additions, CALLERS_PER_SERVER, usize::saturating_add),
-            memory: self.writes.quota.own_memory,
+            additions: largest(additions, CALLERS_PER_SERVER),
+            memory: self.workers().memory(),
             smallest_server: self.gossip.own().name.to_string(),
-            callers: heaviest(self.writes.callers.all(), CALLERS_PER_SERVER),
+            callers: busiest(activities, CALLERS_PER_SERVER),
             is_audited: self.audit_log.is_some(),
-            ..Report::default()
+            ..self.sizes()
         };
         if scope == Scope::Server {
             return Ok(report);
@@ -56,7 +57,32 @@ impl Local {
         self.complete(report).await
     }
 
-    /// Adds the other servers' counts, and the state's sizes, to this server's report.
+    /// A report with only the quota and the sizes of the state.
+    fn sizes(&self) -> Report {
+        let state = self.state();
+        let thresholds = self.writes.quota.thresholds(&state);
+        let share = |part: Part| {
+            let class = if part.holds_records() {
+                Class::Record
+            } else {
+                Class::Data
+            };
+            let bytes = state.sizes()[part];
+            let limit = thresholds
+                .limit(class)
+                .saturating_sub(state.bytes() - bytes);
+            Share { part, bytes, limit }
+        };
+        Report {
+            quota: thresholds.quota,
+            quota_is_set: state.limits().quota.is_some(),
+            bytes: state.bytes(),
+            parts: Part::ALL.map(share).into(),
+            ..Report::default()
+        }
+    }
+
+    /// Adds the other servers' counts, the prefixes and the rates to this server's report.
     async fn complete(&self, mut report: Report) -> Result<Report, NodeError> {
         // A server that does not answer now still limits the quota.
         let smallest = lock(&self.writes.quota.smallest).clone();
@@ -79,14 +105,18 @@ impl Local {
                 report.silent_servers.push(server.name.to_string());
                 continue;
             };
+            // This server may not have applied a restore or a new quota yet. Version 0.5 sends no sizes.
+            if server.server().map(|role| role.rpc_addr) == self.leader() && theirs.quota > 0 {
+                report.quota = theirs.quota;
+                report.quota_is_set = theirs.quota_is_set;
+                report.bytes = theirs.bytes;
+                report.parts = theirs.parts;
+            }
             report.callers.extend(theirs.callers);
             report.additions.extend(theirs.additions);
         }
         let state = self.state();
-        let quota = self.writes.quota.of(&state);
         let limits = state.limits().clone();
-        let bytes = state.bytes();
-        let parts = state.shares(quota, Writer::Heavy).into();
         let work = ROW_BYTES * state.key_count();
         let prefixes = self
             .workers()
@@ -99,16 +129,12 @@ impl Local {
             writes: rates.writes,
         });
         Ok(Report {
-            quota,
-            quota_is_set: limits.quota.is_some(),
-            bytes,
-            parts,
             prefixes: prefixes
                 .into_iter()
                 .map(|(name, keys, bytes)| Prefix { name, keys, bytes })
                 .collect(),
-            callers: heaviest(report.callers, SHOWN),
-            additions: largest(report.additions, SHOWN, usize::saturating_add),
+            callers: busiest(report.callers, SHOWN),
+            additions: largest(report.additions, SHOWN),
             rates: rates.collect(),
             ..report
         })
@@ -141,7 +167,7 @@ impl Local {
     /// the state, such as the servers of other datacenters.
     fn knows(&self, subject: Subject, name: &str) -> bool {
         let state = self.state();
-        let callers = self.writes.callers.all();
+        let callers = lock(&self.writes.quota.callers).activities();
         let is_stored = match subject {
             Subject::Token => {
                 let is_built_in = is_shared(name) && !name.is_empty();
@@ -149,7 +175,7 @@ impl Local {
             }
             Subject::Node => state.has_node(name),
         };
-        let has_called = |caller: &Caller| match subject {
+        let has_called = |caller: &Activity| match subject {
             Subject::Token => caller.accessor.eq_ignore_ascii_case(name),
             Subject::Node => caller.node.eq_ignore_ascii_case(name),
         };

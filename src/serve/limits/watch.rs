@@ -4,12 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::filling::Filling;
-use super::memory;
+use crate::api::Refusals;
 use crate::api::limits::Report;
 use crate::host::{every, lock};
+use crate::limits::callers::PERIOD;
+use crate::limits::memory;
 use crate::serve::local::Local;
 use crate::state::limits::{Change, SmallServer};
+use crate::state::parts::ByPart;
 use crate::state::{Command, LimitsCommand};
 use crate::types::{NodeId, bytes};
 use crate::warnings::Warnings;
@@ -24,6 +29,8 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
     let mut servers = BTreeMap::new();
     let mut replay = Replay::default();
     let mut filling = Filling::default();
+    let mut period_began = Instant::now();
+    let mut restore_index = local.state().restore_index();
     loop {
         // A loop may fill the state in the second in which a new server is not known yet.
         let before = replay.state_bytes(&local);
@@ -32,8 +39,49 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
         follow_memory(&local, &servers, replay.state_bytes(&local).min(before)).await;
         warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
         warnings.set(WarningCode::QuotaAboveMemory, quota_above_memory(&local));
+        warnings.set(WarningCode::QuotaLowered, quota_lowered(&local));
+        let quota = &local.writes.quota;
+        if period_began.elapsed() >= PERIOD {
+            period_began = Instant::now();
+            lock(&quota.callers).begin_period();
+        }
+        if restore_index != local.state().restore_index() {
+            restore_index = local.state().restore_index();
+            lock(&quota.callers).limit_additions(ByPart::default());
+            filling = Filling::default();
+        }
+        lock(&quota.callers).limit_additions(local.state().sizes());
+        if !local.is_leader() {
+            // By the time this server leads, the state may have grown past the quota.
+            quota.renew_reserve();
+        }
         filling.poll(&local, &warnings).await;
     }
+}
+
+/// Runs on every agent until it stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn warn_of_refusals(refusals: Refusals, warnings: Warnings) {
+    let mut tick = every(POLL_INTERVAL);
+    loop {
+        tick.tick().await;
+        warnings.set(WarningCode::RequestsRefused, refusals.warning());
+    }
+}
+
+fn quota_lowered(local: &Local) -> Option<Warning> {
+    let state = local.state();
+    let SmallServer { memory, name } = state.limits().lowered_for()?;
+    let quota = local.writes.quota.of(&state);
+    let usual = local.writes.quota.memory.load(Ordering::Relaxed) / memory::MEMORY_PER_QUOTA;
+    (quota < usual).then(|| {
+        let [memory, usual, quota] = [*memory, usual, quota].map(bytes::format);
+        Warning::new(
+            format!("the server {name} has only {memory} of memory, which lowers the quota from {usual} to {quota}"),
+            "Give that server as much memory as the others. If the lower quota is enough, confirm it with \
+             `quorate operator limits set -quota=SIZE`.",
+        )
+    })
 }
 
 /// The log that a server had when it started. Until that is applied, a large state looks small.
@@ -94,11 +142,12 @@ async fn ask_servers(local: &Local, known: &mut Reports) {
 /// the next leader follows it too, although the state may be full by then.
 async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
     let quota = &local.writes.quota;
+    let own_memory = local.workers().memory();
     let own = local.gossip.own().node_id;
     let peers = local.raft.status().peers;
     let memory_of = |id| match known.get(&id) {
         Some(answer) => Some(answer.report.memory),
-        None => (id == own).then_some(quota.own_memory),
+        None => (id == own).then_some(own_memory),
     };
     let servers = peers.iter().map(|server| memory::Server {
         name: server.peer.name.clone(),
@@ -106,7 +155,7 @@ async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
         memory: memory_of(server.peer.node_id),
     });
     let servers: Vec<_> = servers.collect();
-    let usual = memory::usual(&servers).unwrap_or(quota.own_memory);
+    let usual = memory::usual(&servers).unwrap_or(own_memory);
     quota.memory.store(usual, Ordering::Relaxed);
 
     let now = local.state().limits().small_server.as_deref().cloned();

@@ -77,10 +77,6 @@ impl Catalog {
         rows + lookups + self.by_service.bytes() + self.by_node.bytes() + self.indexes.bytes()
     }
 
-    pub(super) const fn check_bytes(&self) -> usize {
-        self.checks.bytes()
-    }
-
     fn reindexed(mut self) -> Self {
         for entry in self.services.values() {
             self.indexes.replace_service(None, Some(&entry.service));

@@ -185,7 +185,7 @@ async fn objects_are_updated_listed_and_deleted() {
 }
 
 /// Returns a public key, and a JWT for the subject that is signed with its private key.
-fn sign(subject: &str) -> (String, String) {
+pub(crate) fn sign(subject: &str) -> (String, String) {
     let (key, random) = (
         rcgen::KeyPair::generate().unwrap(),
         ring::rand::SystemRandom::new(),

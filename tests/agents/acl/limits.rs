@@ -4,6 +4,7 @@ use super::*;
 
 use crate::support::{STEADY, leader_and_others, quorate_with, ready};
 
+/// Runs a command that has to succeed, and returns all that it prints.
 async fn run(at: &Agent, words: &[&str]) -> String {
     let variables = [
         ("CONSUL_HTTP_ADDR", at.url("")),
@@ -17,7 +18,7 @@ async fn run(at: &Agent, words: &[&str]) -> String {
     )
     .await;
     assert_eq!(output.code, Some(0), "{output:?}");
-    output.stdout
+    output.stdout + &output.stderr
 }
 
 fn accessor(token: &Token) -> &str {
@@ -93,10 +94,7 @@ async fn runaway_program_is_refused_and_named_while_others_go_on() {
     );
     let refused = flood(through, &greedy).await;
     assert_eq!(refused.status, 507, "{refused:?}");
-    assert!(
-        refused.text.contains("of the quota of 8.0 MiB"),
-        "{refused:?}"
-    );
+    assert!(refused.text.contains("(rule: top-writer)"), "{refused:?}");
     let value = json!("x".repeat(64 << 10));
     send(through, &other.secret, "PUT", "kv/other", &value)
         .await
@@ -138,7 +136,7 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
     let server = server(&world, "deny").await;
     let greedy = Token::create(&server, "key_prefix app/ write").await;
     put(&server, "operator/limits", json!({"Quota": 16 << 20})).await;
-    // This writes eight times as much as makes a token heavy.
+    // This writes eight times as much as makes a top writer.
     for _ in 0..64 {
         put(&server, "kv/status", json!("x".repeat(32 << 10))).await;
     }
@@ -154,13 +152,6 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
     let backup = dir.path().join("backup").display().to_string();
     run(&server, &["snapshot", "save", &backup]).await;
     run(&server, &["snapshot", "restore", &backup]).await;
-    let report = get(&server, ROOT, "operator/limits").await.json();
-    assert_eq!(report["Prefixes"][0]["Prefix"], "app/flood/");
-    let mut additions = report["Additions"].as_array().unwrap().iter();
-    assert!(
-        additions.all(|addition| addition["Part"] != "Keys"),
-        "{report}"
-    );
     eventually("the warning names only the prefix", || async {
         let line = warning(&server, ROOT, "state-filled-by").await;
         line.filter(|line| !line.contains("token"))
@@ -231,6 +222,7 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
         })
         .await;
     }
+    eventually("a warning", || warning(&first, ROOT, "quota-lowered")).await;
     for (quota, is_too_large) in [(550_000_000, true), (450_000_000, false)] {
         put(&first, "operator/limits", json!({"Quota": quota})).await;
         eventually("the warning follows a set quota", || async {
@@ -266,7 +258,13 @@ async fn backup_above_the_quota_is_restored_whole_and_the_quota_stays() {
     run(&server, &["snapshot", "save", &file]).await;
     run(&server, &["kv", "delete", "-recurse", "app/"]).await;
     put(&server, "operator/limits", json!({"Quota": 1 << 20})).await;
-    run(&server, &["snapshot", "restore", &file]).await;
+    let printed = run(&server, &["snapshot", "restore", &file]).await;
+    assert!(printed.contains("new keys are refused"), "{printed}");
+    let printed = run(&server, &["operator", "limits", "set", "-quota=2MiB"]).await;
+    assert!(
+        printed.contains("was 1.0 MiB") && printed.contains("new keys are refused"),
+        "{printed}"
+    );
     server.kill().await;
     server.restart();
     ready(&server).await;
@@ -370,6 +368,11 @@ async fn rates_limit_a_token_a_node_a_client_and_a_server_but_no_renewal() {
             .await
             .contains("limits.rpc_rate")
     );
+    for agent in [&server, &client] {
+        let report = get(agent, ROOT, "operator/limits").await.json();
+        assert!(report["RefusedByAgent"]["rate"].is_u64(), "{report}");
+        eventually("a warning", || warning(agent, ROOT, "requests-refused")).await;
+    }
     renews().await;
     repairs_succeed(&world, [&server, &client], &token).await;
 }
@@ -499,35 +502,6 @@ async fn requests_that_need_no_rights_cannot_rotate_the_audit_log_away() {
     })
     .await;
     assert!(text.contains(r#"["first"]"#), "{text}");
-}
-
-/// Locks 128 new keys and ends their session. Returns the response to the locks.
-async fn leave_lock_delays(at: &Agent, token: &Token, round: usize) -> Reply {
-    let session = json!({"Behavior": "delete", "LockDelay": "60s", "NodeChecks": []});
-    let id = put(at, "session/create", session).await["ID"].take();
-    let key = |n| format!("app/{round}/{n}/{}", "x".repeat(200));
-    let lock = |n| json!({"KV": {"Verb": "lock", "Key": key(n), "Session": id}});
-    let locks = (0..128).map(lock).collect();
-    let reply = send(at, &token.secret, "PUT", "txn", &locks).await;
-    let end = format!("session/destroy/{}", id.as_str().unwrap());
-    put(at, &end, Value::Null).await;
-    reply
-}
-
-#[tokio::test]
-async fn lock_delays_of_a_heavy_writer_are_limited() {
-    let world = World::new();
-    let server = server_with(&world, "-log-level=info").await;
-    run(&server, &["operator", "limits", "set", "-quota=2MiB"]).await;
-    let greedy = Token::create(&server, "key_prefix app/ write").await;
-    for round in 0..17 {
-        leave_lock_delays(&server, &greedy, round).await.json();
-    }
-    let refused = leave_lock_delays(&server, &greedy, 17).await;
-    assert_eq!(refused.status, 429, "{refused:?}");
-    assert!(refused.text.contains("2176 keys are in their lock delay"));
-    let other = Token::create(&server, "key_prefix app/ write").await;
-    leave_lock_delays(&server, &other, 18).await.json();
 }
 
 #[tokio::test]

@@ -1,10 +1,11 @@
 //! ACLs with real agents. `src/serve/acl/tests.rs` tries every route with every kind of token.
 
 mod agents;
-mod commands;
+pub(super) mod commands;
 mod datacenters;
 mod elections;
 mod gaps;
+mod honest_work;
 mod limits;
 mod objects;
 mod queries;

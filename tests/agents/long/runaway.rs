@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 
+use crate::agents::acl::commands::sign;
 use crate::agents::serving::dns;
 use crate::support::{Agent, OURS, World, eventually, quorate, ready};
 
@@ -38,8 +39,8 @@ impl Cluster {
         Agent::launch(words.into(), self.world.addr(n), flags, Vec::new())
     }
 
-    /// Enrols a client, and waits until DNS has its service.
-    async fn client(&self, n: u8, at: &Agent) -> Agent {
+    /// Enrols a client with this much memory, and waits until DNS has its service.
+    async fn client(&self, n: u8, mib: u64, at: &Agent) -> Agent {
         let grants = json!({"Services": [format!("web{n}")], "DNS": true});
         let token = self.put(at, "secure-join/tokens", &grants).await;
         let flags = [
@@ -48,7 +49,9 @@ impl Cluster {
             self.world.list([1])[0].as_str(),
         ]
         .map(str::to_owned);
-        let client = self.world.agent(n, &flags.each_ref().map(String::as_str));
+        let flags = [self.world.flags(n), flags.into()].concat();
+        let words = ["prlimit", &format!("--data={}", mib << 20), &self.program].map(str::to_owned);
+        let client = Agent::launch(words.into(), self.world.addr(n), flags, Vec::new());
         eventually("the new machine is in DNS", || resolves(&client, n)).await;
         client
     }
@@ -152,6 +155,70 @@ async fn read_all(agents: &[&Agent], secret: &str, until: Instant) {
     assert!(served.get() > 0, "every read was refused");
 }
 
+/// Reads one service through the agent's cache, with a new filter each time.
+async fn read_cached(cluster: &Cluster, at: &Agent, until: Instant) {
+    for n in 0..300 {
+        let service = json!({"ID": format!("cached{n}"), "Service": "cached"});
+        let body = json!({"Node": EXTERNAL, "Address": "192.0.2.1", "Service": service});
+        cluster.put(at, "catalog/register", &body).await;
+    }
+    let mut reads = 0;
+    while reads < 1_500 || Instant::now() < until {
+        reads += 1;
+        let request = format!("GET health/service/cached?cached&filter=Service.ID!=x{reads}");
+        let (status, text) = send(at, &cluster.root, &request, String::new()).await;
+        assert_eq!(status, 200, "{text:.300}");
+    }
+}
+
+/// Fills a small quota with the logins of one identity, and then logs in another on the same agent.
+async fn log_in_until_refused(cluster: &Cluster, at: &Agent) {
+    let (looping_key, looping) = sign("looping");
+    let (other_key, other) = sign("other");
+    let config =
+        json!({"JWTValidationPubKeys": [looping_key, other_key], "JWTSupportedAlgs": ["ES256"]});
+    cluster
+        .put(
+            at,
+            "acl/auth-method",
+            &json!({"Name": "jobs", "Type": "jwt", "Config": config}),
+        )
+        .await;
+    cluster
+        .put(
+            at,
+            "acl/binding-rule",
+            &json!({"AuthMethod": "jobs", "BindType": "service", "BindName": "job"}),
+        )
+        .await;
+    cluster
+        .put(at, "operator/limits", &json!({"Quota": 16 << 20}))
+        .await;
+    let log_in = async |jwt: &str| {
+        let body =
+            json!({"AuthMethod": "jobs", "BearerToken": jwt, "Meta": {"a": "x".repeat(3_000)}});
+        send(at, "", "POST acl/login", body.to_string()).await.0
+    };
+    while log_in(&looping).await == 200 {}
+    assert_eq!([log_in(&looping).await, log_in(&other).await], [507, 200]);
+    eventually("the report names the identity", || async {
+        let (_, report) = send(at, &cluster.root, "GET operator/limits", String::new()).await;
+        report.contains("login:jobs/looping").then_some(())
+    })
+    .await;
+    let (status, text) = send(
+        at,
+        &cluster.root,
+        "DELETE acl/auth-method/jobs",
+        String::new(),
+    )
+    .await;
+    assert_eq!(status, 200, "{text}");
+    cluster
+        .put(at, "operator/limits", &json!({"Quota": 0}))
+        .await;
+}
+
 /// Holds a lock, and checks that it stays held and that DNS answers.
 async fn stand_by(cluster: &Cluster, at: &Agent, until: Instant) {
     let session = json!({"TTL": "10s", "LockDelay": "1ms"});
@@ -170,7 +237,7 @@ async fn stand_by(cluster: &Cluster, at: &Agent, until: Instant) {
 }
 
 #[tokio::test]
-#[ignore = "runs six loops of two minutes"]
+#[ignore = "runs eight loops of two minutes"]
 async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
     let variable = |name| std::env::var(name).ok();
     let seconds = variable("QUORATE_RUNAWAY_SECONDS").map_or(120, |text| text.parse().unwrap());
@@ -189,10 +256,23 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
     };
     let mut servers: Vec<Agent> = (1..=3).map(|n| cluster.server(n)).collect();
     join_all(servers.iter().map(ready)).await;
-    let bystander = cluster.client(10, &servers[0]).await;
-    let runner = cluster.client(11, &servers[0]).await;
+    let bystander = cluster.client(10, 512, &servers[0]).await;
+    let runner = cluster.client(11, 4_096, &servers[0]).await;
     let policy = json!({"Name": "loops", "Rules": RULES});
     cluster.put(&runner, "acl/policy", &policy).await;
+
+    let until = Instant::now() + Duration::from_secs(seconds);
+    join(
+        read_cached(&cluster, &bystander, until),
+        stand_by(&cluster, &bystander, until),
+    )
+    .await;
+    let until = Instant::now() + Duration::from_secs(seconds);
+    join(
+        log_in_until_refused(&cluster, &runner),
+        stand_by(&cluster, &bystander, until),
+    )
+    .await;
 
     for (n, kind) in (20..).zip(KINDS.split(' ')) {
         let token = json!({"Policies": [{"Name": "loops"}]});
@@ -208,7 +288,11 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
             refused > 0 && why.contains(accessor),
             "{kind}: {refused} refusals; {why}"
         );
-        cluster.client(n, &servers[0]).await.signal("INT").await;
+        cluster
+            .client(n, 512, &servers[0])
+            .await
+            .signal("INT")
+            .await;
         if kind == "keys" {
             let until = Instant::now() + Duration::from_secs(seconds / 2);
             let agents: Vec<&Agent> = servers.iter().chain([&runner]).collect();

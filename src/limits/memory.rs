@@ -7,14 +7,14 @@ use crate::state::limits::SmallServer;
 
 /// By default the quota is a server's memory divided by this. A server holds two states while it
 /// installs or writes a snapshot, and three during a restore.
-pub(super) const MEMORY_PER_QUOTA: usize = 4;
+pub(crate) const MEMORY_PER_QUOTA: usize = 4;
 
 /// A server in the raft configuration.
-pub(super) struct Server {
-    pub(super) name: String,
-    pub(super) is_voter: bool,
+pub(crate) struct Server {
+    pub(crate) name: String,
+    pub(crate) is_voter: bool,
     /// In bytes; `None` until the server has answered.
-    pub(super) memory: Option<usize>,
+    pub(crate) memory: Option<usize>,
 }
 
 /// Whether `memory` is less than `usual` by more than machines of one type differ.
@@ -23,7 +23,7 @@ const fn is_much_less(memory: usize, usual: usize) -> bool {
 }
 
 /// The memory of the smallest server that has about as much as most voters, or more.
-pub(super) fn usual(servers: &[Server]) -> Option<usize> {
+pub(crate) fn usual(servers: &[Server]) -> Option<usize> {
     let voters = servers.iter().filter(|server| server.is_voter);
     let mut voters: Vec<_> = voters.filter_map(|server| server.memory).collect();
     voters.sort_unstable();
@@ -34,7 +34,7 @@ pub(super) fn usual(servers: &[Server]) -> Option<usize> {
 
 /// Returns the server whose small memory should lower the default quota, if any. `now` is the
 /// server that lowers it at present, and `bytes` is the size of the state.
-pub(super) fn server_limiting_quota(
+pub(crate) fn server_limiting_quota(
     servers: &[Server],
     now: Option<&SmallServer>,
     bytes: usize,

@@ -1,0 +1,95 @@
+//! The rules that keep one program with a bug from harming the cluster. `src/docs/quota.md` states
+//! them for operators, and ADR 54 gives the reasons.
+//!
+//! A request has a [`Caller`] and a [`Class`], and may be refused by a [`Rule`]. This module has no
+//! clock and does not wait: `api::workers` and `serve::limits` apply its decisions.
+
+pub(crate) mod bucket;
+pub(crate) mod budget;
+pub(crate) mod callers;
+mod class;
+pub(crate) mod memory;
+pub(crate) mod queue;
+pub(crate) mod quota;
+
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
+use std::time::Duration;
+
+pub(crate) use class::Class;
+
+use crate::acl::ApiCaller;
+
+/// How long a request waits for its turn or for memory. This is less than `rpc_hold_timeout`, so
+/// that an agent which has forwarded the request gets the refusal before it gives up.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(4);
+/// How long a write waits at the agent that its program talks to. No timeout has begun there yet.
+pub(crate) const LOCAL_WRITE_WAIT_MAX: Duration = Duration::from_secs(30);
+/// The bytes of writes that one agent has in progress before callers take turns.
+pub(crate) const WRITES_CAPACITY: usize = 4 << 20;
+/// Applying one row takes about as long as replicating this many bytes.
+pub(crate) const BYTES_PER_ROW_WRITTEN: usize = 1 << 10;
+
+/// A token at a node.
+#[derive(Debug, Clone, Copy, Hash)]
+pub(crate) struct Caller<'a> {
+    /// The accessor of the request's token.
+    pub(crate) accessor: &'a str,
+    /// The node whose agent has sent the request.
+    pub(crate) node: &'a str,
+}
+
+impl<'a> Caller<'a> {
+    pub(crate) const fn new(accessor: &'a str, node: &'a str) -> Self {
+        Self { accessor, node }
+    }
+
+    pub(crate) fn id(self) -> CallerId {
+        CallerId::hash(self)
+    }
+}
+
+/// A hash of a token and a node, with which tables find a caller without an allocation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct CallerId(u64);
+
+impl CallerId {
+    /// Identifies the token by its secret, because a client does not know the accessor.
+    pub(crate) fn of(caller: &ApiCaller) -> Self {
+        Self::hash((caller.secret(), &caller.origin))
+    }
+
+    /// The id under which a caller queues a request of this class. A change of health then does not
+    /// wait behind the same caller's batch of keys.
+    pub(crate) fn in_class(self, class: Class) -> Self {
+        Self::hash((self, class))
+    }
+
+    fn hash(value: impl Hash) -> Self {
+        Self(BuildHasherDefault::<DefaultHasher>::new().hash_one(value))
+    }
+}
+
+/// What can refuse a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rule {
+    Quota,
+    TopWriter,
+    Queue,
+    Memory,
+    Connections,
+    Rate,
+}
+
+impl Rule {
+    /// The name in errors, in reports and in the manual.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Quota => "quota",
+            Self::TopWriter => "top-writer",
+            Self::Queue => "queue",
+            Self::Memory => "memory",
+            Self::Connections => "connections",
+            Self::Rate => "rate",
+        }
+    }
+}
