@@ -110,12 +110,13 @@ impl Info {
     async fn frame(&self, client: &Client, is_drawn: bool) -> Result<Frame, Failure> {
         if self.why {
             let report: WarnedWhyJson = fetch(client, WHY).await?;
-            let warnings = report.warnings.iter();
-            let warnings =
-                warnings.map(|it| (it.code.clone(), format!("{}: {}", it.code, it.line)));
+            let findings = report.other_findings().into_iter().map(|finding| {
+                let line = format!("{}: {}", finding.code, finding.line);
+                (finding.code, line)
+            });
             let headline = ("why".to_owned(), why::headline(&report.why));
             return Ok(Frame {
-                lines: warnings.chain([headline]).collect(),
+                lines: findings.chain([headline]).collect(),
                 parts: vec![text(why::lines(&report))],
             });
         }

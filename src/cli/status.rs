@@ -59,7 +59,7 @@ impl Status {
             Ok((critical, warning)) => rows.extend(checks(&critical, &warning)),
             Err(error) => rows.push(("Checks", format!("unknown: {error}"))),
         }
-        for warning in &report.warnings {
+        for warning in &report.other_findings() {
             rows.push(("Warning", format!("{}: {}", warning.code, warning.line)));
             rows.push(("", format!("To do: {}", warning.advice)));
         }

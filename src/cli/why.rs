@@ -9,7 +9,8 @@ pub(super) const INDENT: usize = 11;
 /// problem, what is missing and what to do. It ends with the status of each source of join
 /// addresses. A `retry_join` entry is one such source.
 pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
-    let (why, warnings) = (&report.why, &report.warnings);
+    let why = &report.why;
+    let findings = report.other_findings();
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];
     let mut row = |name: &str, text: &str| {
@@ -19,17 +20,20 @@ pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
     };
     row("since", &format!("{held} ({})", why.since));
     // Skip the explanation if it only repeats the summary line.
-    if why.meaning != why.line {
+    if !why.line.starts_with(&why.meaning) {
         row("meaning", &why.meaning);
     }
     row("cause", &report.cause);
     row("missing", &why.missing.join(", "));
-    if !why.ready || warnings.is_empty() {
+    if !why.ready || findings.is_empty() {
         row("to do", &why.advice);
     }
-    for warning in warnings {
-        row("warning", &format!("{}: {}", warning.code, warning.line));
-        row("to do", &warning.advice);
+    for finding in &findings {
+        row(
+            &finding.result,
+            &format!("{}: {}", finding.code, finding.line),
+        );
+        row("to do", &finding.advice);
     }
     for source in &why.sources {
         row("source", &line(source));

@@ -1,5 +1,9 @@
 //! The agent's current warnings. Any task may raise and clear those of its own codes.
 
+mod readiness;
+
+pub(crate) use readiness::log_readiness;
+
 use std::collections::BTreeMap;
 
 use tokio::sync::watch;

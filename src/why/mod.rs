@@ -1,48 +1,18 @@
 //! Explains why this agent is not ready to serve requests. The explanation is a single reason code,
 //! plus a message that names what is missing.
 //!
-//! This module does no I/O. After every change, the agent collects the [`Facts`], calls
-//! [`decide()`] and displays the resulting [`Said`].
+//! This module does no I/O. After every change, the agent collects its observations and runs one
+//! ordered table of named checks. Each check passes, fails, or cannot tell yet. The first that does
+//! not pass gives the reason, and the others are listed. An agent that passes all is ready.
 //!
-//! # Which reason holds
-//!
-//! The first rule that applies wins:
-//!
-//! 1. **Removed or leaving.** Nothing else matters then.
-//! 2. **Ready.** A working agent reports this even if it has refused another agent. The refused
-//!    agent reports the conflict.
-//! 3. **Others refuse this agent** (another cluster, or its id or name is taken) and it has no
-//!    other live member; then **two known clusters** while it is in neither. Both are certain, and
-//!    waiting does not fix them.
-//! 4. **In a cluster.** If there is a leader, the agent is catching up. Otherwise the causes are
-//!    checked in this order: a TLS mismatch on the server port; most voters use another gossip key;
-//!    the leader cannot reach this server's port; the quorum is lost; no leader is known. Voters
-//!    with another key are still running, so they are not reported as a lost quorum. If they are a
-//!    minority, they are only mentioned in a note.
-//! 5. **A TLS mismatch on a server port**, which blocks everything after it. A mismatch on an
-//!    incoming connection is reported only if this agent is otherwise just waiting for others.
-//!    If a join is refused because of the datacenter, that is reported instead.
-//! 6. **The leader that added this server cannot reach its port**; then **what only the bootstrap
-//!    rules know**: a stuck bootstrap attempt, raft data with no record of its cluster, a cluster
-//!    to join, conflicting settings, a bootstrap in progress.
-//! 7. **A join is refused** because of the gossip key, cluster, datacenter or name. This is more
-//!    informative than "a server is missing". Agents that this agent refused are the reason only if
-//!    they could be the missing servers; otherwise they are mentioned in a note.
-//! 8. **Why no agent was found**, if this agent is alone or waits only for join sources. The most
-//!    actionable failure comes first. A source's first lookup gets two seconds to finish. After
-//!    that, it is reported as slow, along with the other sources' failures. Unreachable addresses
-//!    are left to rule 10 if the bootstrap is waiting for them.
-//! 9. **No server can reach this server's port**, while it is otherwise just waiting for more
-//!    servers, or for one of them to start the bootstrap.
-//! 10. **What the bootstrap is waiting for.**
-//! 11. **On a client** (7 and 8 apply only while it knows no server): the reason that a server
-//!     reports, or that no server answers or is known.
-//!
-//! Several mistakes share one reason. A second step, `explain`, looks for the one that was observed.
+//! The order is: this machine, credentials, discovery, network, bootstrap, leader, catching up.
+//! [`decide()`] runs the same table on the [`Facts`] alone.
 
-mod cause;
-mod decide;
+mod checks;
+mod finding;
+mod observed;
 mod report;
+mod table;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -50,11 +20,12 @@ mod tests;
 mod warning;
 mod words;
 
-pub(crate) use cause::{Cause, Signs, Stall, explain};
-pub use decide::decide;
+pub(crate) use finding::{Finding, Problem};
+pub(crate) use observed::{LookupNotes, LostCluster, ProbedServer, Signs, Stall};
 pub use report::{Details, Report};
+pub use table::decide;
+pub(crate) use table::diagnose;
 pub(crate) use warning::{Warning, WarningCode};
-pub(crate) use words::with_auto_query;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -76,11 +47,21 @@ pub struct Said {
 impl Said {
     /// A reason with its default message.
     pub fn plain(reason: Reason) -> Self {
+        Self::new(reason, reason.prose())
+    }
+
+    fn new(reason: Reason, line: impl Into<String>) -> Self {
         Self {
             reason,
-            line: reason.prose().to_owned(),
+            line: line.into(),
             missing: Vec::new(),
         }
+    }
+
+    /// Appends a detail to the message.
+    fn and(mut self, detail: &str) -> Self {
+        self.line = format!("{}; {detail}", self.line);
+        self
     }
 }
 

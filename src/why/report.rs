@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Cause, Founding, Listing, Said, Source, Warning, WarningCode};
+use super::{Finding, Founding, Listing, Said, Source, Warning, WarningCode};
 use crate::types::Reason;
 
 /// Explains why the agent is or is not ready.
@@ -35,8 +35,15 @@ pub struct Details {
     /// This server's progress in bootstrapping a cluster. It is `None` if a cluster already exists,
     /// or if the agent is a client.
     pub founding: Option<Founding>,
-    pub(crate) cause: Option<Cause>,
+    pub(crate) findings: Vec<Finding>,
     pub(crate) warnings: BTreeMap<WarningCode, Warning>,
+}
+
+impl Details {
+    /// The observed cause of the reason.
+    pub(crate) fn cause(&self) -> Option<WarningCode> {
+        self.findings.first()?.problem.cause
+    }
 }
 
 impl Report {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::{
-    Details, Doing, Founding, Gap, Listing, Refused, Report, Said, Source, Warning, WarningCode,
+    Details, Doing, Finding, Founding, Gap, Listing, Problem, Refused, Report, Said, Source,
+    Warning, WarningCode,
 };
 use crate::types::Reason;
 
@@ -59,7 +60,11 @@ pub(crate) fn details() -> Details {
             proposer: None,
             cluster: None,
         }),
-        cause: None,
+        findings: vec![Finding {
+            check: "bootstrap",
+            is_unknown: false,
+            problem: Problem::with_remedy(waiting().said, "Start the others."),
+        }],
         warnings: [(
             WarningCode::UdpBlocked,
             Warning::new("no UDP packet arrives", "Open the port."),

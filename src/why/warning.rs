@@ -1,6 +1,6 @@
 //! Warnings: trouble that an agent knows of, whether or not it is ready.
 //!
-//! A code also names the [cause](super::Cause) of a reason. The codes are stable, like reason codes, and are listed on the same page of the manual.
+//! A code also names the cause of a reason. The codes are stable, like reason codes, and are listed on the same page of the manual.
 
 macro_rules! codes {
     ($($name:ident, $code:literal;)*) => {

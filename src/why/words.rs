@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Doing, Said, Source, Told, Voter};
+use super::{Doing, Refused, Said, Signs, Source, Stall, Told, Voter};
 use crate::types::{ClusterId, Reason, short_list};
 
 /// The elapsed times that can appear in a message about a slow `retry_join` entry, longest first.
@@ -17,18 +17,17 @@ const SILENT_STEPS: [Duration; 4] = [
 ];
 
 /// Builds a readiness message about some `retry_join` entries. It consists of the description of
-/// `reason`, followed by the names of `sources`.
+/// `reason`, followed by the names of `sources` and the first one's error.
 pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
     let mut line = match missing.as_slice() {
         [] => reason.prose().to_owned(),
         names => format!("{}: {}", reason.prose(), short_list(names)),
     };
-    let gap = sources
-        .iter()
-        .find(|it| reason == Reason::DiscoveryGaps && !it.error.is_empty());
-    if let Some(gap) = gap {
-        line = format!("{line}; {}", gap.error);
+    // An entry that has found only this agent may still hold the error of an earlier attempt.
+    let has_error = |source: &&&Source| reason != Reason::OnlySelf && !source.error.is_empty();
+    if let Some(source) = sources.first().filter(has_error) {
+        line = format!("{line}; {}", source.error);
     }
     Said {
         reason,
@@ -65,32 +64,36 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
     said
 }
 
-/// Appends a secondary note to the message, leaving the reason code unchanged.
-pub(super) fn with_note(mut said: Said, note: &str) -> Said {
-    said.line = format!("{}; also, {note}", said.line);
-    said
+/// Builds the readiness message of an agent that was refused at a join address.
+pub(super) fn refused(refusal: &Refused) -> Said {
+    Said {
+        reason: refusal.reason,
+        line: refusal.error.clone(),
+        missing: vec![refusal.address.clone()],
+    }
 }
 
-/// If servers are missing, appends what the `provider=auto` entry `source` searched. The servers may
-/// all be running, but outside of what `query` covers.
-pub(crate) fn with_auto_query(mut said: Said, [source, query]: [&str; 2]) -> Said {
+/// If servers are missing, appends what each `provider=auto` entry searched. The servers may all be
+/// running, but outside of what its query covers.
+pub(super) fn with_auto_queries(mut said: Said, signs: &Signs) -> Said {
     let lacks_servers = matches!(
         said.reason,
         Reason::DiscoveryEmpty | Reason::OnlySelf | Reason::NoServers | Reason::WaitingForServers
     );
-    // A client repeats a server's message, which may have the note already.
-    if !lacks_servers || said.line.contains(query) {
-        return said;
+    for (entry, notes) in &signs.lookups {
+        let Some(query) = notes.auto_query.as_ref().filter(|_| lacks_servers) else {
+            continue;
+        };
+        let searched = if entry.contains("tag_key=") {
+            format!("`{query}`; for servers elsewhere, add such an entry for their region")
+        } else {
+            format!(
+                "this machine's own group (`{query}`); if servers are in other groups, tag them and \
+                 use `provider=auto tag_key=role tag_value=CLUSTER-server`"
+            )
+        };
+        said = said.and(&format!("`provider=auto` searched only {searched}"));
     }
-    let note = if source.contains("tag_key=") {
-        format!("`{query}`; for servers elsewhere, add such an entry for their place")
-    } else {
-        format!(
-            "this machine's own group (`{query}`); if servers are in other groups, tag them and \
-             use `provider=auto tag_key=role tag_value=server`"
-        )
-    };
-    said.line = format!("{}; `provider=auto` searched only {note}", said.line);
     said
 }
 
@@ -134,12 +137,13 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
     }
 }
 
-/// The message when the agent is ready.
-pub(super) fn ready(cluster: ClusterId) -> Said {
+/// The message when the agent is ready. A leader lists its stalled followers as missing, and they
+/// learn of the stall from that.
+pub(super) fn ready(cluster: ClusterId, stall: Option<&Stall>) -> Said {
     Said {
         reason: Reason::Ready,
         line: format!("in cluster {cluster}"),
-        missing: Vec::new(),
+        missing: stall.map(|stall| stall.behind.clone()).unwrap_or_default(),
     }
 }
 

@@ -43,7 +43,7 @@ use crate::join::{Action, Actions, Engine, Event, Notice, Outcome, Policy, Sourc
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::types::{Address, chain};
-use crate::why::{Listing, Refused};
+use crate::why::{Listing, LookupNotes, Refused};
 use lookup::{HostList, Lookup};
 
 use files::Files;
@@ -88,8 +88,7 @@ struct Detail {
     refused: Option<Vec<Refused>>,
     /// A successful lookup, summarised for the status report.
     listing: Option<Listing>,
-    /// The query that `provider=auto` ran.
-    auto_query: Option<String>,
+    notes: Option<LookupNotes>,
     /// The hosts and ports that the source listed, before names were resolved.
     hosts: Option<HostList>,
     /// Whether that lookup has read only a part of a provider's list.

@@ -15,7 +15,7 @@ use super::{Entry, Sources, lookup};
 use crate::bootstrap::machines::Addresses;
 use crate::join::{Activity, Engine, Event, Notice, SourceId};
 use crate::types::Reason;
-use crate::why::{Doing, Listing, Refused, Source};
+use crate::why::{Doing, Listing, LookupNotes, Refused, Source};
 
 /// The last known status of a join source, such as a `retry_join` entry. Times are stored as
 /// `Instant`s and converted to durations whenever the status is read.
@@ -26,7 +26,7 @@ pub(crate) struct SourceStatus {
     failed_at: Option<Instant>,
     next_at: Option<Instant>,
     listing: Option<(Listing, Instant)>,
-    auto_query: Option<String>,
+    pub(crate) notes: LookupNotes,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
     pub(crate) foreign: Vec<SocketAddr>,
     lookup_error: Option<String>,
@@ -51,7 +51,7 @@ impl SourceStatus {
             failed_at: None,
             next_at: None,
             listing: None,
-            auto_query: None,
+            notes: LookupNotes::default(),
             foreign: Vec::new(),
             lookup_error: None,
         }
@@ -64,11 +64,6 @@ impl SourceStatus {
             ago: at.elapsed(),
             ..listing
         })
-    }
-
-    /// For `provider=auto`, the source as configured and the query that it ran last.
-    pub(crate) fn auto_query(&self) -> Option<[&str; 2]> {
-        Some([&self.source.name, self.auto_query.as_ref()?])
     }
 
     /// The source's name and its error, if its last lookup failed.
@@ -114,7 +109,7 @@ struct History {
     foreign: Vec<SocketAddr>,
     /// The last successful lookup and when it finished.
     listing: Option<(Listing, Instant)>,
-    auto_query: Option<String>,
+    notes: LookupNotes,
     busy_at: Option<Instant>,
     failed_at: Option<Instant>,
     next_at: Option<Instant>,
@@ -136,7 +131,9 @@ impl StatusTracker {
         }
         if let Some(listing) = detail.listing {
             history.listing = Some((listing, Instant::now()));
-            history.auto_query = detail.auto_query;
+        }
+        if let Some(notes) = detail.notes {
+            history.notes = notes;
         }
         if let Some(machines) = detail.machines {
             history.machines = machines;
@@ -234,7 +231,7 @@ impl StatusTracker {
                     next_in: None,
                 },
                 listing: history.listing.clone(),
-                auto_query: history.auto_query.clone(),
+                notes: history.notes.clone(),
                 foreign: history.foreign.clone(),
                 lookup_error: history.lookup_error.clone().or(unloaded),
                 busy_at: history.busy_at.filter(|_| doing.is_busy()),

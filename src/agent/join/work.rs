@@ -19,7 +19,7 @@ use crate::enrol::{JoinFailure, Joiner};
 use crate::gossip::{Gossip, GossipError, JoinReport};
 use crate::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
 use crate::types::{Address, chain};
-use crate::why::{Listing, Refused};
+use crate::why::{Listing, LookupNotes, Refused};
 
 /// Timeout for one lookup, including all pages of a paginated API.
 const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
@@ -52,6 +52,7 @@ pub(super) async fn resolve(
             kind: Kind::Timeout,
             retry: LookupRetry::Backoff,
             is_absent: false,
+            remedy: None,
         })
     });
     let (answer, detail) = match listed {
@@ -69,7 +70,10 @@ pub(super) async fn resolve(
                 hosts: Some(listed.hosts),
                 machines: Some(listed.machines),
                 is_partial: listed.is_partial,
-                auto_query: listed.auto_query,
+                notes: Some(LookupNotes {
+                    remedy: listed.remedy,
+                    auto_query: listed.auto_query,
+                }),
                 was_throttled: listed.was_throttled,
                 ..Detail::default()
             };
@@ -78,6 +82,10 @@ pub(super) async fn resolve(
         Err(unresolved) => {
             let detail = Detail {
                 error: Some(unresolved.reason.clone()),
+                notes: Some(LookupNotes {
+                    remedy: unresolved.remedy.clone(),
+                    auto_query: None,
+                }),
                 refused: Some(Vec::new()),
                 silent: Some(Vec::new()),
                 foreign: Some(Vec::new()),

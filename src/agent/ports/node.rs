@@ -417,7 +417,7 @@ impl Node for AgentNode {
         Details {
             founding: bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone()),
             listings: self.parts.why.listings(),
-            cause: self.parts.why.cause(),
+            findings: self.parts.why.findings(),
             warnings: self.parts.why.warnings.now(),
         }
     }

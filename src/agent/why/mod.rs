@@ -1,4 +1,4 @@
-//! Runs the loop that determines whether the agent is ready, and if not, why. The rules are in
+//! Runs the loop that determines whether the agent is ready, and if not, why. The checks are in
 //! [`why`](crate::why). The loop logs each change of status and publishes it to the rest of the
 //! agent.
 //!
@@ -19,17 +19,14 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
 
 use crate::agent::common::publish;
 use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
-use crate::types::{Reason, Stage};
-use crate::warnings::Warnings;
-use crate::why::{
-    Cause, Listing, Report, Said, Source, WarningCode, decide, explain, with_auto_query,
-};
+use crate::types::Reason;
+use crate::warnings::{Warnings, log_readiness};
+use crate::why::{Finding, Listing, Report, Said, Source, WarningCode, diagnose};
 use facts::Gatherer;
 
 use crate::host::{every, lock};
@@ -73,8 +70,8 @@ pub(crate) struct Why {
     /// Set if this server was removed from its cluster.
     removed: Arc<watch::Sender<Option<Said>>>,
     pub(crate) warnings: Warnings,
-    /// The observed cause of the current reason.
-    cause: watch::Sender<Option<Cause>>,
+    /// The checks that have not passed.
+    findings: watch::Sender<Vec<Finding>>,
     /// What other servers have just reported about themselves, by name.
     reported: watch::Sender<BTreeMap<String, Said>>,
 }
@@ -84,6 +81,7 @@ pub(crate) struct Why {
 pub(crate) struct Publisher {
     shown: watch::Sender<Published>,
     heartbeat: watch::Sender<Instant>,
+    findings: watch::Receiver<Vec<Finding>>,
     /// The last readiness status that was logged, and when; `None` if none has been logged yet.
     logged: Mutex<Option<(Said, Instant)>>,
 }
@@ -108,13 +106,14 @@ impl Why {
             leaving: Arc::new(watch::Sender::new(None)),
             removed: Arc::new(watch::Sender::new(None)),
             warnings: Warnings::default(),
-            cause: watch::Sender::default(),
+            findings: watch::Sender::default(),
             reported: watch::Sender::default(),
         };
         let logged = Mutex::new(None);
         let publisher = Publisher {
             shown,
             heartbeat,
+            findings: why.findings.subscribe(),
             logged,
         };
         (why, publisher)
@@ -163,14 +162,6 @@ impl Why {
         }
     }
 
-    fn with_auto_queries(&self, said: Said) -> Said {
-        let statuses = self.source_statuses.borrow();
-        statuses
-            .iter()
-            .filter_map(SourceStatus::auto_query)
-            .fold(said, with_auto_query)
-    }
-
     pub(crate) fn sources(&self) -> Vec<Source> {
         let statuses = self.source_statuses.borrow();
         statuses.iter().map(SourceStatus::now).collect()
@@ -191,11 +182,12 @@ impl Why {
         let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
         shown.mark_unchanged();
         source_statuses.mark_unchanged();
-        let (mut warnings, mut cause) = (self.warnings.watch(), self.cause.subscribe());
+        let mut warnings = self.warnings.watch();
+        let mut findings = self.findings.subscribe();
         async move {
             tokio::select! {
                 Ok(()) = warnings.changed() => {}
-                Ok(()) = cause.changed() => {}
+                Ok(()) = findings.changed() => {}
                 Ok(()) = shown.changed() => {}
                 Ok(()) = source_statuses.changed() => {}
                 else => std::future::pending().await,
@@ -203,8 +195,8 @@ impl Why {
         }
     }
 
-    pub(crate) fn cause(&self) -> Option<Cause> {
-        self.cause.borrow().clone()
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        self.findings.borrow().clone()
     }
 
     /// The current reason code and its explanation.
@@ -244,14 +236,14 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
             enrolment = reason;
         }
         let signs = signs::gather(&inputs, enrolment);
-        let (said, cause) = explain(decide(&facts), &facts, &signs);
-        let said = inputs.why.with_auto_queries(said);
+        let diagnosis = diagnose(&facts, &signs);
         let stall = signs.stall_warning();
         inputs
             .why
             .warnings
             .set(WarningCode::ReplicationStalled, stall);
-        publish(&inputs.why.cause, cause);
+        publish(&inputs.why.findings, diagnosis.findings);
+        let said = diagnosis.said;
         let is_ready = said.reason == Reason::Ready;
         publisher.publish(said, facts.cluster.is_some(), inputs.host.now_ms());
         tokio::select! {
@@ -266,7 +258,7 @@ impl Publisher {
     pub(crate) fn publish(&self, said: Said, is_formed: bool, now_ms: u64) {
         self.heartbeat.send_replace(Instant::now());
         if self.should_log(&said) {
-            log(&said);
+            log_readiness(&said, &self.findings.borrow());
         }
         self.shown.send_if_modified(|shown| {
             if shown.said == said && shown.is_formed == is_formed {
@@ -295,17 +287,6 @@ impl Publisher {
             *logged = Some((said.clone(), Instant::now()));
         }
         is_due
-    }
-}
-
-fn log(said: &Said) {
-    let (reason, detail) = (said.reason, &said.line);
-    if reason == Reason::Ready {
-        info!(target: "agent", %reason, detail, "agent is ready");
-    } else if reason.stage() == Stage::Well {
-        info!(target: "agent", %reason, detail, "agent is not ready");
-    } else {
-        warn!(target: "agent", %reason, detail, "agent is not ready");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Collects the observed errors from which the cause of a reason is found.
+//! Collects the observations that the checks need beyond the public `Facts`.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -10,8 +10,8 @@ use crate::api::backups::Finding;
 use crate::gossip::members::{alive, alive_servers, holder, other_servers};
 use crate::host::lock;
 use crate::raft::Status;
-use crate::types::{ClusterId, Member, Reason};
-use crate::why::{Signs, Stall};
+use crate::types::{Member, Reason};
+use crate::why::{LostCluster, ProbedServer, Signs, Stall};
 
 /// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
 const SLOW_DISK: Duration = Duration::from_secs(1);
@@ -22,7 +22,8 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
     let servers = other_servers(&members, own.node_id).filter_map(|member| {
         let role = member.says.server()?;
         let error = inputs.peers.table(|table, _| table.failure(role.raft_id));
-        Some((member.says.name.to_string(), (role.rpc_addr, error)))
+        let addr = role.rpc_addr;
+        Some((member.says.name.to_string(), ProbedServer { addr, error }))
     });
     let mut signs = Signs {
         name: own.name.to_string(),
@@ -30,6 +31,9 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         servers: servers.collect(),
         reported: inputs.why.reported.borrow().clone(),
         has_secret_file: inputs.tls.secret().is_some(),
+        lacks_credentials: inputs.joiner.is_none()
+            && inputs.gossip.keys().is_none()
+            && inputs.tls.has_no_ca(),
         servers_are_blank: alive_servers(&members).all(|(it, _)| it.says.cluster.is_none()),
         disk_error: inputs.bootstrap.as_ref().and_then(|it| it.disk_error()),
         writes_keep_failing: inputs.peers.write_timeouts() > 1,
@@ -38,6 +42,9 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         enrolment,
         ..Signs::default()
     };
+    for entry in inputs.why.source_statuses.borrow().iter() {
+        signs.lookups.insert(entry.now().name, entry.notes.clone());
+    }
     if let Some((raft, status)) = inputs.raft.as_ref().zip(status) {
         if status.leader.is_some() {
             inputs.membership.has_left.store(false, Relaxed);
@@ -54,10 +61,9 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         } else if own.cluster.is_none() {
             let members = inputs.gossip.members();
             signs.listed_clients = listed_clients(inputs, &members);
-            signs.gone = gone(&members);
-            let store = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
-            let is_empty = *lock(&inputs.backups.finding) == Finding::Empty;
-            signs.restores_from = store.map(|url| (url, is_empty));
+            signs.lost_cluster = lost_cluster(&members);
+            signs.restores_from = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
+            signs.is_store_empty = *lock(&inputs.backups.finding) == Finding::Empty;
         }
     }
     signs
@@ -94,15 +100,15 @@ fn listed_clients(inputs: &Inputs, members: &[Member]) -> Vec<String> {
 }
 
 /// The cluster of the other members, if none of its servers is alive, and its live clients.
-fn gone(members: &[Member]) -> Option<(ClusterId, Vec<String>)> {
+fn lost_cluster(members: &[Member]) -> Option<LostCluster> {
     let served: BTreeSet<_> = alive_servers(members)
         .map(|(it, _)| it.says.cluster)
         .collect();
     let mut clusters = members.iter().filter_map(|member| member.says.cluster);
     let cluster = clusters.find(|cluster| !served.contains(&Some(*cluster)))?;
     let clients = alive(members).filter(|member| member.says.cluster == Some(cluster));
-    Some((
-        cluster,
-        clients.map(|it| it.says.name.to_string()).collect(),
-    ))
+    Some(LostCluster {
+        id: cluster,
+        clients: clients.map(|client| client.says.name.to_string()).collect(),
+    })
 }

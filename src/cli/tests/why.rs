@@ -15,7 +15,7 @@ waiting-for-servers: 1 of 3 servers are here: s1
   since    12.3 s (2025-01-02T03:04:05.678Z)
   meaning  fewer servers were found than `bootstrap_expect` requires
   missing  2 more servers
-  to do    Start the missing servers, and join each to one of the listed servers.
+  to do    Start the others.
   warning  udp-blocked: no UDP packet arrives
   to do    Open the port.
   source   192.0.2.2: waiting, attempt 3, next in 0.2 s; last: gossip-key-mismatch 1.5 s ago: \

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::telemetry::rfc3339;
 use crate::types::Reason;
 use crate::why::{
-    Details, Founding, Gap, Listing, Refused, Report, ServerWord, Source, WarningCode,
+    Details, Finding, Founding, Gap, Listing, Problem, Refused, Report, ServerWord, Source,
+    WarningCode,
 };
 
 /// Whether the agent is ready to serve, and if not, why.
@@ -64,9 +65,12 @@ pub(crate) struct DetailedWhyJson {
     cause: String,
     #[serde(default)]
     warnings: Vec<WarningJson>,
+    /// All that is wrong, in order: the reason, the other checks that have not passed, the warnings.
+    #[serde(default)]
+    findings: Vec<FindingJson>,
 }
 
-/// The parts of `/v1/agent/why` that `info -why` prints.
+/// The parts of `/v1/agent/why` that `status` and `info -why` print.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct WarnedWhyJson {
@@ -75,16 +79,75 @@ pub(crate) struct WarnedWhyJson {
     #[serde(default)]
     pub(crate) cause: String,
     #[serde(default)]
-    pub(crate) warnings: Vec<WarningJson>,
+    warnings: Vec<WarningJson>,
+    /// An agent of an earlier version sends only the warnings.
+    findings: Option<Vec<FindingJson>>,
+}
+
+impl WarnedWhyJson {
+    /// The findings after the reason.
+    pub(crate) fn other_findings(&self) -> Vec<FindingJson> {
+        let reasons = usize::from(!self.why.ready);
+        match &self.findings {
+            Some(findings) => findings.iter().skip(reasons).cloned().collect(),
+            None => self.warnings.iter().map(FindingJson::of_warning).collect(),
+        }
+    }
+}
+
+/// A check that has not passed, or a warning.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct FindingJson {
+    /// The name of the check; empty for a warning.
+    check: String,
+    /// `failed`, `unknown` or `warning`.
+    pub(crate) result: String,
+    pub(crate) code: String,
+    cause: String,
+    pub(crate) line: String,
+    /// Empty for a check after the first. It may only show an effect of the first, and its advice,
+    /// such as a recovery, could then do harm.
+    pub(crate) advice: String,
+}
+
+impl FindingJson {
+    fn of_check(finding: &Finding, advice: String) -> Self {
+        let Problem { said, cause, .. } = &finding.problem;
+        let result = if finding.is_unknown {
+            "unknown"
+        } else {
+            "failed"
+        };
+        Self {
+            check: finding.check.to_owned(),
+            result: result.to_owned(),
+            code: said.reason.code().to_owned(),
+            cause: cause.map_or("", WarningCode::as_str).to_owned(),
+            line: said.line.clone(),
+            advice,
+        }
+    }
+
+    fn of_warning(warning: &WarningJson) -> Self {
+        Self {
+            check: String::new(),
+            result: "warning".to_owned(),
+            code: warning.code.clone(),
+            cause: String::new(),
+            line: warning.line.clone(),
+            advice: warning.advice.clone(),
+        }
+    }
 }
 
 /// Trouble that the agent knows of, whether or not it is ready.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct WarningJson {
-    pub(crate) code: String,
-    pub(crate) line: String,
-    pub(crate) advice: String,
+struct WarningJson {
+    code: String,
+    line: String,
+    advice: String,
 }
 
 /// The status of one `retry_join` entry, including the addresses that it resolved to.
@@ -213,27 +276,53 @@ pub struct ServerWhyJson {
 
 impl DetailedWhyJson {
     pub(in crate::http) fn new(report: Report, mut details: Details) -> Self {
-        // The reason may have changed between the two reads.
-        let cause = details.cause.filter(|it| it.reason == report.said.reason);
+        // The reason may have changed between the two reads, or the checks may not have run yet.
+        let first = details.findings.first();
+        if first.is_none_or(|first| first.problem.said.reason != report.said.reason) {
+            let reason = (!report.is_ready()).then(|| Finding {
+                check: "running",
+                is_unknown: true,
+                problem: Problem::new(report.said.clone()),
+            });
+            details.findings = reason.into_iter().collect();
+        }
+        let cause = details.cause();
         let mut why = WhyJson::from(report);
-        let cause = cause.map(|cause| {
-            details.warnings.remove(&cause.code);
-            why.advice = cause.advice;
-            cause.code.as_str().to_owned()
-        });
+        let mut findings = Vec::new();
+        let mut repeated = None;
+        if let Some((first, others)) = details.findings.split_first() {
+            why.advice = first.problem.advice();
+            repeated = first.problem.repeats;
+            findings.push(FindingJson::of_check(first, why.advice.clone()));
+            findings.extend(
+                others
+                    .iter()
+                    .map(|other| FindingJson::of_check(other, String::new())),
+            );
+        }
+        let mut warnings = Vec::new();
+        for (code, warning) in details.warnings {
+            let warning = WarningJson {
+                code: code.as_str().to_owned(),
+                line: warning.line,
+                advice: warning.advice,
+            };
+            if Some(code) != repeated {
+                findings.push(FindingJson::of_warning(&warning));
+            }
+            if Some(code) != cause {
+                warnings.push(warning);
+            }
+        }
         let mut listings = details.listings.into_iter();
         let sources = why.sources.into_iter().map(|status| DetailedSourceJson {
             status,
             found: listings.next().flatten().map(FoundJson::from),
         });
-        let warnings = details.warnings.into_iter().map(|(code, it)| WarningJson {
-            code: code.as_str().to_owned(),
-            line: it.line,
-            advice: it.advice,
-        });
         Self {
-            cause: cause.unwrap_or_default(),
-            warnings: warnings.collect(),
+            cause: cause.map_or("", WarningCode::as_str).to_owned(),
+            warnings,
+            findings,
             code: why.code,
             line: why.line,
             meaning: why.meaning,
@@ -251,26 +340,49 @@ impl DetailedWhyJson {
 
     /// Removes whatever names a machine, for a caller that may not read this agent.
     pub(in crate::http) fn redact(&mut self) {
+        const LINE: &str = "details need a token with agent:read";
+        const ADVICE: &str = "To see the cause and its remedy, use a token with agent:read. \
+            `-token-file=DATA_DIR/agent-recovery-token` works even without servers.";
         self.line.clear();
         self.missing.clear();
         self.sources.clear();
         self.founding = None;
-        if let Ok(reason) = self.code.parse::<Reason>() {
-            reason.advice().clone_into(&mut self.advice);
+        if let Ok(reason) = self.code.parse::<Reason>()
+            && !self.ready
+        {
+            self.advice = format!("{ADVICE} In general: {}", reason.advice());
         }
         for warning in &mut self.warnings {
-            "details need a token with agent:read".clone_into(&mut warning.line);
-            "Use -token-file with agent-recovery-token of the data directory."
-                .clone_into(&mut warning.advice);
+            LINE.clone_into(&mut warning.line);
+            ADVICE.clone_into(&mut warning.advice);
+        }
+        for finding in &mut self.findings {
+            LINE.clone_into(&mut finding.line);
+            finding.advice.clear();
+        }
+        if let Some(first) = self.findings.first_mut() {
+            let advice = if self.ready { ADVICE } else { &self.advice };
+            advice.clone_into(&mut first.advice);
         }
     }
 
     /// Removes the names of tokens, nodes and keys, for a caller that may not read them all.
     pub(in crate::http) fn hide_callers(&mut self) {
-        let naming = |it: &&mut WarningJson| it.code == WarningCode::StateFilledBy.as_str();
-        for warning in self.warnings.iter_mut().filter(naming) {
-            "the names need a token that may read ACLs, all nodes and all keys"
-                .clone_into(&mut warning.line);
+        const LINE: &str = "the names need a token that may read ACLs, all nodes and all keys";
+        let code = WarningCode::StateFilledBy.as_str();
+        for warning in self
+            .warnings
+            .iter_mut()
+            .filter(|warning| warning.code == code)
+        {
+            LINE.clone_into(&mut warning.line);
+        }
+        for finding in self
+            .findings
+            .iter_mut()
+            .filter(|finding| finding.code == code)
+        {
+            LINE.clone_into(&mut finding.line);
         }
     }
 

@@ -3,13 +3,14 @@
 mod alone;
 mod order;
 mod refused;
+mod remedies;
 mod unheard;
 
 use super::*;
 use crate::types::ClusterId;
 
 /// A server alone, with nothing known.
-pub(super) fn server() -> Facts {
+fn server() -> Facts {
     Facts {
         is_server: true,
         leaving: None,
@@ -135,6 +136,14 @@ fn told(facts: Facts, reason: Reason) -> Facts {
         })),
         ..facts
     }
+}
+
+/// The reason codes of all findings.
+fn codes(facts: &Facts) -> Vec<Reason> {
+    let findings = diagnose(facts, &Signs::default()).findings.into_iter();
+    findings
+        .map(|finding| finding.problem.said.reason)
+        .collect()
 }
 
 fn check(rows: impl IntoIterator<Item = (Reason, Facts)>) {

@@ -1,7 +1,7 @@
 //! Others that are refused, or refuse.
 
 use super::super::*;
-use super::{check, client, founding, member, refusing, refusing_at, said, told, voters};
+use super::{check, client, codes, founding, member, refusing, refusing_at, said, told, voters};
 
 #[test]
 fn rejecting_address_precedes_missing_servers() {
@@ -10,8 +10,7 @@ fn rejecting_address_precedes_missing_servers() {
             let facts = refusing(founding(waits, false), reason);
             let told = decide(&facts);
             assert_eq!(told.missing, ["192.0.2.2:8301"]);
-            let line = format!("no; also, {}", waits.prose());
-            assert_eq!(told.line, line, "nothing is hidden");
+            assert_eq!(codes(&facts), [reason, waits], "nothing is hidden");
             check([(reason, facts)]);
         }
     }
@@ -47,8 +46,7 @@ fn rejected_agent_is_reason_only_if_it_is_missing_server() {
         ),
     ];
     let whole = |facts: &Facts| {
-        let line = decide(facts).line;
-        [waits, Reason::NodeIdConflict].map(|reason| line.contains(reason.prose()))
+        [waits, Reason::NodeIdConflict].map(|reason| codes(facts).contains(&reason))
     };
     for (_, facts) in rows.iter().take(3) {
         assert_eq!(whole(facts), [true, true], "nothing is hidden: {facts:?}");
@@ -59,8 +57,7 @@ fn rejected_agent_is_reason_only_if_it_is_missing_server() {
         strangers: vec![said(Reason::NodeIdConflict, &["s9"])],
         ..told(client(), waits)
     };
-    let line = decide(&client).line;
-    assert!(line.ends_with(waits.prose()), "told twice: {line}");
+    assert_eq!(codes(&client), [waits]);
 }
 
 #[test]
@@ -93,5 +90,8 @@ fn key_mismatch_explains_no_leader_only_for_majority() {
     ]);
     let told = decide(&lost(&third, &[1]));
     assert_eq!(told.missing, ["s1", "s2"]);
-    assert!(told.line.ends_with("; also, no"), "{}", told.line);
+    assert_eq!(
+        codes(&lost(&third, &[1])),
+        [Reason::QuorumLost, Reason::KeyMismatch]
+    );
 }

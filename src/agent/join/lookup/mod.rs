@@ -85,6 +85,8 @@ pub(crate) struct Listed {
     pub(crate) hosts: HostList,
     /// The explanation for an empty result.
     pub(crate) why_empty: Option<String>,
+    /// The provider's remedy for a partial or empty result.
+    pub(crate) remedy: Option<String>,
     /// The query that `provider=auto` ran, without secrets.
     pub(crate) auto_query: Option<String>,
     /// Whether the API throttled a call, although the lookup has a result.
@@ -96,6 +98,8 @@ pub(crate) struct Listed {
 pub(crate) struct Unresolved {
     /// The error and its causes, on one line.
     pub(crate) reason: String,
+    /// The provider's remedy, if it knows the cause.
+    pub(crate) remedy: Option<String>,
     /// The kind of error.
     pub(crate) kind: Kind,
     /// Whether and when to retry.
@@ -291,6 +295,8 @@ impl Lookup {
     async fn contacts(&self, answer: Answer, notes: &Notes) -> Listed {
         let hosts = hosts(&answer);
         let why_empty = answer.why_empty(notes);
+        let of_gap = answer.gaps.iter().find_map(|gap| gap.error.remedy());
+        let remedy = of_gap.map(str::to_owned).or_else(|| notes.remedy());
         let mut is_complete = answer.is_complete();
         let mut gaps: Vec<Gap> = answer
             .gaps
@@ -335,6 +341,7 @@ impl Lookup {
             fresh_for,
             hosts,
             why_empty,
+            remedy,
             was_throttled: notes.was_throttled(),
             auto_query: notes
                 .steps()
@@ -351,6 +358,7 @@ async fn describe(folder: PathBuf, text: Secret) -> Result<Query, Unresolved> {
         kind: Kind::Query,
         retry: Retry::Backoff,
         is_absent: false,
+        remedy: None,
     };
     let loading = tokio::task::spawn_blocking(move || {
         plugins::load(&folder, text.reveal()).map_err(|error| explain(&error))?;
@@ -399,6 +407,7 @@ fn explain(error: &ResolveError) -> Unresolved {
         retry: error.retry(),
         kind: error.kind(),
         reason: chain(error),
+        remedy: error.remedy().map(str::to_owned),
     }
 }
 

@@ -6,9 +6,10 @@ use crate::agent::why::Why;
 use crate::types::short_list;
 use crate::why::{Warning, WarningCode};
 
-const ADVICE: &str = "Try that entry with `quorate discover` on this machine, as the agent's user. \
-    After the repair, `quorate reload` looks it up again. Restart the agent if the entry or a \
-    plug-in's keys have changed.";
+const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quorate discover \
+    -explain` on this machine, as the agent's user.";
+const AFTERWARDS: &str = "After the repair, `quorate reload` looks it up again. Restart the agent if \
+    the entry or a plug-in's keys have changed.";
 
 /// Runs until the agent stops.
 pub(super) async fn run(why: &Why) {
@@ -24,5 +25,10 @@ pub(super) async fn run(why: &Why) {
 
 fn failed_lookups(statuses: &[SourceStatus]) -> Option<Warning> {
     let failed = short_list(statuses.iter().filter_map(SourceStatus::failed_lookup));
-    (!failed.is_empty()).then(|| Warning::new(format!("a join source fails: {failed}"), ADVICE))
+    let first = statuses
+        .iter()
+        .find(|entry| entry.failed_lookup().is_some())?;
+    let remedy = first.notes.remedy.as_deref().unwrap_or(UNKNOWN);
+    let line = format!("a retry_join entry fails: {failed}");
+    Some(Warning::new(line, format!("{remedy} {AFTERWARDS}")))
 }

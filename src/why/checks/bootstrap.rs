@@ -1,0 +1,118 @@
+//! Checks of a server that is in no cluster yet.
+
+use std::net::SocketAddr;
+
+use crate::types::{Reason, short_list};
+use crate::why::finding::Outcome;
+use crate::why::{Facts, Problem, Said, Signs, WarningCode, words};
+
+/// The servers have met, but must restore a backup first, and cannot.
+pub(in crate::why) fn backup(facts: &Facts, signs: &Signs) -> Outcome {
+    const HELD_UP: [Reason; 4] = [
+        Reason::Joining,
+        Reason::WaitingForProposer,
+        Reason::WaitingUnknownPeers,
+        Reason::FoundingInProgress,
+    ];
+    let is_held_up = facts.bootstrap_in(&HELD_UP).is_some() || !facts.not_calling.is_empty();
+    let code = WarningCode::RestoreWaiting;
+    let warning = signs.warnings.get(&code).filter(|_| is_held_up);
+    warning
+        .map(|warning| Problem::of_warning(Reason::FoundingBlocked, code, warning))
+        .into()
+}
+
+/// Says what the bootstrap waits for. It never passes, because the server has no cluster.
+pub(in crate::why) fn progress(facts: &Facts, signs: &Signs) -> Outcome {
+    let Some(state) = facts.founding.clone() else {
+        return Outcome::Unknown(Said::plain(Reason::Looking));
+    };
+    Outcome::Failed(match state.reason {
+        Reason::WaitingForServers => too_few_servers(state, facts, signs),
+        Reason::WaitingUnknownPeers => silent_peers(state, signs),
+        Reason::Joining => not_added(state, signs),
+        _ => Problem::new(state),
+    })
+}
+
+fn too_few_servers(state: Said, facts: &Facts, signs: &Signs) -> Problem {
+    if facts.sources.is_empty() && facts.is_alone {
+        let said = state.and("no join address is set");
+        return Problem::with_remedy(said, Reason::NoSources.advice());
+    }
+    let state = words::with_auto_queries(state, signs);
+    if signs.listed_clients.is_empty() {
+        return Problem::new(state);
+    }
+    let names = short_list(&signs.listed_clients);
+    Problem::caused_by(
+        state.and(&format!(
+            "listed for joining, but running as a client: {names}"
+        )),
+        WarningCode::ListedClient,
+        format!(
+            "If {names} should be a server, set `server = true` (`-server`) there and restart it. \
+             Otherwise start the missing servers."
+        ),
+    )
+}
+
+fn silent_peers(state: Said, signs: &Signs) -> Problem {
+    let known = |name: &String| signs.servers.get_key_value(name);
+    let servers: Vec<_> = state.missing.iter().filter_map(known).collect();
+    if let Some((first, server)) = servers.first() {
+        let error = server.error.as_ref().map(|error| format!(": {error}"));
+        let line = format!(
+            "{first} is alive in gossip, but its server port does not answer{}",
+            error.unwrap_or_default()
+        );
+        let ports = servers
+            .iter()
+            .map(|(name, server)| format!("{name} at {}", server.addr));
+        let remedy = format!(
+            "Allow TCP from {} to {} in every firewall on the way, or correct `advertise_addr` there.",
+            signs.name,
+            short_list(ports)
+        );
+        return Problem::caused_by(state.and(&line), WarningCode::ServerPortClosed, remedy);
+    }
+    let is_address = |text: &&String| text.parse::<SocketAddr>().is_ok();
+    let addresses = short_list(state.missing.iter().filter(is_address));
+    if addresses.is_empty() {
+        return Problem::new(state);
+    }
+    let remedy = format!(
+        "If {addresses} belong to another cluster, or are gone for good, make `retry_join` leave them \
+         out: give each cluster its own tag, add `network=` with this network to a cloud's query, or \
+         shorten the list; then restart. If they are servers of this cluster, start their agents, and \
+         open that gossip port for TCP and UDP."
+    );
+    Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
+}
+
+fn not_added(mut state: Said, signs: &Signs) -> Problem {
+    let Some(lost) = &signs.lost_cluster else {
+        return Problem::new(state);
+    };
+    if !lost.clients.is_empty() {
+        state = state.and(&format!(
+            "clients that belong to it: {}",
+            short_list(&lost.clients)
+        ));
+    }
+    let replace = format!(
+        "Start a server that has the cluster's data. If all are lost for good, a new cluster starts \
+         without that data: run `quorate operator raft replace-cluster {}` on this server, with \
+         `-hold-clients` if you will restore a backup.",
+        lost.id
+    );
+    let remedy = match &signs.restores_from {
+        None => replace,
+        Some(url) if signs.is_store_empty => format!(
+            "This server has found no backup at {url}. If there should be one, mount the folder or \
+             correct backup.url, and do nothing else. {replace}"
+        ),
+        Some(url) => format!("Wait: this server is still looking for a backup at {url}."),
+    };
+    Problem::caused_by(state, WarningCode::ClusterGone, remedy)
+}

@@ -1,0 +1,94 @@
+//! Checks that writes reach the leader, are committed, and arrive here.
+
+use crate::types::{Reason, short_list};
+use crate::why::finding::Outcome;
+use crate::why::{Facts, Problem, Said, Signs, Warning, WarningCode, words};
+
+const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
+    the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
+    slow disk on an older server.";
+const NO_COMMITS: &str = "the leader cannot commit its log entries";
+
+/// The leader commits entries, and they reach this server. Only the leader can tell, so a follower
+/// reads the status that this check has produced there.
+pub(in crate::why) fn commits(_: &Facts, signs: &Signs) -> Outcome {
+    if let Some(stall) = &signs.stall {
+        let problem = match signs.stall_warning() {
+            Some(warning) => stalled(warning.line).missing(&stall.behind),
+            None => slow_disks(NO_COMMITS, signs),
+        };
+        return stall.stops_writes.then_some(problem).into();
+    }
+    let Some((leader, status)) = signs.reported.first_key_value() else {
+        return Outcome::Passed;
+    };
+    let is_slow = |name: &String| signs.slow_disks.contains(name);
+    Outcome::Failed(match status.reason {
+        Reason::NoLeader if status.missing.iter().any(is_slow) => slow_disks(NO_COMMITS, signs),
+        Reason::PortUnreached => stalled(status.line.clone()).missing(&status.missing),
+        Reason::Ready if status.missing.contains(&signs.name) => {
+            stalled(not_reaching(leader, &signs.name)).missing(std::slice::from_ref(&signs.name))
+        }
+        _ => return Outcome::Passed,
+    })
+}
+
+/// A large write that is lost on its way to the leader stalls no log, so only its sender can tell.
+pub(in crate::why) fn large_packets(facts: &Facts, signs: &Signs) -> Outcome {
+    let code = WarningCode::LargePacketsLost;
+    let loses_writes = signs.writes_keep_failing && facts.is_current;
+    let Some(warning) = signs.warnings.get(&code).filter(|_| loses_writes) else {
+        return Outcome::Passed;
+    };
+    let line = format!("writes keep timing out: {}", warning.line);
+    let said = Said::new(Reason::PortUnreached, line);
+    Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
+}
+
+/// The agent has applied what was committed, and its node is in the catalog.
+pub(in crate::why) fn catch_up(facts: &Facts, _: &Signs) -> Outcome {
+    let behind = facts.cluster.filter(|_| !facts.is_current);
+    behind.map(words::formed).map(Problem::new).into()
+}
+
+/// Names the slow disks as the cause of `effect`.
+pub(super) fn slow_disks(effect: &str, signs: &Signs) -> Problem {
+    let names = short_list(&signs.slow_disks);
+    let said = Said {
+        reason: Reason::NoLeader,
+        line: format!("{effect}; an fsync takes more than 1 s on the disk of {names}"),
+        missing: signs.slow_disks.clone(),
+    };
+    let remedy = format!(
+        "Repair or replace the disk of {names}, or take other load off it. The cluster goes on \
+         without a restart."
+    );
+    Problem::caused_by(said, WarningCode::DiskSlow, remedy)
+}
+
+fn stalled(line: String) -> Problem {
+    let said = Said::new(Reason::PortUnreached, line);
+    Problem::caused_by(said, WarningCode::ReplicationStalled, STALL_ADVICE)
+}
+
+fn not_reaching(leader: &str, behind: &str) -> String {
+    format!(
+        "heartbeats are answered, but log entries of the leader {leader} do not reach {behind}; \
+         is the MTU wrong?"
+    )
+}
+
+impl Signs {
+    /// Describes this leader's stall, unless slow disks explain it.
+    pub(crate) fn stall_warning(&self) -> Option<Warning> {
+        let stall = self.stall.as_ref()?;
+        let line = if !stall.behind.is_empty() {
+            not_reaching(&self.name, &short_list(&stall.behind))
+        } else if stall.stops_writes && self.slow_disks.is_empty() {
+            format!("the leader {} cannot commit its log entries", self.name)
+        } else {
+            return None;
+        };
+        Some(Warning::new(line, STALL_ADVICE))
+    }
+}

@@ -1,0 +1,134 @@
+//! Everything that the checks look at.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use super::{Facts, Refused, Said, Told, Warning, WarningCode};
+use crate::types::{ClusterId, Reason};
+
+/// The observations for which the public [`Facts`] have no room.
+#[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent observations")]
+pub(crate) struct Signs {
+    /// This agent's name.
+    pub(crate) name: String,
+    /// This server's advertised server address.
+    pub(crate) rpc_addr: Option<SocketAddr>,
+    /// The other live servers, by name.
+    pub(crate) servers: BTreeMap<String, ProbedServer>,
+    /// What other servers have just reported: the leader, or all while there is no cluster.
+    pub(crate) reported: BTreeMap<String, Said>,
+    /// Whether this server's raft id belongs to another live server.
+    pub(crate) is_copy: bool,
+    /// Whether this server left its cluster in its last run, and has had no leader since.
+    pub(crate) has_left: bool,
+    /// Whether this server's certificate comes from a secret file.
+    pub(crate) has_secret_file: bool,
+    /// Whether this agent has no gossip key, no certificate and no way to enrol.
+    pub(crate) lacks_credentials: bool,
+    /// Why this server could not write its bootstrap record.
+    pub(crate) disk_error: Option<String>,
+    /// Set on a leader whose log entries do not get through.
+    pub(crate) stall: Option<Stall>,
+    /// The servers whose fsyncs take more than a second, as far as this server knows.
+    pub(crate) slow_disks: Vec<String>,
+    /// Whether writes through this agent have timed out repeatedly.
+    pub(crate) writes_keep_failing: bool,
+    /// What the last lookup of each `retry_join` entry has noted, by the entry's name.
+    pub(crate) lookups: BTreeMap<String, LookupNotes>,
+    /// Join addresses that accept connections, but do not speak the gossip protocol.
+    pub(crate) foreign: Vec<SocketAddr>,
+    /// The names of the clients among the join addresses.
+    pub(crate) listed_clients: Vec<String>,
+    pub(crate) lost_cluster: Option<LostCluster>,
+    /// Whether no live server is in a cluster.
+    pub(crate) servers_are_blank: bool,
+    /// The URL at which this server looks for a backup to restore.
+    pub(crate) restores_from: Option<String>,
+    /// Whether it has found that store empty.
+    pub(crate) is_store_empty: bool,
+    /// How this client's last enrolment has failed.
+    pub(crate) enrolment: Option<Reason>,
+    /// What the agent's other tasks have observed.
+    pub(crate) warnings: BTreeMap<WarningCode, Warning>,
+}
+
+/// Another server, and the error of the last request to its server port.
+#[derive(Debug, Clone)]
+pub(crate) struct ProbedServer {
+    pub(crate) addr: SocketAddr,
+    pub(crate) error: Option<String>,
+}
+
+/// What a provider says beside its addresses or its error.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct LookupNotes {
+    /// The remedy for a failed, partial or empty answer.
+    pub(crate) remedy: Option<String>,
+    /// The query that `provider=auto` ran.
+    pub(crate) auto_query: Option<String>,
+}
+
+/// A cluster that has no live server, and the clients that still belong to it.
+#[derive(Debug, Clone)]
+pub(crate) struct LostCluster {
+    pub(crate) id: ClusterId,
+    pub(crate) clients: Vec<String>,
+}
+
+/// Log entries that have waited for seconds, although heartbeats are answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Stall {
+    /// The servers that do not acknowledge them, and report no slow disk.
+    pub(crate) behind: Vec<String>,
+    /// Whether no entry is committed any more.
+    pub(crate) stops_writes: bool,
+}
+
+impl Facts {
+    /// What a live server has last told this client.
+    pub(super) fn answer(&self) -> Option<&Told> {
+        let told = self.told.as_ref()?.as_ref().ok();
+        told.filter(|_| !self.servers.is_empty())
+    }
+
+    /// Why none of the live servers has answered this client.
+    pub(super) fn silence(&self) -> Option<&String> {
+        let error = self.told.as_ref()?.as_ref().err();
+        error.filter(|_| !self.is_server && !self.servers.is_empty())
+    }
+
+    /// Whether this server, or the server that this client has asked, knows a leader.
+    pub(super) fn has_leader(&self) -> bool {
+        if self.is_server {
+            return self.is_led;
+        }
+        self.answer()
+            .is_some_and(|told| matches!(told.said.reason, Reason::Ready | Reason::Formed))
+    }
+
+    /// Whether the agent is in a cluster, and has caught up with its leader.
+    pub(super) fn is_caught_up(&self) -> bool {
+        self.cluster.is_some() && self.has_leader() && self.is_current
+    }
+
+    /// The state of the bootstrap, if it is one of `reasons`.
+    pub(super) fn bootstrap_in(&self, reasons: &[Reason]) -> Option<&Said> {
+        let state = self.founding.as_ref();
+        state.filter(|state| reasons.contains(&state.reason))
+    }
+
+    /// The state of a bootstrap that lacks servers, or their answers.
+    pub(super) fn waiting_bootstrap(&self) -> Option<&Said> {
+        self.bootstrap_in(&[Reason::WaitingForServers, Reason::WaitingUnknownPeers])
+    }
+
+    /// The join addresses that have refused this agent.
+    pub(super) fn refusals(&self) -> impl Iterator<Item = &Refused> {
+        self.sources.iter().flat_map(|source| &source.refused)
+    }
+
+    pub(super) fn refused_for(&self, reason: Reason) -> Option<&Refused> {
+        self.refusals().find(|refusal| refusal.reason == reason)
+    }
+}
