@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::issuer::TIMEOUT;
 use super::message::{self, Proof, Request};
 use super::proof::{self, read_token};
-use super::response::{self, Grant, Response};
+use super::response::{self, Grant, Reply, Response};
 use crate::acl::Secret;
 use crate::config::{AgentConfig, ProofKind};
 use crate::host::{Host, Stream};
@@ -30,6 +30,11 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The handshake has the first packets that fill a frame.
 const STALLED: &str = "the port accepts connections, but this one stalled; if that lasts, large \
     packets may be lost, so compare the MTU (`ping -M do -s 1472 ADDRESS`)";
+const NO_TOKEN: &str = "Write a token from `quorate secure-join token create` into that file, and let \
+    the agent's user read it. The agent keeps trying.";
+const NO_IDENTITY: &str = "This machine has no cloud identity to show. Attach its instance profile, \
+    managed identity or service account, and let the agent reach the metadata service; in Kubernetes, \
+    mount the projected token. Outside a cloud, use a join token.";
 /// How many addresses are dialled at once. A join source may list many clients, too.
 const DIALS_AT_ONCE: usize = 16;
 
@@ -44,10 +49,10 @@ pub(crate) struct JoinFailure {
     pub(crate) silent: Vec<SocketAddr>,
     /// Whether the leader has decided against this machine.
     pub(crate) is_refusal: bool,
-    /// Whether this machine could not store its key.
-    pub(super) is_disk_fault: bool,
+    /// What heals it, if this machine or the leader knows the cause.
+    pub(crate) remedy: Option<String>,
     /// The name under which a rule would admit this machine.
-    pub(super) offered_name: Option<NodeName>,
+    pub(super) offered_name: Option<Box<NodeName>>,
 }
 
 impl JoinFailure {
@@ -58,7 +63,7 @@ impl JoinFailure {
             server: None,
             silent: Vec::new(),
             is_refusal: false,
-            is_disk_fault: false,
+            remedy: None,
             offered_name: None,
         }
     }
@@ -66,6 +71,11 @@ impl JoinFailure {
     /// This machine has no proof or key to send.
     pub(super) fn local(error: impl Display) -> Self {
         Self::new(Reason::Credentials, error)
+    }
+
+    pub(super) fn with_remedy(mut self, remedy: &str) -> Self {
+        self.remedy = Some(remedy.to_owned());
+        self
     }
 }
 
@@ -172,8 +182,8 @@ impl Client {
         key: &KeyPair,
         own: &Announcement,
     ) -> Result<Grant, JoinFailure> {
-        let mut response = self.ask(stream, key, own, Route::Direct).await?;
-        if let Response::Redirect(leader) = response {
+        let mut reply = self.ask(stream, key, own, Route::Direct).await?;
+        if let Response::Redirect(leader) = reply.response {
             let silent =
                 || JoinFailure::new(Reason::NoLeader, format!("the leader {leader} is silent"));
             let (stream, route) = match self.connect(leader).await {
@@ -183,12 +193,12 @@ impl Client {
                     Route::Relayed,
                 ),
             };
-            response = self.ask(stream, key, own, route).await?;
-            if route == Route::Relayed && matches!(response, Response::Redirect(_)) {
+            reply = self.ask(stream, key, own, route).await?;
+            if route == Route::Relayed && matches!(reply.response, Response::Redirect(_)) {
                 return Err(silent());
             }
         }
-        Err(match response {
+        let failure = match reply.response {
             Response::Granted(grant) => return Ok(*grant),
             Response::Redirect(_) | Response::NoLeader | Response::Pending => {
                 JoinFailure::new(Reason::NoLeader, "the servers have no leader")
@@ -197,7 +207,7 @@ impl Client {
             Response::OtherName(name, reason) => {
                 let error = format!("refused: {reason}; a rule admits it as {name}");
                 JoinFailure {
-                    offered_name: Some(name),
+                    offered_name: Some(Box::new(name)),
                     ..JoinFailure::new(Reason::Credentials, error)
                 }
             }
@@ -205,6 +215,10 @@ impl Client {
                 is_refusal: true,
                 ..JoinFailure::new(Reason::Credentials, format!("refused: {reason}"))
             },
+        };
+        Err(JoinFailure {
+            remedy: reply.remedy,
+            ..failure
         })
     }
 
@@ -214,11 +228,14 @@ impl Client {
         key: &KeyPair,
         own: &Announcement,
         route: Route,
-    ) -> Result<Response, JoinFailure> {
+    ) -> Result<Reply, JoinFailure> {
         let broken =
             |error: &dyn ToString| JoinFailure::new(Reason::PeersUnreachable, error.to_string());
         let stalled = |_| broken(&STALLED);
-        let token = self.join_token().await.map_err(JoinFailure::local)?;
+        let token = self
+            .join_token()
+            .await
+            .map_err(|error| JoinFailure::local(error).with_remedy(NO_TOKEN))?;
         let mut pins = self.config.enrolment.secure_join.ca_digests.0.clone();
         pins.extend(token.as_ref().map(|it| it.pin));
         let dial = self.tls.dial_enrolment(stream, pins);
@@ -232,7 +249,7 @@ impl Client {
             None => self
                 .proof(&channel.challenge)
                 .await
-                .map_err(JoinFailure::local)?,
+                .map_err(|error| JoinFailure::local(error).with_remedy(NO_IDENTITY))?,
         };
         let signature = key.sign(&message::signed_text(&channel.challenge));
         let (encrypt, config) = (

@@ -17,8 +17,10 @@ use super::decide::{self, Holder, Origin};
 use super::duties::Records;
 use super::majority::{Comparison, Digests};
 use super::message::{self, Proof, Request};
+use super::refusals::{Refusal, Refusals};
 use super::relay::relay;
-use super::response::{self, Grant, Response};
+use super::remedy::{not_enabled, refuse};
+use super::response::{self, Grant, Reply, Response};
 use super::rules::{Admitted, Denial, Rules, refused};
 use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource, Secret};
 use crate::api::NodeError;
@@ -30,13 +32,14 @@ use crate::host::{Clock, LogLimiter, lock};
 use crate::login::Failure;
 use crate::raft::{Freshness, Raft};
 use crate::state::enrolment::{
-    Admission, Basis, Change, Digest, Method, NO_RECORD, NodeCa, Record, Replacement,
+    Admission, Basis, Change, Digest, Method, NO_RECORD, NodeCa, Record, Replacement, refusal,
 };
 use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
 use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
 use crate::types::{
     Announcement, ClusterId, ErrorKind, Health, MemberStatus, NodeId, NodeName, RaftId,
 };
+use crate::why::Warning;
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
 const CONNECTIONS_MAX: usize = 512;
@@ -103,6 +106,7 @@ pub(crate) struct Issuer {
     connections: Semaphore,
     next_turn: Mutex<Instant>,
     pub(super) refusals: Mutex<LogLimiter<String>>,
+    refused_nodes: Mutex<Refusals>,
     /// The hosts that have asked to enrol while this server was in no cluster.
     waiting: Mutex<BTreeSet<IpAddr>>,
     /// The last other cluster that a joiner said it belongs to, and when.
@@ -158,6 +162,7 @@ impl Issuer {
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_turn: Mutex::new(Instant::now()),
             refusals: Mutex::default(),
+            refused_nodes: Mutex::default(),
             waiting: Mutex::default(),
             stranger: Mutex::default(),
             comparison: Mutex::default(),
@@ -239,12 +244,13 @@ impl Issuer {
                 generation: additions.generation,
             };
             let response = Box::pin(async {
-                match self.respond(server, &request, &challenge, caller).await {
+                let reply = self.respond(server, &request, &challenge, caller).await;
+                match reply.response {
                     Response::Redirect(leader) if additions.needs_relay => {
                         let relayed = relay(server, leader, (&request, &challenge, caller)).await;
-                        relayed.unwrap_or(Response::Redirect(leader))
+                        relayed.unwrap_or(reply)
                     }
-                    response => response,
+                    _ => reply,
                 }
             });
             response::send(&mut stream, has_heartbeats, response).await
@@ -264,7 +270,7 @@ impl Issuer {
         request: &Request,
         challenge: &[u8; 32],
         caller: Caller,
-    ) -> Response {
+    ) -> Reply {
         let mut view = self.raft.view();
         let led = timeout(LEADER_WAIT, view.wait_for(|view| view.leader.is_some())).await;
         match led
@@ -273,8 +279,8 @@ impl Issuer {
             .map(|it| (it.is_leader, it.leader))
         {
             Some((true, _)) => {}
-            Some((false, Some(leader))) => return Response::Redirect(leader),
-            _ => return Response::NoLeader,
+            Some((false, Some(leader))) => return Response::Redirect(leader).into(),
+            _ => return Response::NoLeader.into(),
         }
         let turn = {
             let mut next = lock(&self.next_turn);
@@ -283,17 +289,46 @@ impl Issuer {
         };
         sleep_until(turn).await;
         if self.raft.read_barrier(Freshness::Lease).await.is_err() {
-            return Response::NoLeader;
+            return Response::NoLeader.into();
         }
+        match self.enrol(server, request, challenge, caller).await {
+            Ok(grant) => {
+                lock(&self.refused_nodes).forget(&request.name, request.node_id);
+                Response::Granted(Box::new(grant)).into()
+            }
+            Err(denial) => self.report_denial(request, caller, denial),
+        }
+    }
+
+    /// The warning about the nodes that this server has lately refused as the leader.
+    pub(crate) fn refusal_warning(&self) -> Option<Warning> {
+        let is_leader = self.raft.view().borrow().is_leader;
+        let mut refused_nodes = lock(&self.refused_nodes);
+        if !is_leader {
+            // A former leader does not learn whom its successor admits.
+            *refused_nodes = Refusals::default();
+        }
+        refused_nodes.warning()
+    }
+
+    /// Counts, logs and remembers a denial, and returns what the joiner learns of it.
+    fn report_denial(&self, request: &Request, caller: Caller, denial: Denial) -> Reply {
         let Denial {
             failure,
             detail,
             other_name,
             lacks_quorum,
-        } = match self.enrol(server, request, challenge, caller).await {
-            Ok(grant) => return Response::Granted(Box::new(grant)),
-            Err(denial) => denial,
-        };
+            remedy,
+        } = denial;
+        if !lacks_quorum {
+            lock(&self.refused_nodes).note(Refusal {
+                name: request.name.clone(),
+                node_id: request.node_id,
+                error: format!("{failure} (from {})", caller.addr.ip()),
+                remedy: remedy.clone(),
+                at: Instant::now(),
+            });
+        }
         crate::telemetry::series::ENROLMENT_REFUSED.count();
         let key = format!("{failure}{detail}");
         if lock(&self.refusals).allow(key, Instant::now()).is_some() {
@@ -301,12 +336,13 @@ impl Issuer {
             warn!(target: "agent.server", member, addr = %caller.addr, error, detail, "node not enrolled");
         }
         // Clients of version 0.3 cannot read a name.
-        match (failure, other_name.filter(|_| caller.generation.is_some())) {
+        let response = match (failure, other_name.filter(|_| caller.generation.is_some())) {
             (Failure::Refused(reason), Some(name)) => Response::OtherName(name, reason),
             (Failure::Refused(reason), None) => Response::Refused(reason),
             (Failure::Unavailable(_), _) if lacks_quorum => Response::NoLeader,
             (Failure::Unavailable(reason), _) => Response::Unavailable(reason),
-        }
+        };
+        Reply { response, remedy }
     }
 
     async fn enrol(
@@ -317,9 +353,10 @@ impl Issuer {
         caller: Caller,
     ) -> Result<Grant, Denial> {
         check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
+        let refuse = |reason| refuse(reason, request.name.as_str());
         // Before the rules, which would offer a new name once its platform calls it otherwise.
         if self.is_revoked(request) {
-            return Err(refused("the node is revoked"));
+            return Err(refuse(refusal::REVOKED));
         }
         let (admitted, basis) = self.verify(server, request, challenge).await?;
         let has_token = admitted.method != Method::AutoEncrypt
@@ -351,16 +388,17 @@ impl Issuer {
         let holder = |name: &NodeName| self.holder(name, request, caller, &method);
         let origin = self.origin(request, &self.gossip.own());
         let replaced = decide::admit(state.enrolment(), &mut admission, origin, holder);
-        let replaced = replaced.map_err(refused)?;
+        let replaced = replaced.map_err(refuse)?;
         if self.is_server(request.name.as_str()) {
-            return Err(refused("a server has this name"));
+            let remedy = "Set another `node_name` on the client, and restart it.";
+            return Err(refused("a server has this name").with_remedy(remedy));
         }
         let is_new =
             !replaced.is_empty() || state.enrolment().record(request.name.as_str()).is_none();
         let change = if is_upgraded {
             self.replacement(server, admission, replaced, request.node_id)
         } else {
-            state.enrolment().check(&admission).map_err(refused)?;
+            state.enrolment().check(&admission).map_err(refuse)?;
             Change::Admit(admission)
         };
         let ca = self.active_ca(server).await?;
@@ -408,10 +446,11 @@ impl Issuer {
             Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
                 let rights = server.authorize(&ApiCaller::with_token(token))?;
                 let verdict = rights.require(Resource::Node, Level::Write, name);
-                verdict.map_err(|denial| refused(denial.to_string()))?;
+                let remedy = format!("Give {name} an agent token that may write its node.");
+                verdict.map_err(|denial| refused(denial.to_string()).with_remedy(remedy))?;
                 plain(Method::AutoEncrypt)
             }
-            Proof::AclToken(_) => return Err(refused("auto_encrypt.allow_tls is not set")),
+            Proof::AclToken(_) => return Err(not_enabled("auto_encrypt.allow_tls")),
             Proof::Platform {
                 name: platform,
                 bearer,
@@ -427,7 +466,7 @@ impl Issuer {
             _ if let Some(admitted) = self.by_record(request) => {
                 return Ok((admitted, Basis::Record));
             }
-            Proof::Key => return Err(refused(NO_RECORD)),
+            Proof::Key => return Err(refuse(NO_RECORD, name)),
             Proof::JoinToken(secret) if policy.settings.secure_join.allow_tokens => {
                 let (keys, state) = (self.token_keys(sha256(secret)), self.raft.shared_state());
                 let is_stored = |key: &&Digest| state.enrolment().has_token(key);
@@ -436,7 +475,7 @@ impl Issuer {
                 let basis = Basis::JoinToken(key.copied().unwrap_or_default());
                 return Ok((plain(Method::JoinToken), basis));
             }
-            Proof::JoinToken(_) => return Err(refused("secure_join.allow_tokens is not set")),
+            Proof::JoinToken(_) => return Err(not_enabled("secure_join.allow_tokens")),
             Proof::IntroToken(jwt) => policy.rules.check_intro(jwt, name).await?,
         };
         Ok((admitted, Basis::Verified))

@@ -22,10 +22,9 @@ use crate::types::{MemberStatus, NodeName, Reason};
 use crate::why::Warning;
 
 /// How long a failure is reported, unless an attempt follows: longer than the longest backoff.
-const FAILURE_KEPT: Duration = Duration::from_secs(75);
-/// A refusal has no code, so the advice names each case by its words.
-const NAME_IN_USE: &str = "If another node has this name, the agent gets in by itself soon after \
-    that node has stopped; if both should run, set another `node_name`.";
+pub(super) const FAILURE_KEPT: Duration = Duration::from_secs(75);
+const DISK_REMEDY: &str = "Make this agent's data directory writable, or free space on its disk. The \
+    agent stores its key there before it enrols.";
 
 /// Why an attempt failed, the warning about it, and when.
 type FailedAttempt = (Reason, Warning, Instant);
@@ -171,13 +170,22 @@ impl Joiner {
     async fn enrol(&self, servers: Vec<SocketAddr>, is_joining: bool) -> Result<(), JoinFailure> {
         let mut enrolled = Box::pin(self.try_enrol(servers, is_joining)).await;
         let failure = enrolled.as_mut().err().and_then(|it| self.explain(it));
-        *lock(&self.failure) = failure;
+        // Each entry of `retry_join` makes its own attempts, and one that lists only a stopped server
+        // must not displace the leader's remedy.
+        let keeps_refusal = !self.stored.is_enrolled()
+            && matches!(failure, Some((Reason::PeersUnreachable, ..)))
+            && self
+                .failure()
+                .is_some_and(|(reason, _)| reason != Reason::PeersUnreachable);
+        if !keeps_refusal {
+            *lock(&self.failure) = failure;
+        }
         let offered = enrolled
             .as_mut()
             .err()
             .and_then(|it| it.offered_name.take());
         if enrolled.is_ok() || offered.is_some() {
-            *lock(&self.offered_name) = offered;
+            *lock(&self.offered_name) = offered.map(|name| *name);
         }
         enrolled
     }
@@ -189,20 +197,7 @@ impl Joiner {
         let former = self.stored.former.as_ref();
         let former = former.filter(|it| !is_enrolled && !it.is_same(name));
         let mut advice = match (failure.reason, self.client.kind) {
-            _ if failure.is_disk_fault => format!(
-                "Make the data directory of {name} writable, or free space on its disk. The agent \
-                 stores its key there before it enrols."
-            ),
-            _ if failure.error.ends_with(super::decide::CLIENTS_HELD) => format!(
-                "Nothing is needed on {name}: the new servers let it in once they have restored \
-                 their backup. `quorate info -why` on a server says what they wait for."
-            ),
-            _ if failure.error.ends_with(super::decide::OTHER_CLUSTER) => format!(
-                "{name} needs no new credentials for this. If those servers replace its cluster, it \
-                 follows within a minute once `quorate operator raft replace-cluster` has let it in; \
-                 `quorate info -why` on one of them shows what is left to do. Otherwise correct \
-                 `retry_join` of {name}."
-            ),
+            _ if let Some(remedy) = &failure.remedy => remedy.clone(),
             (Reason::Credentials, ProofKind::AclToken) => {
                 format!("Give {name} an agent token that may write its node.")
             }
@@ -213,27 +208,29 @@ impl Joiner {
                  their port {port}. If they use another, set the same `ports.server` on {name}."
             ),
             (Reason::TlsMismatch, ProofKind::JoinToken) if !is_enrolled => format!(
-                "The join token may be for another cluster than the one that `retry_join` of {name} \
-                 finds; then correct that tag or list. If these are the right servers, set \
-                 `datacenter` on {name} if theirs is not `{}`. Otherwise the token is from another \
+                "If the certificate is for another name, the servers are not in `{}`: set `datacenter` on \
+                 {name} to theirs, and restart it. If it is from another CA, and `retry_join` finds \
+                 another cluster, correct that tag or list. Otherwise the token is from another \
                  cluster, or from before a rotation: create one on these servers with `quorate \
                  secure-join token create`.",
                 config.datacenter
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
-                "If the token is refused, create a new one with `quorate secure-join token create` and \
-                 give it to {name}, unless the node is revoked. Nothing has to be deleted. Join tokens \
-                 do not outlast the loss of all servers. {NAME_IN_USE}"
+                "No specific remedy is known. If `retry_join` finds the right cluster, give {name} a new \
+                 token from `quorate secure-join token create`. Nothing has to be deleted. Join tokens \
+                 do not outlast the loss of all servers."
             ),
             (Reason::Credentials, _) => format!(
-                "{NAME_IN_USE} If no rule admits {name}, give it an identity that one does; the \
-                 leader's log says which claim failed. `quorate secure-join list` shows whether it \
-                 is revoked."
+                "No specific remedy is known. Check the clock of {name}, and compare its identity and \
+                 audience with the servers' rules; see `node not enrolled` in the leader's log."
             ),
             (Reason::TlsMismatch, _) => format!(
-                "If `retry_join` of {name} finds another cluster, correct that tag or list. Otherwise \
-                 configure {name} with the CA that has signed the servers' certificates, and let \
-                 all servers admit nodes."
+                "If the certificate is for another name, the servers are not in `{}`: set `datacenter` on \
+                 {name} to theirs. If it is from another CA, and `retry_join` finds another cluster, \
+                 correct that tag or list; otherwise set `secure_join.ca_digest` to the output of \
+                 `quorate secure-join show ca-digest FILE` on a server (with your own certificates, \
+                 set `ca_file`). Then restart {name}.",
+                config.datacenter
             ),
             _ => return None,
         };
@@ -254,10 +251,11 @@ impl Joiner {
         is_joining: bool,
     ) -> Result<(), JoinFailure> {
         let (gossip, client) = (&self.gossip, &self.client);
-        let key = self.stored.key().await.map_err(|error| JoinFailure {
-            is_disk_fault: true,
-            ..JoinFailure::local(error)
-        })?;
+        let key = self
+            .stored
+            .key()
+            .await
+            .map_err(|error| JoinFailure::local(error).with_remedy(DISK_REMEDY))?;
         let own = gossip.own();
         let grant = client.enrol(&key, &own, servers).await?;
         // A renewal must not undo a keyring operation that has reached this agent first.

@@ -7,7 +7,6 @@
 use std::io;
 use std::net::IpAddr;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
@@ -92,13 +91,7 @@ pub(crate) async fn send(
     to.flush().await
 }
 
-pub(crate) async fn receive<T: DeserializeOwned>(
-    from: &mut (impl AsyncRead + Unpin),
-) -> io::Result<T> {
-    postcard::from_bytes(&receive_body(from).await?).map_err(io::Error::other)
-}
-
-async fn receive_body(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+pub(crate) async fn receive_body(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = from.read_u32().await?;
     if length > BYTES_MAX {
         return Err(too_large());

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::issuer::Caller;
 use super::message::Request;
-use super::response::Response;
+use super::response::Reply;
 use super::{Issuer, Server};
 use crate::acl::Secret;
 use crate::api::NodeError;
@@ -22,10 +22,11 @@ pub(super) async fn relay(
     server: &impl Server,
     leader: SocketAddr,
     enrolment: (&Request, &[u8; 32], Caller),
-) -> Option<Response> {
+) -> Option<Reply> {
     let operation = Operation::Relay(pack(&enrolment).as_str().into());
     let json = server.ask_leader(leader, operation).await?;
-    unpack(serde_json::from_str(json.expose()).ok()?)
+    let packed: &str = serde_json::from_str(json.expose()).ok()?;
+    Reply::decode(&BASE64.decode(packed.as_bytes()).ok()?).ok()
 }
 
 impl Issuer {

@@ -33,6 +33,31 @@ pub(crate) enum Response {
     Pending,
 }
 
+/// A response, and since version 0.6 the remedy for a refusal. Earlier versions ignore the bytes
+/// after the response.
+#[derive(Serialize)]
+pub(super) struct Reply {
+    pub(super) response: Response,
+    pub(super) remedy: Option<String>,
+}
+
+impl Reply {
+    pub(super) fn decode(bytes: &[u8]) -> io::Result<Self> {
+        let (response, rest) = postcard::take_from_bytes(bytes).map_err(io::Error::other)?;
+        let remedy = postcard::from_bytes(rest).unwrap_or_default();
+        Ok(Self { response, remedy })
+    }
+}
+
+impl From<Response> for Reply {
+    fn from(response: Response) -> Self {
+        Self {
+            response,
+            remedy: None,
+        }
+    }
+}
+
 /// What an enrolled node receives.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Grant {
@@ -52,7 +77,7 @@ pub(crate) struct Grant {
 pub(super) async fn send(
     to: &mut (impl AsyncWrite + Unpin),
     has_heartbeats: bool,
-    decision: impl Future<Output = Response>,
+    decision: impl Future<Output = Reply>,
 ) -> io::Result<()> {
     let mut decision = pin!(decision);
     loop {
@@ -70,16 +95,16 @@ pub(super) async fn send(
 pub(super) async fn receive(
     from: &mut (impl AsyncRead + Unpin),
     has_heartbeats: bool,
-) -> io::Result<Response> {
+) -> io::Result<Reply> {
     if !has_heartbeats {
-        return message::receive(from).await;
+        return Reply::decode(&message::receive_body(from).await?);
     }
     let silent = |_elapsed| io::Error::new(io::ErrorKind::TimedOut, "the server fell silent");
     loop {
-        let received = timeout(SILENCE, message::receive(from)).await;
-        let response = received.map_err(silent)??;
-        if !matches!(response, Response::Pending) {
-            return Ok(response);
+        let received = timeout(SILENCE, message::receive_body(from)).await;
+        let reply = Reply::decode(&received.map_err(silent)??)?;
+        if !matches!(reply.response, Response::Pending) {
+            return Ok(reply);
         }
     }
 }
@@ -90,20 +115,36 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn versions_with_and_without_a_remedy_read_each_other() {
+        let reply = Reply {
+            response: Response::Refused("a".to_owned()),
+            remedy: Some("b".to_owned()),
+        };
+        let bytes = postcard::to_stdvec(&reply).unwrap();
+        assert_eq!(bytes, b"\x04\x01a\x01\x01b");
+        assert_eq!(Reply::decode(&bytes).unwrap().remedy, reply.remedy);
+        assert!(matches!(
+            postcard::from_bytes(&bytes),
+            Ok(Response::Refused(_))
+        ));
+        assert_eq!(Reply::decode(b"\x04\x01a").unwrap().remedy, None);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn slow_server_is_awaited_with_and_without_heartbeats() {
         for has_heartbeats in [true, false] {
             let (mut server, mut joiner) = tokio::io::duplex(1_024);
             let slow = async {
                 sleep(SILENCE * 3).await;
-                Response::NoLeader
+                Reply::from(Response::NoLeader)
             };
             let (sent, received) = tokio::join!(
                 send(&mut server, has_heartbeats, slow),
                 receive(&mut joiner, has_heartbeats)
             );
             sent.unwrap();
-            assert!(matches!(received, Ok(Response::NoLeader)));
+            assert!(matches!(received.unwrap().response, Response::NoLeader));
         }
     }
 

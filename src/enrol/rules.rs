@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::proof::AUDIENCE;
+use super::remedy;
 use crate::config::{Authorization, EnrolmentConfig, JoinRule, Platform, azure_application};
 use crate::login::{Claims, Failure, Verifier};
 use crate::state::enrolment::{Digest, Method};
@@ -34,6 +35,15 @@ pub(super) struct Denial {
     pub(super) other_name: Option<NodeName>,
     /// Whether the proof was not the problem: the servers could not commit the enrolment.
     pub(super) lacks_quorum: bool,
+    /// What heals it, if the cause is known.
+    pub(super) remedy: Option<String>,
+}
+
+impl Denial {
+    pub(super) fn with_remedy(mut self, remedy: impl Into<String>) -> Self {
+        self.remedy = Some(remedy.into());
+        self
+    }
 }
 
 impl From<Failure> for Denial {
@@ -43,6 +53,7 @@ impl From<Failure> for Denial {
             detail: String::new(),
             other_name: None,
             lacks_quorum: false,
+            remedy: None,
         }
     }
 }
@@ -146,7 +157,8 @@ impl Rules {
         name: &str,
     ) -> Result<Admitted, Denial> {
         let challenge = (platform != Platform::Kubernetes).then_some(challenge);
-        let mut denial = refused(format!("no rule is for {}", platform.as_str()));
+        let mut denial = refused(format!("no rule is for {}", platform.as_str()))
+            .with_remedy(remedy::add_rule(platform, str::to_uppercase));
         let (mut unavailable, mut mismatches) = (None, Vec::new());
         let mut other_name = None;
         for group in self.groups.iter().filter(|it| it.platform == platform) {
@@ -155,7 +167,7 @@ impl Rules {
                 Ok(identity) => identity,
                 Err(failure) => {
                     if matches!(failure, Failure::Unavailable(_)) {
-                        unavailable = Some(failure.into());
+                        unavailable = Some(remedy::unverified(platform, failure));
                     } else if mismatches.is_empty() {
                         denial = failure.into();
                     }
@@ -173,7 +185,12 @@ impl Rules {
                 other_name = other_name.or_else(|| identity.name_by(rule));
                 mismatches.push(format!("{}: {mismatch}", rule.describe()));
             }
-            denial = refused(format!("no rule admits {} as {name}", identity.describe()));
+            let remedy = other_name.as_ref().map_or_else(
+                || remedy::add_rule(platform, |claim| identity.claims.get(claim).to_owned()),
+                |admitted: &NodeName| remedy::rename(name, admitted.as_str()),
+            );
+            denial = refused(format!("no rule admits {} as {name}", identity.describe()))
+                .with_remedy(remedy);
         }
         (denial.detail, denial.other_name) = (mismatches.join("; "), other_name);
         Err(unavailable.unwrap_or(denial))

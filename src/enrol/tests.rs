@@ -295,9 +295,7 @@ async fn enrolment_connection_serves_no_rpc() {
     let hello = b"qrte\xff\xff\0\0";
     let _may_be_closed = stream.write_all(hello).await;
     stream.read_u8().await.unwrap_err();
-    let error = message::receive::<Request>(&mut hello.as_slice())
-        .await
-        .err();
+    let error = message::receive_request(&mut hello.as_slice()).await.err();
     assert!(error.unwrap().to_string().contains("larger"));
 }
 

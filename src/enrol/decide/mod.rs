@@ -12,7 +12,7 @@ mod search;
 use crate::state::enrolment::{Admission, Class, Enrolment, Method, RECORDS_MAX, Record};
 use crate::types::NodeName;
 
-/// A successor's refusal while it waits for its backup. A client recognises it by these words.
+/// A successor's refusal while it waits for its backup.
 pub(super) const CLIENTS_HELD: &str = "the clients of the replaced cluster are still held back";
 /// Why a member of any other cluster is refused.
 pub(super) const OTHER_CLUSTER: &str =

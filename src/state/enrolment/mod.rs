@@ -5,6 +5,7 @@
 
 mod apply;
 mod index;
+pub(crate) mod refusal;
 mod restore;
 mod rights;
 #[cfg(test)]
@@ -309,14 +310,14 @@ impl Enrolment {
         }
         let same = || self.of_machine(new);
         if same().chain(old).any(|it| it.is_revoked) {
-            return Err("the node is revoked");
+            return Err(refusal::REVOKED);
         }
         if same().any(|it| !it.name.is_same(&new.name)) {
-            return Err("this machine is enrolled under another name");
+            return Err(refusal::OTHER_NAME);
         }
         let Some(old) = old else {
             if self.records.len() >= RECORDS_MAX {
-                return Err("too many nodes are enrolled: the limit is 50,000");
+                return Err(refusal::TOO_MANY);
             }
             return admission.check_name_is_free();
         };
@@ -324,22 +325,22 @@ impl Enrolment {
         let is_weaker = new.method == Method::AutoEncrypt && old.method != Method::AutoEncrypt;
         let is_foreign = old.method != new.method && old.method != Method::AutoEncrypt;
         if is_weaker || is_foreign && !has_same_key {
-            return Err("the name was enrolled by another method or rule");
+            return Err(refusal::OTHER_METHOD);
         }
         if has_same_key {
             return Ok(());
         }
         if new.proofs.iter().any(|proof| old.proofs.contains(proof)) {
-            return Err("the proof was already used with another key");
+            return Err(refusal::PROOF_USED);
         }
         admission.check_name_is_free()
     }
 
     fn check_token(&self, digest: &Digest, record: &Record) -> Decision {
         let token = self.tokens.get(digest);
-        let token = token.ok_or("the join token is unknown, expired or spent")?;
+        let token = token.ok_or(refusal::TOKEN_UNKNOWN)?;
         if record.renewed_ms >= token.expires_ms {
-            return Err("the join token has expired");
+            return Err(refusal::TOKEN_EXPIRED);
         }
         match record
             .name
@@ -348,9 +349,7 @@ impl Enrolment {
             .strip_prefix(&token.name)
         {
             Some(rest) if token.is_prefix || rest.is_empty() => Ok(()),
-            _ => Err(
-                "the join token is for another node name; `quorate secure-join token list` shows it",
-            ),
+            _ => Err(refusal::TOKEN_FOR_OTHER_NAME),
         }
     }
 }
@@ -405,7 +404,7 @@ impl Record {
 impl Admission {
     const fn check_name_is_free(&self) -> Decision {
         if self.is_name_in_use {
-            return Err("another node has this name");
+            return Err(refusal::NAME_IN_USE);
         }
         Ok(())
     }

@@ -21,7 +21,8 @@ mod types {
 }
 
 fn decode(mut bytes: &[u8]) -> Option<message::Request> {
-    message::receive(&mut bytes).now_or_never()?.ok()
+    let (request, _additions) = message::receive_request(&mut bytes).now_or_never()?.ok()?;
+    Some(request)
 }
 
 fn encode(request: &message::Request) -> Vec<u8> {

@@ -51,6 +51,13 @@ pub(super) async fn run(inputs: &Inputs) {
                     .as_ref()
                     .and_then(|it| it.difference_warning()),
             ),
+            (
+                WarningCode::EnrolmentRefused,
+                inputs
+                    .issuer
+                    .as_ref()
+                    .and_then(|issuer| issuer.refusal_warning()),
+            ),
             (WarningCode::ClientsHeld, held_clients(inputs, &own)),
             (WarningCode::ServerTooOld, too_old(inputs, &members)),
         ] {

@@ -1,0 +1,104 @@
+//! The remedy for each refusal. The joiner receives it too, so it must not reveal the servers' rules.
+
+use super::decide::{CLIENTS_HELD, OTHER_CLUSTER};
+use super::rules::{Denial, refused};
+use crate::config::Platform;
+use crate::login::Failure;
+use crate::state::enrolment::{NO_RECORD, refusal};
+
+const RELOAD: &str = "and run `quorate reload` on each. The client keeps trying.";
+
+/// Refuses the node `name` for one of the reasons that the state or `decide` gives.
+pub(super) fn refuse(reason: &'static str, name: &str) -> Denial {
+    let remedy = match reason {
+        refusal::TOKEN_UNKNOWN | refusal::TOKEN_EXPIRED | NO_RECORD => format!(
+            "Create a join token with `quorate secure-join token create`, and give it to {name}. A token \
+             for several machines needs `-uses`. Nothing has to be deleted."
+        ),
+        refusal::TOKEN_FOR_OTHER_NAME => format!(
+            "Give {name} a token from `quorate secure-join token create -node={name}`, or correct its \
+             `node_name`."
+        ),
+        refusal::REVOKED => format!(
+            "An operator has shut this machine out. Only if you trust it again, run `quorate \
+             secure-join forget` with its name in `quorate secure-join list`. If it came by a join \
+             token, {name} then needs a new one."
+        ),
+        refusal::NAME_IN_USE => format!(
+            "If both machines should run, set another `node_name` on the new one, and restart it. \
+             Otherwise the agent gets in by itself soon after the other {name} has stopped."
+        ),
+        refusal::OTHER_NAME => format!(
+            "Each agent needs its own identity. If the data directory of {name} is a copy, move it \
+             aside and restart the agent. If the machine was renamed, stop its earlier agent, and run \
+             `quorate secure-join forget` with the old name."
+        ),
+        refusal::OTHER_METHOD => format!(
+            "Set another `node_name`. Or, if the earlier {name} is gone for good, run `quorate \
+             secure-join forget {name}`."
+        ),
+        refusal::PROOF_USED => format!(
+            "Give {name} a new token, as by recreating its pod, and keep its data directory across \
+             restarts."
+        ),
+        refusal::TOO_MANY => {
+            "Run `quorate secure-join forget -gone`. Stopped nodes that came by a \
+                              join token then need a new one."
+                .to_owned()
+        }
+        CLIENTS_HELD => format!(
+            "Nothing is needed on {name}: the new servers let it in once they have restored their \
+             backup. `quorate info -why` on a server says what they wait for."
+        ),
+        OTHER_CLUSTER => format!(
+            "{name} needs no new credentials for this. If it should stay in its cluster, correct its \
+             `retry_join`. If these servers replace that cluster, it follows within a minute of \
+             `quorate operator raft replace-cluster`; `quorate info -why` on the leader has the id."
+        ),
+        _ => return refused(reason),
+    };
+    refused(reason).with_remedy(remedy)
+}
+
+/// Refuses a method of enrolment that is switched off.
+pub(super) fn not_enabled(setting: &str) -> Denial {
+    let remedy = format!("To admit such clients, set `{setting} = true` on all servers, {RELOAD}");
+    refused(format!("{setting} is not set")).with_remedy(remedy)
+}
+
+/// Advises the rule that admits the identity whose claims `value_of` returns.
+pub(super) fn add_rule(platform: Platform, value_of: impl Fn(&str) -> String) -> String {
+    let mut fields = vec![format!("platform = {:?}", platform.as_str())];
+    let claims = platform.claims().iter();
+    fields.extend(claims.map(|claim| format!("{claim} = {:?}", value_of(claim))));
+    if platform == Platform::Azure {
+        fields.push("audience = \"api://APPLICATION_ID\"".to_owned());
+    }
+    format!(
+        "If every machine with this identity may join, give all servers the rule `secure_join {{ rules \
+         {{ {}, services = [\"NAME\"], dns = true }} }}`, {RELOAD} List the services that it registers, and \
+         keep `dns` if its programs look up others. If the machine has the wrong role, change that instead.",
+        fields.join(", ")
+    )
+}
+
+/// Advises the name under which a rule admits the joiner.
+pub(super) fn rename(name: &str, admitted: &str) -> String {
+    format!(
+        "Remove `node_name` from the settings of {name}, or set it to {admitted}, and restart it."
+    )
+}
+
+/// Refuses an identity because its platform does not answer.
+pub(super) fn unverified(platform: Platform, failure: Failure) -> Denial {
+    let verifier = match platform {
+        Platform::Aws => "AWS STS",
+        Platform::Azure => "Microsoft Entra ID",
+        Platform::Gce => "Google's token issuer",
+        Platform::Kubernetes => "the TokenReview API of Kubernetes",
+    };
+    Denial::from(failure).with_remedy(format!(
+        "The servers get no usable answer from {verifier}. Let them reach it, or correct its address \
+         in `secure_join.rules`. Nothing is needed on the client."
+    ))
+}
