@@ -14,7 +14,10 @@ const LISTENING: &str = "0A";
 pub fn why_not_bound(addr: SocketAddr, error: io::Error) -> io::Error {
     let more = match error.kind() {
         io::ErrorKind::AddrInUse => holder(addr.port()),
-        io::ErrorKind::AddrNotAvailable => Some(format!("this machine has {}", local_addresses())),
+        io::ErrorKind::AddrNotAvailable => Some(format!(
+            "this machine has {}; an address that a NAT forwards here belongs in -advertise",
+            local_addresses()
+        )),
         _ => None,
     };
     match more {

@@ -88,18 +88,17 @@ reasons! {
         "Nothing; this lasts less than a second.";
     Looking, Well, "looking",
         "looking up join addresses",
-        "Wait a few seconds. If the message names a source that gives no answer, check that this \
-         machine can reach it. After 30 s the lookup times out and the code changes.";
+        "Wait; a lookup times out after 30 s.";
     WaitingForProposer, Well, "waiting-for-proposer",
         "enough servers are here, and another server is about to start the bootstrap",
         "Nothing; if it persists, check the status of the named server.";
     FoundingInProgress, Well, "founding-in-progress",
         "servers are bootstrapping a cluster right now",
-        "Nothing; if the proposing server is lost, the others abandon its proposal by themselves. If this lasts, run `quorate info -why` on the server that is named.";
+        "Nothing; if it persists, check the status of the named server.";
     Joining, Well, "joining",
         "a cluster exists, and this agent is waiting to be added to it",
         "Nothing while the cluster has a leader; otherwise bring its servers back. If all are \
-         lost for good, run `quorate operator raft replace-cluster` with its id on a new server.";
+         lost with their data, run `quorate operator raft replace-cluster ID` on a new server.";
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and is catching up",
         "Nothing; it is ready once it has applied what was committed and its node is in the \
@@ -109,66 +108,62 @@ reasons! {
         "Nothing; start it again if that was not intended.";
     NoSources, Finding, "no-sources",
         "no join addresses are configured; waiting for others to join",
-        "Set `retry_join`, or run `quorate join` on this agent, or on another agent with this \
-         agent's address.";
+        "Set `retry_join` and restart the agent, or run `quorate join ADDRESS`. If it is set, its \
+         file was not read: the file must be in `-config-dir`, and end in .hcl, .json or .toml.";
     DiscoveryEmpty, Finding, "discovery-empty",
-        "the source answered, but listed no address",
-        "See the error of the source: it says what was searched and why nothing matched. Check \
-         that the other agents are running and have the tag or name in the query.";
+        "a retry_join entry lists no address",
+        "Check that the servers run, and have the entry's tag or name in the region that it \
+         searches.";
     DiscoveryGaps, Finding, "discovery-gaps",
         "part of the lookup failed",
-        "See the error of the source for the part that could not be read.";
+        "Try the entry with `quorate discover -explain`, as the agent's user.";
     OnlySelf, Finding, "only-self",
         "only this agent itself was found",
-        "Start the other agents. If they are running, make `retry_join` list them: add their addresses, or tag them and add `tag_key` and `tag_value` to `provider=auto`.";
+        "Start the other agents. If they run, give them the tag in `retry_join`, or add their \
+         addresses to it.";
     Misconfigured, Finding, "source-misconfigured",
-        "the source is misconfigured",
+        "a retry_join entry is invalid",
         "Correct the named `retry_join` entry and restart the agent.";
     Credentials, Finding, "credentials",
-        "the credentials for the source are missing or were rejected",
-        "Give the agent valid credentials with permission to list instances. A cloud also refuses \
-         credentials if the clock is wrong by minutes. For secure join, use a new join token, or \
-         let a rule on the servers admit the identity.";
+        "credentials are missing, rejected or lack a permission",
+        "Run `quorate preflight` with the agent's settings to try its credentials and \
+         permissions. Check the clock too.";
     Throttled, Finding, "throttled",
-        "the source is rate limiting requests",
-        "Nothing for now: the next attempt waits as long as the source asks.";
+        "the cloud's API is rate limiting lookups",
+        "Nothing: the next attempt waits as long as the API asks.";
     DiscoveryTimeout, Finding, "discovery-timeout",
-        "the source did not answer in time",
-        "Check that this machine can reach the source: routes, proxy, firewall.";
+        "the lookup of a retry_join entry timed out",
+        "Check that this machine reaches the cloud's API or its name servers: routes, proxy, \
+         firewall.";
     DiscoveryFailed, Finding, "discovery-failed",
-        "the source could not be queried, or its answer could not be read",
-        "See the error of the source; for a DNS name, whether it resolves on this machine.";
+        "the lookup of a retry_join entry failed",
+        "For a DNS name, check its spelling and its record. Try a provider with `quorate discover \
+         -explain`, as the agent's user.";
     PeersUnreachable, Finding, "peers-unreachable",
         "no agent answered at any of the addresses",
         "Check that agents run there and port 8301 is open over TCP and UDP. That is the port to \
          join at, not 8300 or 8500.";
     KeyMismatch, Refused, "gossip-key-mismatch",
         "the others use another gossip key",
-        "If the others are another cluster, give each cluster its own tag or list in `retry_join`, \
-         because sharing credentials would merge them. If they are this cluster: \
-         with a secret file or enrolment, agents fetch the key by themselves, so let this one reach \
-         port 8300 of the servers; a revoked node gets no key. Otherwise set the same `encrypt` on \
-         every agent. A reload changes the key, but an agent that had none must be restarted. \
-         The fingerprint identifies this agent's key.";
+        "If the others are another cluster, give each cluster its own tag or list in \
+         `retry_join`, because sharing credentials would merge them. Otherwise set the same \
+         `encrypt` everywhere and restart this agent. An enrolled client fetches the key itself \
+         from port 8300.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
-        "If the others are another cluster, give each cluster its own tag or list in `retry_join`, \
-         because sharing credentials would merge them. If they are this cluster: \
-         with a secret file, give all servers the same one, and clients its `ca_digest`. Otherwise \
-         give every agent a certificate from the same CA (for `server.<datacenter>.consul` on \
-         servers) and the same settings in the `tls` block. `quorate tls` creates the files, and \
-         a reload applies them. An enrolled node may have been revoked; see `quorate secure-join \
-         list`.";
+        "If the others are another cluster, give each cluster its own tag or list in \
+         `retry_join`, because sharing credentials would merge them. Otherwise give every agent a \
+         valid certificate from the same CA (for `server.<datacenter>.consul` on servers) and the \
+         same `tls` block, and reload.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
-        "Correct the addresses. If their cluster replaces this agent's, run `quorate operator raft \
-         replace-cluster` with this agent's cluster id on one of their servers: a client then \
-         follows, and a server joins once its data directory is moved aside.";
+        "Correct `retry_join`. Moving this agent to their cluster leaves its own cluster's data \
+         behind: for that, move its data directory aside and restart it. All clients follow after \
+         `quorate operator raft replace-cluster OLD_ID` on one of their servers.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
-        "Make the sources list one cluster only, for example with a tag for each cluster. A client \
-         then joins that cluster by itself. On a new server, also move the data directory aside, and \
-         restart the agent.";
+        "Make `retry_join` list one cluster only, with a tag for each cluster. On a new server, \
+         also move the data directory aside, and restart it.";
     NodeIdConflict, Refused, "node-id-conflict",
         "two live agents have the same node id, and the one that came later is refused",
         "Stop the agent that came later, or give it another node id; if its data directory is a \
@@ -183,7 +178,9 @@ reasons! {
          restart it.";
     WaitingForServers, Founding, "waiting-for-servers",
         "fewer servers were found than `bootstrap_expect` requires",
-        "Start the missing servers, and join each to one of the listed servers.";
+        "Start the missing servers. If they run, give them the tag in `retry_join`, or add their \
+         addresses to it. If no more are planned, lower `bootstrap_expect` on all servers and \
+         restart them.";
     WaitingUnknownPeers, Founding, "waiting-unknown-peers",
         "some known or listed servers do not answer, and could already be in a cluster",
         "Start them, open their ports 8301 and 8300, or take addresses that are gone for good off \
@@ -191,9 +188,7 @@ reasons! {
     PortUnreached, Founding, "server-port-unreached",
         "gossip works, but requests or log entries do not get through between the servers' ports",
         "Open port 8300 of the named server in every firewall on the way, or correct its \
-         `advertise_addr`; if only log entries are held up, check the MTU. Before the bootstrap the others wait for this server; in a cluster \
-         only this server is affected. A leader that no server can reach transfers leadership \
-         after ten seconds.";
+         `advertise_addr`; if only log entries are held up, check the MTU.";
     ExpectMismatch, Founding, "expect-mismatch",
         "servers disagree about `bootstrap_expect`",
         "Set the same number on every server and restart the servers that you changed.";
@@ -201,27 +196,25 @@ reasons! {
         "this server was given no `bootstrap_expect` and waits for a cluster to add it",
         "Start the cluster's servers, or set `bootstrap_expect` on every server of a new one.";
     FoundingBlocked, Founding, "founding-blocked",
-        "a bootstrap can be neither completed nor abandoned, because some of its servers do not \
-         answer or cannot write; or it must restore a backup first, and cannot",
-        "With a token, such as that in the file agent-recovery-token, `quorate info -why` says which \
-         it is, and what a restore waits for. Otherwise bring the servers back or repair their \
-         disks; if they are lost for good, run `quorate operator bootstrap abandon`.";
+        "a bootstrap is stuck, because servers do not answer or cannot write, or a backup cannot \
+         be restored",
+        "Bring the servers back or repair their disks; only if they are lost for good, run \
+         `quorate operator bootstrap abandon`. A restore has its own advice.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
         "Restore the complete directory; or, if other servers have the data, move it aside.";
     QuorumLost, Serving, "quorum-lost",
         "too many voters are missing to elect a leader",
         "Start the servers whose data is intact, and check whether running servers hang or have \
-         port 8300 blocked; if disks are lost for good, see `quorate operator raft recover \
-         --plan`.";
+         port 8300 blocked. A recovery can lose the last writes, so see `quorate operator raft \
+         recover --plan` only if their disks are lost for good.";
     NoLeader, Serving, "no-leader",
         "in a cluster, but no leader is known",
-        "Wait a few seconds for an election. Then run `quorate info -why` on a server, where new \
-         servers say what they wait for. Unless that or a slow disk is the cause, check that the \
-         servers can reach each other's port 8300.";
+        "Wait a few seconds for an election. Then run `quorate status` on the servers, and check \
+         that they reach each other's port 8300.";
     NoServers, Serving, "no-servers",
         "this client knows no server that is alive",
-        "Start a server. If servers are running, make `retry_join` list them: add their addresses, or tag them and add `tag_key` and `tag_value` to `provider=auto`.";
+        "Start the servers. If they run, make `retry_join` list them, and open their port 8301.";
     ServersSilent, Serving, "servers-silent",
         "servers are alive in gossip, but none answers this client on its server port",
         "Open the servers' port 8300 for this client. If it is full, raise their limit of open files.";

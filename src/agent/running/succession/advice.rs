@@ -79,8 +79,10 @@ impl Wait {
                     short_list(theirs)
                 ),
                 format!(
-                    "Never go on at a backup.url that a running cluster uses. If this is a copy of its \
-                     backups, or its servers are gone for good, run {} here; for a copy, add -force.",
+                    "If this is another cluster, such as staging, give it its own backup.url and restart \
+                     its servers. Never go on at a backup.url that a running cluster uses. If this is a \
+                     copy of its backups, or its servers are gone for good, run {} here; for a copy, \
+                     add -force.",
                     command(old)
                 ),
             ),
@@ -137,7 +139,8 @@ pub(super) fn doubt(old: ClusterId, why: &dyn std::fmt::Display) -> Warning {
             "the backup of cluster {old} is restored only once its servers are gone, and {why}"
         ),
         format!(
-            "If they can come back, start or reconnect them. If they are gone for good, run {} \
+            "If this is another cluster, give it its own backup.url. Otherwise, if those servers can come \
+             back, start or reconnect them. If they are gone for good, run {} \
              here; should they still run, there would then be two clusters. If the store or the \
              cloud's API is at fault, it is enough to repair that.",
             command(old)
@@ -172,8 +175,9 @@ pub(super) fn unusable(error: &BucketError, old: ClusterId) -> Warning {
         BucketError::Damaged(_) => older,
         BucketError::OtherKey(_) => {
             format!(
-                "Give the servers that cluster's current secret file, or its backup.key. {older} To \
-                 start without the old data, give the servers another backup.url."
+                "If this is another cluster, or should start without that data, give the servers another \
+                 backup.url. To restore, give them that cluster's current secret file, or its \
+                 backup.key. {older}"
             )
         }
     };
