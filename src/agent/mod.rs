@@ -29,7 +29,7 @@ pub(crate) use lifecycle::dev::DevAgent;
 #[doc(hidden)]
 pub use lifecycle::internals::Internals;
 pub use lifecycle::run::run;
-pub(crate) use lifecycle::run::{await_interfaces, run_agent};
+pub(crate) use lifecycle::run::{await_interfaces, report_failed_start, run_agent};
 pub use running::reload::Reload;
 pub(crate) use running::reload::Reloader;
 pub use server::recover;

@@ -5,7 +5,7 @@ use quorate_providers::Query;
 use tracing::warn;
 
 use super::{Failure, World};
-use crate::agent::{Reloader, as_client, await_interfaces};
+use crate::agent::{Reloader, as_client, await_interfaces, report_failed_start};
 use crate::config::{self, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode, Unchecked};
 use crate::datadir::DataDir;
 use crate::host::{is_disk_full, raise_descriptor_limit};
@@ -15,6 +15,15 @@ use crate::types::chain;
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.
 pub(super) async fn run(
+    matches: &ArgMatches,
+    as_consul: bool,
+    world: &mut World,
+) -> Result<u8, Failure> {
+    let ended = Box::pin(load_and_run(matches, as_consul, world)).await;
+    ended.inspect_err(|failure| report_failed_start(failure.text.trim_start_matches("==> ")))
+}
+
+async fn load_and_run(
     matches: &ArgMatches,
     as_consul: bool,
     world: &mut World,

@@ -55,6 +55,11 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
     }
 }
 
+/// Leaves the cause in the unit's status, where `systemctl status` shows it.
+pub(crate) fn report_failed_start(error: &str) {
+    Manager::of_process().waiting(error);
+}
+
 /// Waits until the interfaces that the settings name have addresses, as a VPN has some time after
 /// the boot. Tells `report` and the service manager what is missing. Returns `false` after a signal.
 pub(crate) async fn await_interfaces(
