@@ -145,6 +145,13 @@ impl Reader {
         self.source.limits(&self.caller).await
     }
 
+    /// Lists the leader's warnings.
+    pub(crate) async fn leader_warnings(
+        &self,
+    ) -> Result<Vec<crate::why::ListedWarning>, NodeError> {
+        self.source.leader_warnings(&self.caller).await
+    }
+
     /// Reports the leader's scheduled backups.
     pub(crate) async fn backups(&self) -> Result<super::backups::Report, NodeError> {
         self.source.backups(&self.caller).await

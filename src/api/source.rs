@@ -83,6 +83,14 @@ pub(crate) trait Source: Send + Sync + 'static {
         .boxed()
     }
 
+    /// Lists the leader's warnings.
+    fn leader_warnings<'a>(
+        &'a self,
+        _caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
+        std::future::ready(Ok(Vec::new())).boxed()
+    }
+
     /// Reports the leader's scheduled backups.
     fn backups<'a>(
         &'a self,

@@ -199,6 +199,9 @@ calls! {
     backups() -> crate::api::backups::Report {
         Request::Backups, Response::Backups(report) => report
     }
+    warnings() -> Vec<crate::why::ListedWarning> {
+        Request::Warnings, Response::Warnings(warnings) => warnings
+    }
     stopping(server: RaftId) -> () {
         Request::Stopping(server), Response::Changed => ()
     }

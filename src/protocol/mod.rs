@@ -134,6 +134,8 @@ pub(crate) enum Request {
     OwnAddresses(Addresses),
     /// Tells the leader that this server is about to stop. Only a leader with a quorum confirms it.
     Stopping(RaftId),
+    /// Asks for the leader's warnings.
+    Warnings,
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -243,6 +245,7 @@ impl Request {
             | Self::AskPrimary(_)
             | Self::Limits(_)
             | Self::Backups
+            | Self::Warnings
             | Self::BackupView
             | Self::OwnAddresses(_)
             | Self::Stopping(_)
@@ -359,6 +362,7 @@ impl Request {
             | Self::AskPrimary(_)
             | Self::Limits(_)
             | Self::Backups
+            | Self::Warnings
             | Self::Replication(_)
             | Self::To(_)
             | Self::Wan(_) => false,
@@ -456,6 +460,8 @@ pub(crate) enum Response {
     BackupView(Box<crate::api::backups::BackupView>),
     /// The response to `OwnAddresses`.
     OwnAddresses(Addresses),
+    /// The response to `Warnings`.
+    Warnings(Vec<crate::why::ListedWarning>),
 }
 
 /// The result of a `Select`.

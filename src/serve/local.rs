@@ -36,6 +36,7 @@ use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, Sessio
 use crate::telemetry::AuditLog;
 use crate::types::duration::millis;
 use crate::types::{NodeName, RaftId, SessionId};
+use crate::warnings::Warnings;
 
 /// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]
@@ -63,6 +64,7 @@ pub(crate) struct Local {
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
     pub(crate) stopping_servers: Arc<StoppingServers>,
+    pub(super) warnings: Warnings,
 }
 
 impl Local {
@@ -121,6 +123,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             links: Arc::default(),
             stopping_servers: Arc::default(),
+            warnings: Warnings::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config
                 .audit
@@ -284,6 +287,7 @@ impl Local {
             Request::Autopilot => self.autopilot(),
             Request::Backups if self.is_leader() => Response::Backups(self.backups.report()),
             Request::Backups => Response::NotLeader,
+            Request::Warnings => self.list_warnings(&authorizer),
             Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
             Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
                 .await

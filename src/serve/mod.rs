@@ -38,4 +38,5 @@ mod snapshots;
 pub(crate) mod stopping;
 mod transfers;
 pub(crate) mod voters;
+mod warnings;
 mod writes;

@@ -25,7 +25,7 @@ pub(crate) use observed::{LookupNotes, LostCluster, ProbedServer, Signs, Stall};
 pub use report::{Details, Report};
 pub use table::decide;
 pub(crate) use table::diagnose;
-pub(crate) use warning::{Warning, WarningCode};
+pub(crate) use warning::{ListedWarning, Warning, WarningCode};
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

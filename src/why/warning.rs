@@ -114,6 +114,32 @@ impl Warning {
     }
 }
 
+/// A warning as the API and other agents receive it. The code is text, because the receiver may be
+/// too old to know it.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ListedWarning {
+    pub(crate) code: String,
+    pub(crate) line: String,
+    pub(crate) advice: String,
+}
+
+impl ListedWarning {
+    /// Replaces the line for a caller that may not read the agent.
+    pub(crate) const HIDDEN: &str = "details need a token with agent:read";
+    /// Replaces the line of `state-filled-by` for a caller that may not read all that it names.
+    pub(crate) const CALLERS_HIDDEN: &str =
+        "the names need a token that may read ACLs, all nodes and all keys";
+
+    pub(crate) fn new(code: WarningCode, warning: Warning) -> Self {
+        Self {
+            code: code.as_str().to_owned(),
+            line: warning.line,
+            advice: warning.advice,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -188,6 +188,14 @@ impl Source for AgentNode {
         async move { node.ask(call::limits(limits::Scope::Cluster)).await }.boxed()
     }
 
+    fn leader_warnings<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::warnings()).await }.boxed()
+    }
+
     fn backups<'a>(
         &'a self,
         caller: &'a ApiCaller,

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::telemetry::rfc3339;
 use crate::types::Reason;
 use crate::why::{
-    Details, Finding, Founding, Gap, Listing, Problem, Refused, Report, ServerWord, Source,
-    WarningCode,
+    Details, Finding, Founding, Gap, ListedWarning, Listing, Problem, Refused, Report, ServerWord,
+    Source, WarningCode,
 };
 
 /// Whether the agent is ready to serve, and if not, why.
@@ -64,7 +64,7 @@ pub(crate) struct DetailedWhyJson {
     #[serde(default)]
     cause: String,
     #[serde(default)]
-    warnings: Vec<WarningJson>,
+    warnings: Vec<ListedWarning>,
     /// All that is wrong, in order: the reason, the other checks that have not passed, the warnings.
     #[serde(default)]
     findings: Vec<FindingJson>,
@@ -79,7 +79,7 @@ pub(crate) struct WarnedWhyJson {
     #[serde(default)]
     pub(crate) cause: String,
     #[serde(default)]
-    warnings: Vec<WarningJson>,
+    warnings: Vec<ListedWarning>,
     /// An agent of an earlier version sends only the warnings.
     findings: Option<Vec<FindingJson>>,
 }
@@ -129,7 +129,7 @@ impl FindingJson {
         }
     }
 
-    fn of_warning(warning: &WarningJson) -> Self {
+    fn of_warning(warning: &ListedWarning) -> Self {
         Self {
             check: String::new(),
             result: "warning".to_owned(),
@@ -139,15 +139,6 @@ impl FindingJson {
             advice: warning.advice.clone(),
         }
     }
-}
-
-/// Trouble that the agent knows of, whether or not it is ready.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct WarningJson {
-    code: String,
-    line: String,
-    advice: String,
 }
 
 /// The status of one `retry_join` entry, including the addresses that it resolved to.
@@ -302,11 +293,7 @@ impl DetailedWhyJson {
         }
         let mut warnings = Vec::new();
         for (code, warning) in details.warnings {
-            let warning = WarningJson {
-                code: code.as_str().to_owned(),
-                line: warning.line,
-                advice: warning.advice,
-            };
+            let warning = ListedWarning::new(code, warning);
             if Some(code) != repeated {
                 findings.push(FindingJson::of_warning(&warning));
             }
@@ -340,7 +327,7 @@ impl DetailedWhyJson {
 
     /// Removes whatever names a machine, for a caller that may not read this agent.
     pub(in crate::http) fn redact(&mut self) {
-        const LINE: &str = "details need a token with agent:read";
+        const LINE: &str = ListedWarning::HIDDEN;
         const ADVICE: &str = "To see the cause and its remedy, use a token with agent:read. \
             `-token-file=DATA_DIR/agent-recovery-token` works even without servers.";
         self.line.clear();
@@ -368,7 +355,7 @@ impl DetailedWhyJson {
 
     /// Removes the names of tokens, nodes and keys, for a caller that may not read them all.
     pub(in crate::http) fn hide_callers(&mut self) {
-        const LINE: &str = "the names need a token that may read ACLs, all nodes and all keys";
+        const LINE: &str = ListedWarning::CALLERS_HIDDEN;
         let code = WarningCode::StateFilledBy.as_str();
         for warning in self
             .warnings

@@ -49,3 +49,8 @@ pub(in crate::http) async fn servers(context: Context, request: ApiRequest) -> H
     let reports: Vec<ServerWhyJson> = reports.map(ServerWhyJson::from).collect();
     Reply::json(&request.params, &reports)
 }
+
+/// The leader's warnings.
+pub(in crate::http) async fn of_leader(context: Context, request: ApiRequest) -> HandlerResult {
+    Reply::json(&request.params, &context.reader.leader_warnings().await?)
+}

@@ -520,7 +520,7 @@ impl Guard {
             Request::Select(select) => self.permit_read(&select.selection, authorizer),
             Request::Read(read) => read.query.permit(authorizer, self.config.guards_key_lists),
             Request::RenewSession(id) => state().permit_session(*id, authorizer),
-            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) | Request::Backups => {
+            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) | Request::Backups | Request::Warnings => {
                 authorizer.require(Operator, Read, "")
             }
             Request::RemovePeer(_) | Request::RemoveServer { .. } | Request::TransferLeader(_) => {
