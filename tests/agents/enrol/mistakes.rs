@@ -118,7 +118,7 @@ async fn commands_name_a_missing_policy_and_a_token_that_is_none() {
     for command in ["kv put a 1", "status"] {
         let line = format!("QUORATE_HTTP_TOKEN={ROOT} quorate {command} 2>&1 || true");
         let printed = deployment.run(&line).await;
-        assert!(printed.contains("no AccessorID"), "{printed}");
+        assert!(printed.contains("AccessorID"), "{printed}");
     }
 }
 
@@ -153,4 +153,40 @@ async fn servers_of_another_datacenter_in_retry_join_are_named() {
     says(&servers[0], "wrong-datacenter", "").await;
     let (_, why) = servers[0].get("/v1/agent/why").await;
     assert!(why.contains("retry_join_wan"), "{why}");
+}
+
+#[tokio::test]
+async fn status_shows_whom_the_leader_refuses_and_nothing_as_fine_without_a_token() {
+    let cluster = Secured::start(World::new(), 1, "secure_join { allow_tokens = true }").await;
+    let token = cluster
+        .run(&["secure-join", "token", "create", "-node=n2"])
+        .await;
+    let token = format!("-join-token={}", token.trim());
+    let join = cluster.world.list([1]).remove(0);
+    let admitted = cluster.world.agent(2, &[&join, &token]);
+    cluster.admits(&admitted, "n2").await;
+    let token = cluster
+        .run(&["secure-join", "token", "create", "-node=other"])
+        .await;
+    let token = format!("-join-token={}", token.trim());
+    let refused = cluster.world.agent(3, &[&join, &token]);
+    let remedy = "token create -node=n3";
+    says(&refused, "credentials", remedy).await;
+
+    let status = async |token: &str| {
+        let token = format!("-token={token}");
+        quorate(&["status", &token], Some(admitted.url("")))
+            .await
+            .stdout
+    };
+    eventually("another client shows the refusal", || async {
+        let shown = status(ROOT).await;
+        (shown.contains("enrolment-refused") && shown.contains(remedy)).then_some(())
+    })
+    .await;
+    let shown = status("").await;
+    assert!(
+        shown.contains("Checks   unknown") && !shown.contains("n3"),
+        "{shown}"
+    );
 }

@@ -321,3 +321,37 @@ async fn clock_skew_does_not_block_readiness() {
     assert_ne!(since[..10], here[..10], "the clock is not off");
     second.logged("days behind that of n2").await;
 }
+
+#[tokio::test]
+async fn status_info_and_log_show_the_same_findings_without_waiting_for_a_leader() {
+    let world = World::new();
+    let entry = format!(
+        "-retry-join=provider=file path={}",
+        world.path("absent").display()
+    );
+    // A command that waited for the leader would outlast the test.
+    let agent = server(
+        &world,
+        1,
+        &[],
+        &[&entry, "-hcl=performance { rpc_hold_timeout = \"10m\" }"],
+    );
+    let report = eventually("the lookup has failed", || async {
+        let report = why(&agent).await;
+        let first = &report["Findings"][0];
+        (first["Check"] == "discovery" && first["Result"] == "failed").then_some(report)
+    })
+    .await;
+    let error = report["Sources"][0]["Error"].as_str().unwrap();
+    let advice = report["Advice"].as_str().unwrap();
+    let second = report["Findings"][1]["Code"].as_str().unwrap();
+    for command in [&["status"][..], &["info", "-why"]] {
+        let shown = quorate(command, Some(agent.url(""))).await;
+        assert_eq!(shown.code, Some(2));
+        for part in [error, advice, second] {
+            assert!(shown.stdout.contains(part), "{part}: {shown:?}");
+        }
+        assert!(!shown.stdout.contains("0 critical"), "{shown:?}");
+    }
+    agent.logged(advice).await;
+}
