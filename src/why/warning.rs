@@ -149,11 +149,8 @@ mod tests {
         let page = include_str!("../docs/codes.md");
         for code in WarningCode::ALL {
             let code = code.as_str();
-            let is_cause = page.contains(&format!("| `{code}` |"));
-            let mut sections = page.split("\n### ");
-            let section = sections.find(|it| it.starts_with(&format!("`{code}`")));
-            let has_remedy = section.is_some_and(|it| it.contains("**To do:**"));
-            assert!(is_cause || has_remedy, "add {code} to tests/codes/after.md");
+            let is_listed = page.contains(&format!("\n- `{code}`: "));
+            assert!(is_listed, "add {code} to tests/codes/after.md");
         }
     }
 }

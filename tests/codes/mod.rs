@@ -1,10 +1,5 @@
 //! Generates the page about reason codes from the list of reasons. `UPDATE=1 cargo test codes`
 //! writes it.
-//!
-//! The examples are lines from the tests in `tests/agents`. For codes that need a cloud or a
-//! damaged disk, they come from the module that chooses the reason.
-
-mod examples;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -12,11 +7,9 @@ use std::path::PathBuf;
 
 use quorate::types::{Reason, Stage};
 
-use examples::EXAMPLES;
-
 /// The text before the codes: how to read them.
 const BEFORE: &str = include_str!("before.md");
-/// The text after the codes: exit codes, the service manager, reload.
+/// The text after the codes: causes and warnings.
 const AFTER: &str = include_str!("after.md");
 
 /// The chapters in their order.
@@ -28,27 +21,18 @@ const STAGES: [Stage; 5] = [
     Stage::Well,
 ];
 
-fn example(reason: Reason) -> &'static str {
-    let mut found = EXAMPLES.iter().filter(|(of, _)| *of == reason);
-    found
-        .next()
-        .unwrap_or_else(|| panic!("no example of {reason}"))
-        .1
-}
-
 fn page() -> String {
     let mut text = format!("{}\n", BEFORE.trim_end());
     for stage in STAGES {
-        write!(text, "\n## {}\n", stage.heading()).unwrap();
+        write!(text, "\n## {}\n\n", stage.heading()).unwrap();
         for reason in Reason::ALL.iter().filter(|reason| reason.stage() == stage) {
             let prose = reason.prose();
             let (first, rest) = prose.split_at(1);
-            write!(
+            writeln!(
                 text,
-                "\n### `{reason}`\n\n{}{rest}.\n\n**To do:** {}\n\n```text\n{}\n```\n",
+                "- `{reason}`: {}{rest}. {}",
                 first.to_uppercase(),
-                reason.advice(),
-                example(*reason)
+                reason.advice()
             )
             .unwrap();
         }
@@ -71,15 +55,4 @@ fn codes_page_is_up_to_date() {
         found, wanted,
         "run the test again with UPDATE=1 in the environment"
     );
-}
-
-#[test]
-fn every_example_matches_its_code() {
-    for reason in Reason::ALL {
-        let line = example(*reason);
-        let is_log = line.contains(&format!("reason={reason} "));
-        let is_said = line.starts_with(&format!("{reason}: "));
-        assert!(is_log || is_said, "{reason}: {line}");
-    }
-    assert_eq!(EXAMPLES.len(), Reason::ALL.len());
 }
