@@ -69,9 +69,6 @@ impl StoreError {
                 refusal.remedy(action, place)
             } else if let Some(of_credentials) = cause.downcast_ref::<Self>() {
                 of_credentials.remedy.clone()
-            } else if let Some(object_store::Error::PermissionDenied { .. }) = cause.downcast_ref()
-            {
-                permission(action, place)
             } else {
                 of_folder(cause.downcast_ref()?, place)
             }

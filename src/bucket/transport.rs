@@ -83,7 +83,7 @@ impl HttpService for Transport {
 }
 
 fn refusal(reply: &Reply) -> Option<Refusal> {
-    let status = StatusCode::from_u16(reply.status)
+    let status = StatusCode::from_u16(status_in_batch(reply).unwrap_or(reply.status))
         .ok()
         .filter(|status| !status.is_success())?;
     let body = String::from_utf8_lossy(&reply.body);
@@ -92,9 +92,16 @@ fn refusal(reply: &Reply) -> Option<Refusal> {
         .header("x-amz-bucket-region")
         .or_else(|| element(&body, "Region"));
     Some(Refusal {
-        cause: Cause::of(reply.status, code, region)?,
+        cause: Cause::of(status.as_u16(), code, region)?,
         text: format!("{status}: {}", message(&body)),
     })
+}
+
+/// Azure deletes in a batch, which succeeds even if its only request is refused.
+fn status_in_batch(reply: &Reply) -> Option<u16> {
+    let body = (reply.status == 202).then_some(&reply.body)?;
+    let (_, rest) = str::from_utf8(body).ok()?.split_once("\nHTTP/1.1 ")?;
+    rest.get(..3)?.parse().ok()
 }
 
 /// The first line of an XML element's text.
