@@ -160,15 +160,29 @@ async fn bare_addresses(mut answer: Answer, io: &Io) -> Answer {
 /// Returns the error messages for an address lookup. Even a lookup that did not fail can have
 /// messages: a cloud region may have been unreadable, or the result may be empty.
 pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
+    let to_do = |remedy: &str| format!("to do: {remedy}");
     match &finished.outcome {
         Outcome::Refused(error) => vec![query_error(finished.text, error)],
-        Outcome::Failed(error) => vec![chain("Error resolving", error)],
+        Outcome::Failed(error) => {
+            let mut lines = vec![chain("Error resolving", error)];
+            lines.extend(error.remedy().map(to_do));
+            lines
+        }
         Outcome::Answered(answer) => {
             let of = |gap: &Gap| chain(&format!("missing: {}", gap.part), &gap.error);
             let empty = answer
                 .why_empty(&finished.notes)
                 .map(|why| format!("no address: {why}"));
-            answer.gaps.iter().map(of).chain(empty).collect()
+            let of_empty = finished.notes.remedy().filter(|_| empty.is_some());
+            let of_gap = answer.gaps.iter().find_map(|gap| gap.error.remedy());
+            let remedy = of_gap.or(of_empty.as_deref()).map(to_do);
+            answer
+                .gaps
+                .iter()
+                .map(of)
+                .chain(empty)
+                .chain(remedy)
+                .collect()
         }
     }
 }
