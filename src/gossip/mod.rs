@@ -33,6 +33,7 @@ mod identity;
 mod key;
 mod keyring;
 mod keys;
+pub(crate) mod knock;
 mod machine;
 pub(crate) mod members;
 mod table;

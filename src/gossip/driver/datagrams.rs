@@ -8,6 +8,7 @@ use tokio::time::{sleep, sleep_until};
 use tracing::debug;
 
 use super::Driver;
+use crate::gossip::knock::{ANSWER, KNOCK};
 use crate::gossip::machine::Machine;
 use crate::gossip::wire::DATAGRAM_BYTES_MAX;
 use crate::host::Datagrams;
@@ -42,6 +43,9 @@ pub(crate) async fn run_datagrams(
             received = socket.receive(&mut buffer) => {
                 burst += 1;
                 match received {
+                    Ok((len, from)) if buffer.get(..len) == Some(KNOCK.as_slice()) => {
+                        let _may_be_lost = socket.send(from, &ANSWER);
+                    }
                     Ok((len, from)) => {
                         let datagram = buffer.get(..len).unwrap_or_default();
                         driver.step(|machine, now| machine.receive(now, from, datagram));

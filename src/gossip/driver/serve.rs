@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
 use tokio::time::timeout;
 use tracing::debug;
 
@@ -14,6 +14,7 @@ use super::slots::Slot;
 use super::{Driver, keyring};
 use crate::gossip::call::Partner;
 use crate::gossip::error::GossipError;
+use crate::gossip::knock::{Greeting, KNOCK};
 use crate::gossip::table::Table;
 use crate::gossip::wire::{
     Header, Lineage, Message, Mismatch, Side, StreamError, malformed, read_header, write_mismatch,
@@ -40,8 +41,9 @@ const SERVERS_NAMED: usize = 5;
 /// Serves one accepted connection.
 pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: SocketAddr, slot: Slot) {
     let serving = async {
-        let header = timeout(HEADER_DEADLINE, read_header(&mut stream)).await;
+        let header = timeout(HEADER_DEADLINE, header_unless_knock(driver, &mut stream)).await;
         let header = header.map_err(|_elapsed| malformed("stream without a header"))??;
+        let Some(header) = header else { return Ok(()) };
         let _permit = slot.acquire_permit().await;
         let answered = timeout(RESPONSE_TIMEOUT, answer(driver, &mut stream, addr, header)).await;
         answered.map_err(|elapsed| StreamError::Io {
@@ -68,6 +70,33 @@ pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: Socket
         // the mismatch.
         let _drained = timeout(DRAIN_DEADLINE, rejecting).await;
     }
+}
+
+/// Reads the header of a request. Returns `None` after answering a knock, which has none.
+async fn header_unless_knock(
+    driver: &Driver,
+    stream: &mut Stream,
+) -> Result<Option<Header>, StreamError> {
+    let failed = |operation| move |source| StreamError::Io { operation, source };
+    let mut start = [0; KNOCK.len()];
+    stream
+        .read_exact(&mut start)
+        .await
+        .map_err(failed("reading from"))?;
+    if start != KNOCK {
+        return read_header(&mut start.as_slice().chain(stream))
+            .await
+            .map(Some);
+    }
+    let greeting = Greeting {
+        now_ms: driver.host.now_ms(),
+        server_port: driver.step(|machine, _| Some(machine.own().server()?.rpc_addr.port())),
+    };
+    stream
+        .write_all(&greeting.encode())
+        .await
+        .map_err(failed("writing to"))?;
+    Ok(None)
 }
 
 async fn answer(
