@@ -33,6 +33,7 @@ mod limits;
 mod login;
 #[doc(hidden)]
 pub mod peers;
+mod preflight;
 mod protocol;
 #[doc(hidden)]
 pub mod raft;

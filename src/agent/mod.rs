@@ -33,3 +33,11 @@ pub(crate) use lifecycle::run::{await_interfaces, report_failed_start, run_agent
 pub use running::reload::Reload;
 pub(crate) use running::reload::Reloader;
 pub use server::recover;
+
+// The parts of a start that `preflight` tries.
+pub(crate) use join::Sources;
+pub(crate) use join::lookup::{Listed, Lookup, Source};
+pub(crate) use lifecycle::secret::{load as load_secret, load_tls};
+pub(crate) use lifecycle::start::check_addresses;
+pub(crate) use ports::dns::open as open_dns;
+pub(crate) use running::clocks::{advice as clock_advice, difference as clock_difference};

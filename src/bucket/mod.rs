@@ -9,6 +9,7 @@
 //! DATACENTER/CLUSTER/successor.json        the cluster that has replaced it
 //! DATACENTER/CLUSTER/choice.json           the backup that an operator prefers to the newest
 //! DATACENTER/probe                         shows whether the store refuses a second create
+//! DATACENTER/preflight-RANDOM              exists while `quorate preflight` runs
 //! ```
 
 mod connect;
@@ -18,6 +19,7 @@ mod error;
 mod tests;
 mod transfer;
 mod transport;
+mod trial;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -320,10 +322,13 @@ impl Bucket {
     }
 
     pub(crate) async fn delete(&self, name: Name) -> Result<(), BucketError> {
-        let name = name.to_string();
-        let path = self.path(&name);
+        self.delete_object(&name.to_string()).await
+    }
+
+    async fn delete_object(&self, name: &str) -> Result<(), BucketError> {
+        let path = self.path(name);
         let deleting = async { if_present(self.store.delete(&path).await).map(drop) };
-        self.call((Action::Delete, &name, RECORD_TIMEOUT), deleting)
+        self.call((Action::Delete, name, RECORD_TIMEOUT), deleting)
             .await
     }
 

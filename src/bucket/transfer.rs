@@ -54,7 +54,7 @@ impl Bucket {
         stored
     }
 
-    async fn upload(
+    pub(super) async fn upload(
         &self,
         name: &str,
         mut parts: Parts,

@@ -6,7 +6,10 @@ use crate::config::nearest;
 
 /// The commands, in the groups and the order in which `quorate -help` lists them.
 pub(super) const GROUPS: [(&str, &str); 6] = [
-    ("Run an agent", "agent validate config reload leave"),
+    (
+        "Run an agent",
+        "agent preflight validate config reload leave",
+    ),
     (
         "See how the cluster is doing",
         "status info members monitor rtt debug",

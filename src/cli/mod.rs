@@ -34,6 +34,7 @@ mod monitor;
 mod operator;
 mod out;
 mod parse;
+mod preflight;
 mod process;
 mod reload;
 mod rotation;
@@ -245,6 +246,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     };
     let ended = match (matches.subcommand(), Command::from_arg_matches(&matches)) {
         (Some((AGENT, matches)), _) => Box::pin(agent::run(matches, as_consul, world)).await,
+        (Some((preflight::NAME, matches)), _) => Box::pin(preflight::run(matches, world)).await,
         (Some((CONFIG, matches)), _) => {
             let inner = matches.subcommand().map_or(matches, |(_, inner)| inner);
             explain::run(inner, world).map(|()| DONE)
@@ -280,7 +282,7 @@ fn command() -> clap::Command {
     // Call `augment_subcommands` before setting `about`, because that call overwrites `about` with
     // the doc comment of `Command`.
     let root = Command::augment_subcommands(root()).about(ABOUT);
-    help::grouped(with_agent(root))
+    help::grouped(with_agent(root.subcommand(preflight::command())))
 }
 
 /// Adds the commands that take an agent's flags, and completes the definition.

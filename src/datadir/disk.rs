@@ -12,7 +12,7 @@ use crate::host::{Location, OpenFile, Opening, is_disk_full};
 /// from exhausting memory. Valid files are far smaller, even if they list ten thousand addresses.
 pub(super) const BYTES_MAX: usize = 1 << 20;
 /// The file used to lock the directory.
-const LOCK: &str = "lock";
+pub(super) const LOCK: &str = "lock";
 /// The same mode as Consul's `node-id` file.
 const FILE_MODE: u32 = 0o600;
 /// The write permission bits of owner, group and others.
@@ -244,7 +244,7 @@ fn sync_dir(dir: &Location) -> Result<(), DataDirError> {
 
 /// Returns a closure that converts an I/O error to a `DataDirError`. Permission and read-only
 /// errors become `ReadOnly`, whose message tells the operator how to fix the directory.
-fn refused<'a>(
+pub(super) fn refused<'a>(
     dir: &'a Path,
     path: &'a Path,
     operation: &'static str,

@@ -26,6 +26,7 @@ mod folder;
 pub(crate) mod owner;
 #[cfg(test)]
 mod tests;
+mod trial;
 
 pub use error::DataDirError;
 

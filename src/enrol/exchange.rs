@@ -30,9 +30,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The handshake has the first packets that fill a frame.
 const STALLED: &str = "the port accepts connections, but this one stalled; if that lasts, large \
     packets may be lost, so compare the MTU (`ping -M do -s 1472 ADDRESS`)";
-const NO_TOKEN: &str = "Write a token from `quorate secure-join token create` into that file, and let \
+pub(super) const NO_TOKEN: &str = "Write a token from `quorate secure-join token create` into that file, and let \
     the agent's user read it. The agent keeps trying.";
-const NO_IDENTITY: &str = "This machine has no cloud identity to show. Attach its instance profile, \
+pub(super) const NO_IDENTITY: &str = "This machine has no cloud identity to show. Attach its instance profile, \
     managed identity or service account, and let the agent reach the metadata service; in Kubernetes, \
     mount the projected token. Outside a cloud, use a join token.";
 /// How many addresses are dialled at once. A join source may list many clients, too.
@@ -280,7 +280,7 @@ impl Client {
     }
 
     /// `None` also if the token's file is gone: a node that is enrolled needs only its key.
-    async fn join_token(&self) -> Result<Option<JoinTokenText>, String> {
+    pub(super) async fn join_token(&self) -> Result<Option<JoinTokenText>, String> {
         let settings = &self.config.enrolment.secure_join;
         let (None, Some(path)) = (&settings.token, &settings.token_file) else {
             return Ok(settings.token.clone());
@@ -296,7 +296,7 @@ impl Client {
         }
     }
 
-    async fn proof(&self, challenge: &[u8; 32]) -> Result<Proof, String> {
+    pub(super) async fn proof(&self, challenge: &[u8; 32]) -> Result<Proof, String> {
         let settings = &self.config.enrolment;
         match self.kind {
             ProofKind::AclToken => Ok(Proof::AclToken(self.tokens.secret())),

@@ -95,7 +95,9 @@ pub(super) fn unverified(platform: Platform, failure: Failure) -> Denial {
         Platform::Aws => "AWS STS",
         Platform::Azure => "Microsoft Entra ID",
         Platform::Gce => "Google's token issuer",
-        Platform::Kubernetes => "the TokenReview API of Kubernetes",
+        Platform::Kubernetes => {
+            "the TokenReview API of Kubernetes, where their account needs `create` on `tokenreviews`"
+        }
     };
     Denial::from(failure).with_remedy(format!(
         "The servers get no usable answer from {verifier}. Let them reach it, or correct its address \

@@ -65,15 +65,15 @@ pub(super) fn refused(reason: impl Into<String>) -> Denial {
 #[derive(Debug)]
 pub(crate) struct Rules {
     /// Rules with equal settings share a verifier, so that a proof is verified once.
-    groups: Vec<Group>,
-    intro: Option<(Verifier, Authorization)>,
+    pub(super) groups: Vec<Group>,
+    pub(super) intro: Option<(Verifier, Authorization)>,
 }
 
 #[derive(Debug)]
-struct Group {
-    platform: Platform,
+pub(super) struct Group {
+    pub(super) platform: Platform,
     config: Value,
-    verifier: Verifier,
+    pub(super) verifier: Verifier,
     rules: Vec<JoinRule>,
 }
 

@@ -58,6 +58,11 @@ pub(crate) fn former_name(dir: &DataDir, name: &NodeName) -> Option<NodeName> {
     (stored.held.is_some() && !stored.name.is_same(name)).then_some(stored.name)
 }
 
+/// Whether a server has issued credentials to the client with this data directory. Does blocking I/O.
+pub(crate) fn has_enrolled(dir: &std::path::Path) -> bool {
+    DataDir::peek::<Stored>(dir, RECORD).is_some_and(|stored| stored.held.is_some())
+}
+
 /// The warning for a client that has enrolled, but has no setting that says so any more. Does
 /// blocking I/O.
 pub(crate) fn unused_enrolment(dir: &DataDir) -> Option<Warning> {

@@ -136,6 +136,21 @@ impl Verifier {
         Ok(claims)
     }
 
+    /// Contacts the service that verifies proofs, without a valid proof. `aws_region` chooses the
+    /// endpoint of STS, unless one is configured.
+    pub(crate) async fn reach(&self, aws_region: Option<&str>) -> Result<(), Failure> {
+        match &self.0 {
+            Method::Jwt(jwt) => jwt.fetch_keys().await,
+            Method::Azure(azure) => azure.fetch_keys().await,
+            Method::Aws(aws) => aws.reach(aws_region.unwrap_or("us-east-1")).await,
+            // Only a review shows whether this server may ask for one.
+            Method::Kubernetes(_) => match self.verify("not.a.token", None).await {
+                Ok(_) | Err(Failure::Refused(_)) => Ok(()),
+                Err(failure) => Err(failure),
+            },
+        }
+    }
+
     /// Every field that this method can give, empty. For validating selectors and bind names.
     pub(crate) fn blank_claims(&self) -> Claims {
         match &self.0 {

@@ -53,8 +53,9 @@ const MODULES: &[(&str, u8)] = &[
     ("protocol", 7),
     ("serve", 8),
     ("agent", 9),
-    ("cli", 10),
-    ("main", 11),
+    ("preflight", 10),
+    ("cli", 11),
+    ("main", 12),
 ];
 
 /// Modules of the providers crate with their levels; any other is a provider.
@@ -135,7 +136,15 @@ const IMPURE: &[&str] = &[
 ];
 
 /// The only modules that know the providers crate.
-const KNOW_PROVIDERS: &[&str] = &["agent", "bucket", "cli", "config", "enrol", "serve"];
+const KNOW_PROVIDERS: &[&str] = &[
+    "agent",
+    "bucket",
+    "cli",
+    "config",
+    "enrol",
+    "preflight",
+    "serve",
+];
 
 /// One source file.
 struct Source {

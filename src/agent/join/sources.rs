@@ -116,6 +116,14 @@ impl Sources {
         })
     }
 
+    /// The sources that the settings name.
+    pub(crate) fn configured(&self) -> impl Iterator<Item = &Source> {
+        self.entries.iter().filter_map(|entry| match entry {
+            Entry::Retry(source) => Some(source),
+            Entry::Remembered(_) => None,
+        })
+    }
+
     /// The configured `provider=...` strings.
     pub(crate) fn queries(&self) -> impl Iterator<Item = &Query> {
         self.entries.iter().filter_map(|entry| match entry {

@@ -7,10 +7,10 @@ mod enrolled;
 mod gossip;
 pub(super) mod internals;
 pub(super) mod run;
-mod secret;
+pub(super) mod secret;
 mod server;
 mod spawn;
-mod start;
+pub(super) mod start;
 mod systemd;
 
 use std::net::SocketAddr;

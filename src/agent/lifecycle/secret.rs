@@ -44,7 +44,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const ASKED_MAX: usize = 16;
 
 /// Returns the settings with the secret and its tokens filled in.
-pub(super) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
+pub(crate) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
     if let Some(path) = &config.secret.file {
         let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
         let failed = |why: String| format!("the secret file {} {why}", path.display());
@@ -99,7 +99,7 @@ async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret,
 }
 
 /// Loads the certificates of the server port and of the API.
-pub(super) fn load_tls(config: &AgentConfig, now_ms: u64) -> Result<(Tls, Tls), AgentError> {
+pub(crate) fn load_tls(config: &AgentConfig, now_ms: u64) -> Result<(Tls, Tls), AgentError> {
     let (settings, https) = (config.tls_of_rpc(), config.load_https()?);
     let secret = config.secret.content.as_ref();
     let signed = secret.map(|it| it.sign_server(&settings.server_name, now_ms));

@@ -401,7 +401,7 @@ async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentErro
 }
 
 /// Checks that the gossip and server ports can be bound, before anything is written to disk.
-fn check_addresses(host: &dyn Host, config: &Config) -> Result<(), AgentError> {
+pub(crate) fn check_addresses(host: &dyn Host, config: &Config) -> Result<(), AgentError> {
     let listen = |addr: SocketAddr, setting: &'static str| {
         let bound = host.listen(addr).map(drop);
         bound.map_err(|error| AgentError::Listen {

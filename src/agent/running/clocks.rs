@@ -85,12 +85,12 @@ impl Parts {
     }
 }
 
-fn advice(names: &str) -> String {
+pub(crate) fn advice(names: &str) -> String {
     format!("Check the time on {names} (`date -u`), and keep it right with NTP.")
 }
 
 /// How a clock differs from another, if they disagree. It is rounded so that the words stay the same.
-fn difference(one: u64, other: u64) -> Option<String> {
+pub(crate) fn difference(one: u64, other: u64) -> Option<String> {
     let apart_ms = one.abs_diff(other);
     let minutes = apart_ms.saturating_add(30_000) / 60_000;
     let amount = match minutes {

@@ -4,11 +4,11 @@ pub(super) mod sign;
 mod signed;
 mod xml;
 
-use reqwest::{Request, StatusCode, Url};
+use reqwest::{Method, Request, StatusCode, Url};
 
 use super::fetch::{self, Fetcher, unavailable};
 use super::{Claims, Failure, Invalid, refused};
-use crate::types::Loose;
+use crate::types::{Loose, aws_domain};
 use signed::Signed;
 use xml::Document;
 
@@ -74,6 +74,20 @@ impl Aws {
             claims.declare(&format!("entity_tags.{tag}"));
         }
         claims
+    }
+
+    /// Any answer will do, because verifying a proof needs no permission.
+    pub(super) async fn reach(&self, region: &str) -> Result<(), Failure> {
+        let regional = || Url::parse(&format!("https://sts.{region}.{}", aws_domain(region))).ok();
+        let url = self
+            .sts
+            .clone()
+            .or_else(regional)
+            .ok_or_else(|| refused("the region is invalid"))?;
+        self.fetcher
+            .send(Request::new(Method::GET, url))
+            .await
+            .map(drop)
     }
 
     pub(super) async fn verify(

@@ -72,6 +72,13 @@ impl Azure {
         claims
     }
 
+    pub(super) async fn fetch_keys(&self) -> Result<(), Failure> {
+        for tokens in &self.tokens {
+            tokens.fetch_keys().await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn verify(
         &self,
         bearer: &str,

@@ -79,6 +79,10 @@ impl Jwt {
         claims
     }
 
+    pub(super) async fn fetch_keys(&self) -> Result<(), Failure> {
+        self.keys.get(None).await.map(drop)
+    }
+
     pub(super) async fn verify(
         &self,
         token: &str,

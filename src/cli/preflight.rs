@@ -1,0 +1,131 @@
+//! `preflight`: prints what [`crate::preflight`] finds for an agent's flags.
+
+use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
+use serde_json::{Value, json};
+
+use super::agent::check_query;
+use super::format::{Format, print_json};
+use super::{DONE, FAILED, Failure, World};
+use crate::config::{self, AgentConfig, Mode, Unchecked};
+use crate::preflight::{self, Check, Finding, Outcome};
+use crate::types::hide_secrets;
+
+pub(super) const NAME: &str = "preflight";
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Builds the command, which accepts all flags of `agent`.
+pub(super) fn command() -> Command {
+    Format::augment_args(config::command())
+        .name(NAME)
+        .about("Try the ports, permissions and secrets that an agent will need")
+        .long_about(
+            "Try the ports, permissions and secrets that an agent will need. Run it with the user, \
+             flags and environment of `agent`. It joins nothing, and is safe beside a running \
+             agent. Exits with 1 if a check fails.",
+        )
+        .after_help("Example:\n  quorate preflight -config-dir=/etc/consul.d")
+}
+
+pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
+    let is_json = Format::from_arg_matches(matches).is_ok_and(Format::is_json);
+    let mut findings = Vec::new();
+    let mut report = |finding: Finding| {
+        if !is_json {
+            world.out.line(text(&finding));
+            world.out.flush();
+        }
+        findings.push(finding);
+    };
+    if let Some(config) = load(matches, &mut report) {
+        Box::pin(preflight::run(config, &mut report)).await;
+    }
+    let count = |outcome| {
+        findings
+            .iter()
+            .filter(|finding| finding.outcome == outcome)
+            .count()
+    };
+    let failed = count(Outcome::Failed);
+    if is_json {
+        let checks: Vec<Value> = findings.iter().map(object).collect();
+        print_json(
+            &json!({"Version": VERSION, "Failed": failed, "Checks": checks}),
+            world,
+        )?;
+    } else {
+        let (passed, unknown) = (count(Outcome::Passed), count(Outcome::Unknown));
+        world.out.line(format!(
+            "\nQuorate {VERSION}: {passed} passed, {failed} failed, {unknown} unknown"
+        ));
+    }
+    Ok(if failed == 0 { DONE } else { FAILED })
+}
+
+fn load(matches: &ArgMatches, report: &mut impl FnMut(Finding)) -> Option<AgentConfig> {
+    let loaded = Unchecked::from_matches(matches).and_then(|settings| {
+        // The agent would wait for the interface.
+        if let Some(missing) = settings.missing_interface() {
+            report(Check::Address.failed(missing));
+        }
+        settings.check(check_query)
+    });
+    match loaded {
+        Ok(loaded) => {
+            report(Check::Settings.passed(role(&loaded.config)));
+            for warning in loaded.warnings {
+                report(Check::Settings.warning(warning));
+            }
+            Some(loaded.config)
+        }
+        Err(errors) => {
+            errors
+                .iter()
+                .for_each(|error| report(Check::Settings.failed(error.to_string())));
+            None
+        }
+    }
+}
+
+fn role(config: &AgentConfig) -> String {
+    let node = format!(
+        "{} in the datacenter {}",
+        config.node_name, config.datacenter
+    );
+    match config.mode {
+        Mode::Client => format!("client {node}"),
+        Mode::Server if config.bootstrap || config.dev || config.bootstrap_expect.is_some() => {
+            format!("server {node}")
+        }
+        Mode::Server => {
+            format!("server {node}; without bootstrap_expect, it only joins a cluster that exists")
+        }
+    }
+}
+
+fn text(finding: &Finding) -> String {
+    let outcome = match finding.outcome {
+        Outcome::Failed => "FAILED",
+        other => other.as_str(),
+    };
+    let mut lines = vec![format!(
+        "{outcome:<8} {:<10} {}",
+        finding.check.as_str(),
+        finding.detail
+    )];
+    lines.extend(
+        finding
+            .remedy
+            .iter()
+            .map(|remedy| format!("{:<8} {:<10} {remedy}", "", "to do")),
+    );
+    hide_secrets(&lines.join("\n"))
+}
+
+fn object(finding: &Finding) -> Value {
+    json!({
+        "Check": finding.check.as_str(),
+        "Outcome": finding.outcome.as_str(),
+        "Detail": hide_secrets(&finding.detail),
+        "Remedy": finding.remedy.as_deref().map(hide_secrets),
+    })
+}

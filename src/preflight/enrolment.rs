@@ -1,0 +1,71 @@
+//! On a client, fetches the proof for its enrolment. On a server, reaches the verifiers of proofs.
+
+use std::sync::Arc;
+
+use super::{Check, Finding, Subject, patiently};
+use crate::enrol::{Client, NoToken, Rules};
+use crate::tls::Tls;
+
+pub(super) async fn check(subject: &Subject) -> Finding {
+    let trial = Box::pin(async {
+        if subject.is_server() {
+            verifiers(subject).await
+        } else {
+            proof(subject).await
+        }
+    });
+    patiently(Check::Enrolment, "the platform", trial)
+        .await
+        .unwrap_or_else(|silence| silence)
+}
+
+/// `None` if the agent does not enrol.
+pub(super) fn client(subject: &Subject, tls: Tls) -> Option<Client> {
+    Some(Client {
+        kind: subject.config.enrolment.proof_kind()?,
+        config: subject.config.clone(),
+        host: Arc::clone(&subject.host),
+        io: subject.io.clone(),
+        tls,
+        tokens: Arc::new(NoToken),
+        machine: subject.config.node_name.clone(),
+    })
+}
+
+/// Something that would stop a first enrolment. A client that has enrolled may do without it.
+pub(super) fn obstacle(subject: &Subject, check: Check, detail: &str) -> Finding {
+    let dir = subject.config.data_dir.as_deref();
+    if dir.is_some_and(crate::enrol::has_enrolled) {
+        return check.warning(format!("{detail}; this client has enrolled before"));
+    }
+    check.failed(detail)
+}
+
+async fn proof(subject: &Subject) -> Finding {
+    let Some(client) = client(subject, Tls::default()) else {
+        return Check::Enrolment.skipped("secure_join is not set");
+    };
+    match client.try_proof().await {
+        Ok(Some(proof)) => Check::Enrolment.passed(format!("has {proof}, which was not sent")),
+        Ok(None) => Check::Enrolment.unknown("only the servers can check the agent's ACL token"),
+        Err(failure) => {
+            obstacle(subject, Check::Enrolment, &failure.error).advising(failure.remedy.as_deref())
+        }
+    }
+}
+
+async fn verifiers(subject: &Subject) -> Finding {
+    let rules = match Rules::new(&subject.config.enrolment) {
+        Ok(rules) => rules,
+        Err(error) => return Check::Enrolment.failed(error),
+    };
+    match rules.reach_verifiers(&subject.io).await {
+        Ok(names) if names.is_empty() => Check::Enrolment.skipped("secure_join.rules is not set"),
+        Ok(names) => {
+            Check::Enrolment.passed(format!("reaches the verifier for {}", names.join(", ")))
+        }
+        Err(warning) => Check::Enrolment
+            .failed(warning.line)
+            .advising(&*warning.advice),
+    }
+}

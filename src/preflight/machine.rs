@@ -1,0 +1,80 @@
+//! Checks this machine's ports and the data directory.
+
+use std::io::ErrorKind;
+
+use super::{Check, Finding, Subject};
+use crate::agent::{AgentError, check_addresses, open_dns};
+use crate::config::ApiPlace;
+use crate::datadir::DataDir;
+use crate::gossip::GossipError;
+use crate::host::{is_caused_by, why_not_bound};
+use crate::types::chain;
+
+pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
+    vec![address(subject).await, data_dir(subject)]
+}
+
+async fn address(subject: &Subject) -> Finding {
+    let advertised = subject.config.advertise_addr;
+    let is_running = || {
+        subject
+            .config
+            .data_dir
+            .as_deref()
+            .is_some_and(DataDir::is_in_use)
+    };
+    match bind_ports(subject).await {
+        Ok(()) => Check::Address.passed(format!("advertises {advertised}; its ports are free")),
+        Err(error) if is_caused_by(&error, &[ErrorKind::AddrInUse]) && is_running() => {
+            Check::Address.passed(format!("advertises {advertised}; the agent is running"))
+        }
+        // The service manager may give the agent a capability that this process lacks.
+        Err(error) if is_caused_by(&error, &[ErrorKind::PermissionDenied]) => {
+            Check::Address.unknown(chain(&error))
+        }
+        Err(error) => Check::Address.failed(chain(&error)),
+    }
+}
+
+/// Opens each port and closes it at once. Unix sockets are left alone, because they are files.
+async fn bind_ports(subject: &Subject) -> Result<(), AgentError> {
+    let Subject { config, host, .. } = subject;
+    check_addresses(&**host, config)?;
+    let addr = config.gossip_bind();
+    host.datagrams(addr).map_err(|source| GossipError::Bind {
+        protocol: "UDP",
+        addr,
+        source,
+    })?;
+    for port in config.api_ports() {
+        if let ApiPlace::Tcp(addr) = port.place
+            && let Err(error) = host.listen(addr)
+        {
+            let source = why_not_bound(addr, error);
+            return Err(if port.is_tls {
+                AgentError::Https { addr, source }
+            } else {
+                AgentError::Http { addr, source }
+            });
+        }
+    }
+    open_dns(config).await?;
+    Ok(())
+}
+
+fn data_dir(subject: &Subject) -> Finding {
+    let Some(dir) = &subject.config.data_dir else {
+        return Check::DataDir.skipped("the agent keeps its data in memory");
+    };
+    let mut tried = DataDir::try_writing(dir);
+    if subject.is_server() {
+        tried = tried.and_then(|()| DataDir::check_not_consul(dir));
+    }
+    let uid = nix::unistd::geteuid();
+    let user = nix::unistd::User::from_uid(uid).ok().flatten();
+    let user = user.map_or_else(|| format!("the user {uid}"), |user| user.name);
+    match tried {
+        Ok(()) => Check::DataDir.passed(format!("{user} can write to {}", dir.display())),
+        Err(error) => Check::DataDir.failed(chain(&error)),
+    }
+}
