@@ -35,7 +35,8 @@ const OPERATION_TIMEOUT: Duration = Duration::from_mins(5);
 /// The number of the client's instance.
 const CLIENT: u8 = 200;
 /// Notes the calls that the test carries out itself, in the machine's folder.
-const STUBS: &str = r#"systemctl() { touch "$1"; }; aws() { touch "$2"; }"#;
+const STUBS: &str =
+    r#"systemctl() { touch "$1"; }; aws() { touch "$2"; }; runuser() { touch "$5"; false; }"#;
 
 struct Machine {
     agent: Agent,
@@ -227,6 +228,7 @@ impl Region<'_> {
             folder.join("restart").exists().then_some(())
         })
         .await;
+        assert!(folder.join("preflight").exists());
         let flags = [
             "agent".to_owned(),
             format!("-config-file={root}/consul.hcl"),
