@@ -9,6 +9,7 @@ mod from_consul;
 mod long;
 mod operating;
 mod partition;
+mod preflight;
 mod recovery;
 mod serving;
 mod tls;

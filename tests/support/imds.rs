@@ -50,6 +50,11 @@ impl Imds {
             let pages = served.lock().unwrap_or_else(PoisonError::into_inner);
             pages.get(uri.path()).cloned().ok_or(StatusCode::NOT_FOUND)
         };
+        // The SDK takes no token without its lifetime.
+        let lifetime = [("x-aws-ec2-metadata-token-ttl-seconds", "21600")];
+        let answer = move |method: Method, uri: Uri, headers: HeaderMap| async move {
+            (lifetime, answer(method, uri, headers).await)
+        };
         tokio::spawn(async { axum::serve(listener, axum::Router::new().fallback(answer)).await });
         Ok(Self { url, pages })
     }
@@ -57,6 +62,22 @@ impl Imds {
     /// The variable that leads an agent to this service.
     pub(crate) fn variable(&self) -> (&'static str, &str) {
         ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &self.url)
+    }
+
+    /// Attaches a role to the instance, or detaches it.
+    pub(crate) fn set_role(&self, is_attached: bool) {
+        const ROLES: &str = "/latest/meta-data/iam/security-credentials/";
+        const KEY: &str = r#"{"Code": "Success", "AccessKeyId": "id", "SecretAccessKey": "hush",
+            "Token": "hush", "Expiration": "2100-01-01T00:00:00Z"}"#;
+        let mut pages = self.pages.lock().unwrap_or_else(PoisonError::into_inner);
+        pages.retain(|path, _| !path.starts_with(ROLES));
+        if is_attached {
+            pages.insert(ROLES, "agent".to_owned());
+            pages.insert(
+                "/latest/meta-data/iam/security-credentials/agent",
+                KEY.to_owned(),
+            );
+        }
     }
 
     /// Sets the instance's private address.

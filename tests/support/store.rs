@@ -1,9 +1,9 @@
 //! One bucket in memory, with the XML API that S3 and Google Cloud Storage share: put with a
 //! condition, get with a range, head, delete and list
-//! (<https://cloud.google.com/storage/docs/xml-api/overview>). It has no multipart uploads, and
-//! checks no signature.
+//! (<https://cloud.google.com/storage/docs/xml-api/overview>). The parts of an upload must arrive in
+//! order. It checks no signature.
 //!
-//! The simulation and the tests of `bucket` include this file by its path.
+//! The simulation and the tests of `bucket` and `preflight` include this file by its path.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -21,6 +21,13 @@ pub(crate) fn answer(objects: &mut Objects, request: &Request) -> Reply {
         return refusal(404, "NoSuchBucket");
     };
     let name = name.trim_start_matches('/');
+    if request
+        .url
+        .query_pairs()
+        .any(|(key, _)| key == "uploads" || key == "uploadId")
+    {
+        return multipart(objects, name, request);
+    }
     let header = |name| Some(request.headers.get(name)?.to_str().unwrap());
     let only_creates =
         header("if-none-match") == Some("*") || header("x-goog-if-generation-match") == Some("0");
@@ -49,6 +56,25 @@ pub(crate) fn answer(objects: &mut Objects, request: &Request) -> Reply {
     }
 }
 
+/// Keeps the parts of an unfinished upload in one object outside every datacenter.
+fn multipart(objects: &mut Objects, name: &str, request: &Request) -> Reply {
+    let upload = format!("uploads/{name}");
+    let mut parts = objects.remove(&upload).unwrap_or_default();
+    match request.method.as_str() {
+        "PUT" => {
+            parts.extend(&request.body);
+            objects.insert(upload, parts);
+        }
+        "POST" if !parts.is_empty() => drop(objects.insert(name.to_owned(), parts)),
+        _ => {}
+    }
+    reply(
+        200,
+        "<Result><UploadId>1</UploadId><ETag>1</ETag></Result>".into(),
+        None,
+    )
+}
+
 /// Lists in reverse, because the API promises no order.
 fn list(objects: &Objects, request: &Request) -> String {
     let prefix = request.url.query_pairs().find(|it| it.0 == "prefix");
@@ -69,7 +95,7 @@ pub(crate) fn refusal(status: u16, code: &str) -> Reply {
     reply(status, format!("<Error>{fields}</Error>").into(), None)
 }
 
-fn reply(status: u16, body: Vec<u8>, range: Option<&str>) -> Reply {
+pub(crate) fn reply(status: u16, body: Vec<u8>, range: Option<&str>) -> Reply {
     let length = body.len().to_string();
     let headers = [
         ("content-length", Some(length.as_str())),
