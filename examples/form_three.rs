@@ -75,7 +75,7 @@ async fn form(dir: &Path) -> Result<(), Failure> {
     // Each agent has three ports from here on. They are below those of outgoing connections.
     let first = 20_000 + 20 * u16::try_from(std::process::id() % 500)?;
     let port = move |n: u16| first + 3 * n;
-    let instance = ec2::Instance::running("i-1", IP).tag("role", "server");
+    let instance = ec2::Instance::running("i-1", IP).tag("role", "prod-server");
     let has_page = std::env::args().any(|word| word == "--ui");
     let cloud = ec2::StandIn::start(vec![instance]).await?;
     if std::env::args().any(|word| word == "--spot") {
@@ -85,7 +85,7 @@ async fn form(dir: &Path) -> Result<(), Failure> {
         log(
             None,
             &format!(
-                "an EC2 API with this machine, tagged role=server: {}",
+                "an EC2 API with this machine, tagged role=prod-server: {}",
                 cloud.url()
             ),
         );
@@ -156,7 +156,7 @@ fn describe(n: u16, port: impl Fn(u16) -> u16, ec2: &str, dir: &Path) -> (String
     ];
     match n {
         1 if HAS_AWS => flags.push(format!(
-            "--retry-join=provider=aws region=eu-west-1 tag_key=role tag_value=server \
+            "--retry-join=provider=aws region=eu-west-1 tag_key=role tag_value=prod-server \
              endpoint={ec2} access_key_id=example secret_access_key=example port={}",
             port(2)
         )),

@@ -1,7 +1,7 @@
 //! Prints the addresses that a config string resolves to, one per line, with their details.
 //!
 //! ```text
-//! cargo run --example resolve -- 'provider=aws tag_key=role tag_value=server'
+//! cargo run --example resolve -- 'provider=aws tag_key=role tag_value=prod-server'
 //! ```
 
 use std::error::Error;
