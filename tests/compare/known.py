@@ -1,4 +1,4 @@
-"""The differences that are intended. Each one quotes internals/compatibility.md or acl.md."""
+"""The differences that are intended. Each one quotes internals/compatibility.md or internals/access-control.md."""
 
 # The quotation, a pattern for the request, and a pattern for the difference. A difference reads
 # `WHERE: CONSUL != QUORATE`.
