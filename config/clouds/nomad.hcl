@@ -1,10 +1,18 @@
-# One of three servers that find each other in Nomad. The same file on each of them:
-#   quorate agent -config-file config/clouds/nomad.hcl
+# One of three servers that find each other in Nomad.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
 # Least permission: `read-job` in the namespace.
 # Credentials: `token`, `token_file`, `NOMAD_TOKEN`; none without access control.
 
-data_dir         = "/var/lib/quorate"
+data_dir         = "/opt/consul"
 server           = true
 bootstrap_expect = 3
 # The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
 retry_join       = ["provider=nomad service=quorate-prod"]
+
+secure_join {
+  # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
+  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  secret_file = "/etc/consul.d/cluster.secret"
+
+  # To admit a client, run `quorate secure-join token create`.
+}

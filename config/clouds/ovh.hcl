@@ -1,10 +1,18 @@
-# One of three servers that find each other in OVH Public Cloud. The same file on each of them:
-#   quorate agent -config-file config/clouds/ovh.hcl
+# One of three servers that find each other in OVH Public Cloud.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
 # Least permission: the role `reader` on the project.
 # Credentials: `application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables of an `openrc` file.
 
-data_dir         = "/var/lib/quorate"
+data_dir         = "/opt/consul"
 server           = true
 bootstrap_expect = 3
 # The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
 retry_join       = ["provider=os auth_url=https://auth.cloud.ovh.net/v3 region=GRA11 tag_key=role tag_value=prod-server"]
+
+secure_join {
+  # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
+  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  secret_file = "/etc/consul.d/cluster.secret"
+
+  # To admit a client, run `quorate secure-join token create`.
+}

@@ -1,10 +1,18 @@
-# One of three servers that find each other in Proxmox. The same file on each of them:
-#   quorate agent -config-file config/clouds/proxmox.hcl
+# One of three servers that find each other in Proxmox.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
 # Least permission: an API token with `VM.Audit` and, for virtual machines, `VM.GuestAgent.Audit` (before version 9 `VM.Monitor`).
 # Credentials: `api_token`, `api_token_file`, `PROXMOX_VE_API_TOKEN`.
 
-data_dir         = "/var/lib/quorate"
+data_dir         = "/opt/consul"
 server           = true
 bootstrap_expect = 3
 # The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
 retry_join       = ["provider=proxmox host=pve.example.org tag_name=prod-server"]
+
+secure_join {
+  # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
+  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  secret_file = "/etc/consul.d/cluster.secret"
+
+  # To admit a client, run `quorate secure-join token create`.
+}

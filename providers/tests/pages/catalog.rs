@@ -11,8 +11,7 @@ use crate::{About, PROVIDERS, Provider, Query, find};
 const BEGIN: &str = "<!-- choice: made from what the providers say of themselves -->\n";
 const END: &str = "<!-- end of the choice -->\n";
 
-const HEAD: &str =
-    "| machines are in | string to copy | keys, credentials and permissions |\n|---|---|---|\n";
+const HEAD: &str = "| where the servers are | `retry_join` entry |\n|---|---|\n";
 
 /// A row of the README's table: the name of a cloud or service, its file in `config/clouds` if it
 /// has one, and its `provider=...` string.
@@ -36,14 +35,14 @@ const ROWS: [Row; 33] = [
         "provider=aws tag_key=role tag_value=prod-server",
     ),
     (
-        "AWS, tasks of ECS",
+        "Amazon ECS",
         "ecs",
         "provider=aws service=ecs tag_key=role tag_value=prod-server",
     ),
     (
         "Azure",
         "azure",
-        "provider=azure subscription_id=00000000-0000-0000-0000-000000000000 tag_name=role tag_value=prod-server",
+        "provider=azure tag_name=role tag_value=prod-server",
     ),
     (
         "DigitalOcean",
@@ -73,7 +72,7 @@ const ROWS: [Row; 33] = [
     (
         "Kubernetes",
         "k8s",
-        "provider=k8s namespace=own label_selector=\"role=prod-server\"",
+        "provider=k8s namespace=own include_not_ready=true label_selector=\"role=prod-server\"",
     ),
     (
         "Kubernetes, a StatefulSet",
@@ -131,19 +130,23 @@ const ROWS: [Row; 33] = [
     (
         "a network with DNS",
         "",
-        "provider=dns name=quorate.example.org",
+        "provider=dns name=prod-servers.example.org",
     ),
     (
         "a network with SRV records",
         "",
-        "provider=srv service=quorate domain=example.org",
+        "provider=srv service=quorate-prod domain=example.org",
     ),
     (
-        "a home or an office",
+        "one local network",
         "",
         "provider=mdns service=_quorate._tcp",
     ),
-    ("a catalog of Consul", "", "provider=consul service=quorate"),
+    (
+        "Consul's catalog",
+        "",
+        "provider=consul service=quorate-prod",
+    ),
     (
         "a list over HTTP",
         "",
@@ -151,12 +154,12 @@ const ROWS: [Row; 33] = [
     ),
     ("a file", "", "provider=file path=/etc/quorate/peers.json"),
     (
-        "what a program knows",
+        "a program's output",
         "",
         "provider=exec command=/usr/local/bin/peers",
     ),
     (
-        "places that do not change",
+        "fixed addresses",
         "",
         "provider=static addrs=10.0.0.1,10.0.0.2,10.0.0.3",
     ),
@@ -180,7 +183,7 @@ fn or_none(text: &str) -> &str {
 
 fn line((place, _, string): Row) -> String {
     let name = provider_name(string);
-    format!("| {place} | `{string}` | [{name}](keys.md#{name}) |\n")
+    format!("| [{place}](keys.md#{name}) | `{string}` |\n")
 }
 
 /// The lines that make an agent aware of its cloud, if the provider supports that.
@@ -191,7 +194,7 @@ fn cloud_block(name: &str) -> String {
     let events = "\n  # Polling them makes your own restarts wait for up to 15 minutes.\n  # azure_scheduled_events = true";
     format!(
         "
-# Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
+# Learns the zone, acts on termination notices, and removes terminated machines. Set it on the clients too.
 # Permission for this: {}.
 cloud {{
   enabled = true{}
@@ -202,22 +205,53 @@ cloud {{
     )
 }
 
+/// The comment that says how to admit clients: by a rule where the cloud signs an identity, and
+/// otherwise by a join token.
+fn admission(name: &str) -> String {
+    let claims = match name {
+        "aws" | "ecs" => r#"platform = "aws", account = "123456789012", role = "prod-web""#,
+        "azure" => {
+            r#"platform = "azure", tenant = "ID", subscription = "ID", object_id = "ID", audience = "api://ID""#
+        }
+        "gce" => {
+            r#"platform = "gce", project = "shop", service_account = "prod-web@shop.iam.gserviceaccount.com""#
+        }
+        "k8s" => {
+            r#"platform = "k8s", namespace = "shop", service_account = "web", audience = "quorate-prod""#
+        }
+        _ => return "# To admit a client, run `quorate secure-join token create`.".to_owned(),
+    };
+    format!(
+        "# To admit clients by their cloud identity, fill in this rule:
+  # rules {{ {claims}, services = [\"web\"], dns = true }}"
+    )
+}
+
 fn file((place, name, string): Row, about: &About) -> String {
     let string = string.replace('"', "\\\"");
     format!(
-        "# One of three servers that find each other in {place}. The same file on each of them:
-#   quorate agent -config-file config/clouds/{name}.hcl
+        "# One of three servers that find each other in {place}.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
 # Least permission: {}.
 # Credentials: {}.
 
-data_dir         = \"/var/lib/quorate\"
+data_dir         = \"/opt/consul\"
 server           = true
 bootstrap_expect = 3
 # The query must find only this cluster, here called \"prod\". Give every other cluster its own tag or group.
 retry_join       = [\"{string}\"]
+
+secure_join {{
+  # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
+  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  secret_file = \"/etc/consul.d/cluster.secret\"
+
+  {}
+}}
 {}",
         or_none(about.permissions),
         or_none(about.credentials),
+        admission(name),
         cloud_block(name)
     )
 }
@@ -274,5 +308,14 @@ fn every_provider_has_valid_example_string() {
             .iter()
             .any(|(_, _, string)| string.split(' ').next() == Some(name.as_str()));
         assert!(is_shown, "{name}");
+    }
+}
+
+#[test]
+fn table_of_features_names_the_providers_that_know_their_machines() {
+    let text = std::fs::read_to_string(root().join("README.md")).unwrap();
+    for provider in PROVIDERS {
+        let row = format!("\n| `{}` | yes |", provider.name());
+        assert_eq!(text.contains(&row), provider.machines().is_some(), "{row}");
     }
 }

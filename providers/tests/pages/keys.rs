@@ -30,25 +30,28 @@ fn variables(key: &Key) -> String {
     format!("`{}`", key.variables().collect::<Vec<_>>().join("` or `"))
 }
 
-fn rows(keys: &[Key]) -> String {
-    let mut text = String::from("| key | need | meaning |\n|---|---|---|\n");
-    for key in keys {
-        let need = match (key.need, key.secret) {
-            (Need::Required | Need::Filled, true) => "required, secret",
-            (Need::Required | Need::Filled, false) => "required",
-            (Need::Optional, true) => "secret",
-            (Need::Optional, false) => "",
-        };
-        let mut doc = key.doc.replace('|', "\\|");
-        if !key.choices.is_empty() {
-            write!(doc, "; one of `{}`", key.choices.join("`, `")).unwrap();
-        }
-        if key.variable.is_some() {
-            write!(doc, "; else the variable {}", variables(key)).unwrap();
-        }
-        writeln!(text, "| `{}` | {need} | {doc} |", key.name).unwrap();
+/// One item of a list of keys. It adds only the choices and variables that the key's text omits.
+fn item(key: &Key) -> String {
+    let need = match (key.need, key.secret) {
+        (Need::Required | Need::Filled, true) => " (required, secret)",
+        (Need::Required | Need::Filled, false) => " (required)",
+        (Need::Optional, true) => " (secret)",
+        (Need::Optional, false) => "",
+    };
+    let is_named = |word: &str| key.doc.contains(&format!("`{word}`"));
+    let mut text = format!("- `{}`{need}: {}", key.name, key.doc);
+    let is_switch = key.choices.contains(&"true");
+    if !is_switch && !key.choices.iter().copied().all(is_named) {
+        write!(text, "; one of `{}`", key.choices.join("`, `")).unwrap();
     }
-    text
+    if !key.variables().all(is_named) {
+        write!(text, "; variable: {}", variables(key)).unwrap();
+    }
+    text + "\n"
+}
+
+fn list(keys: &[Key]) -> String {
+    keys.iter().map(item).collect()
 }
 
 /// The section of a provider.
@@ -59,11 +62,12 @@ fn section(provider: &dyn Provider) -> String {
         ("Credentials", about.credentials),
         ("Permissions", about.permissions),
     ] {
-        let what = if what.is_empty() { "none needed" } else { what };
-        write!(text, "\n- {title}: {what}").unwrap();
+        if !what.is_empty() {
+            write!(text, "\n**{title}:** {what}\n").unwrap();
+        }
     }
     if !about.link.is_empty() {
-        write!(text, "\n- API: <{}>", about.link).unwrap();
+        write!(text, "\n**API:** <{}>\n", about.link).unwrap();
     }
     let mut shared = Vec::new();
     let mut own = String::new();
@@ -72,14 +76,14 @@ fn section(provider: &dyn Provider) -> String {
             Some(title) => {
                 shared.push(title);
                 for key in table.iter().filter(|key| key.variable.is_some()) {
-                    write!(text, "\n- Default of `{}`: {}", key.name, variables(key)).unwrap();
+                    writeln!(own, "- `{}` defaults to {}", key.name, variables(key)).unwrap();
                 }
             }
-            None => write!(own, "\n{}", rows(table)).unwrap(),
+            None => own.push_str(&list(table)),
         }
     }
     if !shared.is_empty() {
-        write!(text, "\n- Shared keys: {}", shared.join(", ")).unwrap();
+        write!(text, "\n**Shared keys:** {}\n", shared.join(", ")).unwrap();
     }
     format!("{text}\n{own}")
 }
@@ -103,7 +107,7 @@ fn key_reference_is_up_to_date() {
     let known = sections(found);
     let mut wanted = known.clone();
     for (title, keys) in SHARED {
-        wanted.insert(title.to_owned(), rows(keys));
+        wanted.insert(title.to_owned(), list(keys));
     }
     for provider in PROVIDERS {
         let body = format!("{}\n", section(*provider).trim());

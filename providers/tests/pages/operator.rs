@@ -13,12 +13,10 @@ use crate::{
 };
 
 const HEAD: &str = "\
-# What an operator sees
+# Provider errors
 
-Real output: each block is what the lookup beside it says, written here by a test. `quorate
-discover` prints addresses on standard output and all else on standard error, and ends with code 0
-for a complete answer, also an empty one, 1 for an error, 3 for an answer with gaps. An agent says
-the same words. The line in parentheses is not printed: it says what happens next.
+`quorate discover` shows what a `retry_join` entry finds, or why it fails. An agent logs the same
+errors. The lines in parentheses are not printed: they say what an agent does next.
 ";
 
 /// Formats an error as the command-line tool prints it, with one cause per line.
@@ -102,10 +100,7 @@ fn replies() -> Vec<(&'static str, Exchange)> {
     let take = || Exchange::get("/list");
     vec![
         ("An expired token", take().status(401).json(expired)),
-        (
-            "A token that may not do this",
-            take().status(403).json(denied),
-        ),
+        ("A missing permission", take().status(403).json(denied)),
         ("An empty list", take().json("[]")),
         (
             "A login page in place of the list",
@@ -115,10 +110,7 @@ fn replies() -> Vec<(&'static str, Exchange)> {
             "An answer that breaks off",
             take().bad_response(BadResponse::HalfJson),
         ),
-        (
-            "Throttled for longer than the lookup lasts",
-            take().bad_response(BadResponse::Busy),
-        ),
+        ("A rate limit", take().bad_response(BadResponse::Busy)),
     ]
 }
 
@@ -129,15 +121,15 @@ async fn of_vendors(page: &mut String) {
     let expired = r#"{"kind":"Status","apiVersion":"v1","status":"Failure","message":"Unauthorized","reason":"Unauthorized","code":401}"#;
     let rows = [
         (
-            "A wrong key",
+            "A wrong API token",
             "provider=digitalocean tag_name=role api_token=hush",
             "/v2/droplets?per_page=200&tag_name=role",
             unknown,
         ),
         (
             "An expired token of a pod",
-            "provider=k8s label_selector=\"app=server\" token=hush",
-            "/api/v1/namespaces/default/pods?limit=500&labelSelector=app%3Dserver",
+            "provider=k8s label_selector=\"role=prod-server\" token=hush",
+            "/api/v1/namespaces/default/pods?limit=500&labelSelector=role%3Dprod-server",
             expired,
         ),
     ];
@@ -160,14 +152,8 @@ const REFUSED: [(&str, &str); 4] = [
         "A misspelt provider",
         "provider=htpp url=https://sd.example/list",
     ),
-    (
-        "A value that cannot be right",
-        "provider=dns name=a.example port=83011",
-    ),
-    (
-        "A string that is not closed",
-        "provider=http url=\"https://sd.example",
-    ),
+    ("An invalid value", "provider=dns name=a.example port=83011"),
+    ("A missing quote", "provider=http url=\"https://sd.example"),
 ];
 
 async fn page() -> String {
