@@ -2,6 +2,8 @@
 
 mod aws;
 mod azure;
+#[cfg(feature = "aws")]
+mod by_tag;
 mod client;
 mod consul;
 mod damage;

@@ -8,8 +8,8 @@ use crate::support::OURS;
 use crate::support::manual::{Shell, Step, steps};
 
 /// A command of a page, and the lines that the page shows as its output.
-struct Example {
-    command: String,
+pub(super) struct Example {
+    pub(super) command: String,
     shown: Vec<String>,
 }
 
@@ -26,7 +26,7 @@ fn section(name: &str, heading: &str) -> String {
 }
 
 /// Reads `console` blocks, and `sh` blocks with the `text` block that follows.
-fn examples(text: &str) -> Vec<Example> {
+pub(super) fn examples(text: &str) -> Vec<Example> {
     let mut all: Vec<Example> = Vec::new();
     let mut add = |command: Option<&str>, line: &str| match command {
         Some(command) => all.push(Example {
@@ -77,7 +77,7 @@ async fn try_example(shell: &mut Shell, example: &Example) -> Result<(), String>
 }
 
 /// Runs an example until it fits, because agents are still starting or finding each other.
-async fn await_example(shell: &mut Shell, example: &Example) {
+pub(super) async fn await_example(shell: &mut Shell, example: &Example) {
     let shell = tokio::sync::Mutex::new(shell);
     eventually(&example.command, || async {
         let tried = try_example(*shell.lock().await, example).await;
