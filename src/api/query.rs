@@ -30,6 +30,12 @@ impl<T> Typed<T> {
         self.selection
     }
 
+    /// Leaves out the outputs of the instances' checks. Call this before [`Self::with`].
+    pub(crate) fn without_outputs(mut self) -> Self {
+        self.selection = Selection::new(Subject::WithoutOutputs(self.selection.query()));
+        self
+    }
+
     /// Selects and orders the items.
     pub(crate) fn with(mut self, criteria: Criteria) -> Self {
         Arc::make_mut(&mut self.selection.0).criteria = criteria;

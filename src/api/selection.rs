@@ -14,10 +14,10 @@ use super::{NodeError, Selected};
 use crate::acl::{Authorizer, Denial, Level, Resource};
 use crate::state::acl::View;
 use crate::state::{
-    Answer, CatalogNode, CheckEntry, ChecksOf, Instance, PreparedRead, PreparedRequest, Query,
-    State,
+    Answer, CatalogNode, CheckEntry, ChecksOf, Instance, PreparedAnswer, PreparedRead,
+    PreparedRequest, Query, State,
 };
-use crate::types::{Coordinate, Health, Service};
+use crate::types::{Check, Coordinate, Health, Service};
 
 /// How many names a reverse lookup returns of each kind. DNS uses the first that is a valid name.
 const OWNERS_MAX: usize = 8;
@@ -57,6 +57,8 @@ pub(super) enum Subject {
     Usage,
     /// The result of a query, unabridged. A blocking read returns at every change of its index.
     Plain(Query),
+    /// Like `Query`, but each check of an instance has only its id, type and status.
+    WithoutOutputs(Query),
 }
 
 /// The query parameters that select and order items. A subject ignores those that do not apply.
@@ -123,10 +125,25 @@ impl Selection {
         Self::new(Subject::Plain(query))
     }
 
+    /// Whether the result leaves out the outputs of checks.
+    pub(crate) fn omits_outputs(&self) -> bool {
+        matches!(self.subject, Subject::WithoutOutputs(_))
+    }
+
+    /// The same selection with whole checks, which servers before version 0.6 understand too.
+    pub(crate) fn with_outputs(mut self) -> Self {
+        if self.omits_outputs() {
+            Arc::make_mut(&mut self.0).subject = Subject::Query(self.query());
+        }
+        self
+    }
+
     /// Checks that `authorizer` may read this at all. `guards_lists` is `acl.enable_key_list_policy`.
     pub(crate) fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
         match &self.subject {
-            Subject::Query(query) | Subject::Plain(query) => query.permit(authorizer, guards_lists),
+            Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
+                query.permit(authorizer, guards_lists)
+            }
             Subject::Usage => authorizer.require(Resource::Operator, Level::Read, ""),
             Subject::ServiceTags
             | Subject::Registrations(_)
@@ -149,7 +166,9 @@ impl Selection {
     pub(crate) fn filtering<'a>(&self, authorizer: &'a Authorizer) -> Option<&'a Authorizer> {
         let is_filtered = authorizer.is_enforced()
             && match &self.subject {
-                Subject::Query(query) | Subject::Plain(query) => query.is_filtered_for(authorizer),
+                Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
+                    query.is_filtered_for(authorizer)
+                }
                 Subject::Usage => false,
                 _ => self.query().is_filtered_for(authorizer),
             };
@@ -158,10 +177,7 @@ impl Selection {
 
     /// The name or id of the prepared query that this runs.
     pub(crate) fn executes(&self) -> Option<&str> {
-        let (Subject::Query(query) | Subject::Plain(query)) = &self.subject else {
-            return None;
-        };
-        match query {
+        match self.plain_query()? {
             Query::Prepared(PreparedRequest(PreparedRead::Execute { name, .. })) => Some(name),
             _ => None,
         }
@@ -169,24 +185,20 @@ impl Selection {
 
     /// Whether this reads ACL objects.
     pub(crate) fn is_acl(&self) -> bool {
-        matches!(
-            self.subject,
-            Subject::Query(Query::Acl(_)) | Subject::Plain(Query::Acl(_))
-        )
+        matches!(self.plain_query(), Some(Query::Acl(_)))
     }
 
     /// Whether this is a transaction, whose errors name the caller.
     pub(crate) fn is_txn(&self) -> bool {
-        matches!(
-            self.subject,
-            Subject::Query(Query::Txn(_)) | Subject::Plain(Query::Txn(_))
-        )
+        matches!(self.plain_query(), Some(Query::Txn(_)))
     }
 
     /// The query, unless this selection derives its items from one.
     pub(crate) fn plain_query(&self) -> Option<&Query> {
         match &self.subject {
-            Subject::Query(query) | Subject::Plain(query) => Some(query),
+            Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
+                Some(query)
+            }
             _ => None,
         }
     }
@@ -194,7 +206,9 @@ impl Selection {
     /// The query whose result holds the items.
     pub(crate) fn query(&self) -> Query {
         match &self.subject {
-            Subject::Query(query) | Subject::Plain(query) => query.clone(),
+            Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
+                query.clone()
+            }
             Subject::ServiceTags if self.is_unfiltered() => Query::ServiceNames,
             Subject::ServiceTags | Subject::Owners(_) | Subject::Usage => {
                 Query::Instances { service: None }
@@ -218,7 +232,7 @@ impl Selection {
 
     /// The version of the result: it increases whenever the items change, and may also without.
     pub(crate) fn index(&self, state: &State) -> u64 {
-        if let Subject::Query(query) = &self.subject
+        if let Subject::Query(query) | Subject::WithoutOutputs(query) = &self.subject
             && !self.needs_nodes()
         {
             // The usual case needs no copy of the query.
@@ -240,9 +254,7 @@ impl Selection {
     /// If this reads an empty prefix, the folder that contains it. The root does not count, because
     /// every write is below it.
     pub(crate) fn parent_if_empty(&self, state: &State) -> Option<Query> {
-        let (Subject::Query(query) | Subject::Plain(query)) = &self.subject else {
-            return None;
-        };
+        let query = self.plain_query()?;
         let (Query::Tree { prefix } | Query::KvKeys { prefix, .. } | Query::KvList { prefix }) =
             query
         else {
@@ -293,6 +305,7 @@ impl Selection {
         let is_service = matches!(
             self.subject,
             Subject::Query(Query::Instances { service: Some(_) })
+                | Subject::WithoutOutputs(Query::Instances { service: Some(_) })
         );
         is_service && self.is_unfiltered() && self.is_versioned()
     }
@@ -311,7 +324,9 @@ impl Selection {
                 state.rows_of_service_tags()
             }
             Subject::Owners(_) if sees_nodes => return OWNERS_MAX,
-            Subject::Query(query) => state.rows_read_for(query, &view, limit),
+            Subject::Query(query) | Subject::WithoutOutputs(query) => {
+                state.rows_read_for(query, &view, limit)
+            }
             _ => state.rows_read(&self.query(), limit),
         };
         if self.needs_nodes() || self.criteria.near.is_some() {
@@ -327,12 +342,9 @@ impl Selection {
         authorizer: Option<&Authorizer>,
         limit: usize,
     ) -> usize {
-        match &self.subject {
-            Subject::Query(query) | Subject::Plain(query) => {
-                state.rows_copied(query, &View::new(authorizer), limit)
-            }
-            _ => 0,
-        }
+        self.plain_query().map_or(0, |query| {
+            state.rows_copied(query, &View::new(authorizer), limit)
+        })
     }
 
     /// Computes the result, without what is hidden from `authorizer`.
@@ -389,7 +401,9 @@ impl Selection {
                     })
                 })?)
             }
-            Subject::Query(query) => state.answer_for(query, &view),
+            Subject::Query(query) | Subject::WithoutOutputs(query) => {
+                state.answer_for(query, &view)
+            }
             Subject::NodeServices(_) => state.answer_for(&self.query(), &view),
         };
         let nodes = self.needs_nodes().then(|| state.catalog_nodes());
@@ -449,6 +463,7 @@ impl Selection {
                     services.map(|it| &*it.name),
                 )
             }
+            (Subject::WithoutOutputs(_), answer) => Data::Answer(without_outputs(answer)),
             (_, answer) => Data::Answer(answer),
         };
         Ok(Selected::seen(data, view))
@@ -456,7 +471,7 @@ impl Selection {
 
     fn retain(&self, answer: &mut Answer, nodes: &[CatalogNode]) -> Result<(), NodeError> {
         let (criteria, text) = (&self.criteria, self.criteria.filter.as_str());
-        let shows_checks = matches!(self.subject, Subject::Query(_));
+        let shows_checks = matches!(self.subject, Subject::Query(_) | Subject::WithoutOutputs(_));
         match answer {
             Answer::CatalogNodes(nodes) => {
                 nodes.retain(|node| criteria.accepts_node(node));
@@ -527,6 +542,33 @@ fn keep_names_and_tags(checks: &mut [CheckEntry]) {
         let reduced = done.entry(Arc::as_ptr(service));
         *service = Arc::clone(reduced.or_insert_with(|| reduce(service)));
     }
+}
+
+/// Reduces the checks of instances to what DNS decides by. Outputs grow during an outage, and change
+/// far more often than health does.
+fn without_outputs(mut answer: Answer) -> Answer {
+    let reduce = |instance: &mut Instance| {
+        for entry in &mut instance.checks {
+            entry.service = None;
+            entry.modify_index = entry.create_index;
+            entry.check = Arc::new(Check {
+                id: entry.check.id.clone(),
+                kind: entry.check.kind.clone(),
+                status: entry.check.status,
+                ..Check::default()
+            });
+        }
+    };
+    match &mut answer {
+        Answer::Instances(instances) => instances.iter_mut().for_each(reduce),
+        Answer::Prepared(PreparedAnswer(Ok(found))) => {
+            for (instance, _distance) in &mut found.instances {
+                reduce(instance);
+            }
+        }
+        _ => {}
+    }
+    answer
 }
 
 fn services_of(instances: &[Instance]) -> impl Iterator<Item = &Service> {

@@ -59,6 +59,9 @@ async fn older_servers_give_the_same_results_through_plain_queries() {
             .into_selection(),
         query::owners([10, 0, 0, 7].into()).into_selection(),
         query::owners([10, 0, 0, 9].into()).into_selection(),
+        query::instances("web".into())
+            .without_outputs()
+            .into_selection(),
         query::usage().into_selection(),
         query::checks(ChecksOf::State(None))
             .with(filter("CheckID == c"))

@@ -50,7 +50,8 @@ impl Responder {
 
     /// Answers an SOA or NS query. Succeeds even if no server of the cluster is reachable.
     async fn authority(&self, question: &Question<'_>) -> Records {
-        let answer = self.find(query::instances(SERVERS.to_owned())).await.ok();
+        let lookup = query::instances(SERVERS.to_owned()).without_outputs();
+        let answer = self.find(lookup).await.ok();
         let servers: Vec<_> = answer.iter().flat_map(|it| self.served(it, None)).collect();
         let ttl = seconds(self.settings.node_ttl);
         let mut records = records::name_servers(&servers, &Question { ttl, ..*question });
@@ -101,7 +102,11 @@ impl Responder {
             Target::Address(address) => {
                 Ok(records::of_address(address, &Question { ttl, ..*question }))
             }
-            Target::Node(node) => match self.find_in(reader, query::node(node)).await?.value() {
+            Target::Node(node) => match self
+                .find_in(reader, query::node_services(node))
+                .await?
+                .value()
+            {
                 Ok(Some(items)) => {
                     let node = &items.node.info;
                     Ok(records::of_node(node, &Question { ttl, ..*question }))
@@ -109,7 +114,8 @@ impl Responder {
                 _ => Err(ResponseCode::NXDomain),
             },
             Target::Service { name, tag } => {
-                let answer = self.find_in(reader, query::instances(name.clone())).await?;
+                let lookup = query::instances(name.clone()).without_outputs();
+                let answer = self.find_in(reader, lookup).await?;
                 let served = self.served(&answer, tag.as_deref());
                 let ttl = records::ttl(&self.settings.service_ttl, &name);
                 let Some(preference) = &self.backend.preference else {
@@ -137,7 +143,8 @@ impl Responder {
             near: None,
             agent: agent.unwrap_or_default(),
         };
-        let answer = self.find_in(reader, query::prepared(read)).await?;
+        let lookup = query::prepared(read).without_outputs();
+        let answer = self.find_in(reader, lookup).await?;
         let Ok(PreparedAnswer(Ok(found))) = answer.value() else {
             return Err(ResponseCode::ServFail);
         };

@@ -35,6 +35,7 @@ pub(crate) fn request_since(request: &Request) -> Version {
         return V0_4;
     }
     match request {
+        Request::Select(select) if select.selection.omits_outputs() => V0_6,
         Request::Select(select) => {
             let query = select.selection.plain_query();
             query.map_or(V0_3, query_since).max(V0_3)

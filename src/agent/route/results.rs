@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Router;
-use crate::api::{ApiCaller, NodeError, Outcome, Select, Selected, allocate};
-use crate::protocol::Payload;
+use crate::api::{ApiCaller, ErrorKind, NodeError, Outcome, Select, Selected, allocate};
 use crate::protocol::call::{self, CallError};
 use crate::protocol::wan::Part;
+use crate::protocol::{Payload, upgrade};
 use crate::types::bytes::format;
 
 /// Keys take up to three times their size on the wire while an agent decodes and serves them.
@@ -39,9 +39,23 @@ fn check_size(select: &Select, len: usize, memory: usize) -> Result<(), NodeErro
 impl Router {
     /// Routes a read, and fetches its result.
     pub(crate) async fn select(&self, caller: &ApiCaller, select: &Select) -> Outcome {
-        let reading = self
-            .ask_for(caller.clone(), call::select(select.clone()))
-            .await?;
+        // A client looks first, because a refusal would make it change its server.
+        let has_older_server =
+            || self.local.is_none() && !self.all_run(upgrade::V0_6, self.own.as_str());
+        let mut omits_outputs = select.selection.omits_outputs() && !has_older_server();
+        let reading = loop {
+            let mut sent = select.clone();
+            if !omits_outputs {
+                sent.selection = sent.selection.with_outputs();
+            }
+            match self.ask_for(caller.clone(), call::select(sent)).await {
+                // A client does not know the versions of another datacenter's servers.
+                Err(error) if omits_outputs && error.kind() == ErrorKind::TooOld => {
+                    omits_outputs = false;
+                }
+                reading => break reading?,
+            }
+        };
         let shown = reading.with(());
         Ok(shown.with(match reading.data {
             Payload::Known => None,
