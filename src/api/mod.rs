@@ -13,6 +13,7 @@ mod access;
 pub(crate) mod backups;
 mod budget;
 mod cache;
+mod decoding;
 pub(crate) mod enrolment;
 pub(crate) mod filter;
 pub(crate) mod limits;
@@ -37,6 +38,7 @@ pub(crate) use access::{
     AccessControl, Edit, Replication, ReplicationStatus, Resolution, enforce, rehearse,
 };
 pub(crate) use budget::allocate;
+pub(crate) use decoding::check_result_size;
 pub(crate) use node::{Consistency, NodeError};
 pub(crate) use queue::{FairQueue, Turn};
 pub(crate) use reader::{Options, ReadResult, Reader};

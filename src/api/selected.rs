@@ -35,6 +35,8 @@ pub(crate) struct Selected {
     pub(crate) missing: Option<Rule>,
     /// The size of `data` on the wire. Measuring a result that is too large would take long.
     size: OnceLock<usize>,
+    /// About how much memory `data` takes.
+    data_bytes: OnceLock<usize>,
     encodings: Mutex<Vec<(Encoding, Cell)>>,
     reservation: OnceLock<Reservation>,
 }
@@ -55,6 +57,7 @@ impl Selected {
     fn with(data: Data, is_filtered: bool, missing: Option<Rule>) -> Arc<Self> {
         Arc::new(Self {
             size: OnceLock::new(),
+            data_bytes: OnceLock::new(),
             data,
             is_filtered,
             missing,
@@ -197,13 +200,12 @@ impl Selected {
             && self.data == other.data
     }
 
-    /// Decodes the result of [`Self::to_wire`].
-    pub(crate) fn from_wire(bytes: &[u8]) -> Result<Arc<Self>, NodeError> {
-        let data = postcard::from_bytes(bytes);
-        data.map(|(data, is_filtered)| Self::new(data, is_filtered))
-            .map_err(|error| {
-                NodeError::Failed(format!("cannot decode the result from a server: {error}"))
-            })
+    /// Decodes the result of [`Self::to_wire`] on an agent with this much `memory`.
+    pub(crate) fn from_wire(bytes: &[u8], memory: usize) -> Result<Arc<Self>, NodeError> {
+        let ((data, is_filtered), data_bytes) = super::decoding::decode(bytes, memory)?;
+        let new = Self::new(data, is_filtered);
+        new.data_bytes.get_or_init(|| data_bytes);
+        Ok(new)
     }
 
     /// Encodes the result for another agent.

@@ -6,35 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Router;
-use crate::api::{ApiCaller, ErrorKind, NodeError, Outcome, Select, Selected, allocate};
+use crate::api::{
+    ApiCaller, ErrorKind, NodeError, Outcome, Select, Selected, allocate, check_result_size,
+};
+use crate::limits::Rule;
 use crate::protocol::call::{self, CallError};
 use crate::protocol::wan::Part;
 use crate::protocol::{Payload, upgrade};
-use crate::types::bytes::format;
-
-/// Keys take up to three times their size on the wire while an agent decodes and serves them.
-const KEYS_GROWTH: usize = 3;
-/// The same for other results, whose many small fields take far more room in memory and in JSON.
-const OTHER_GROWTH: usize = 32;
-/// A result of up to this size is accepted, however little memory the agent has.
-const ALWAYS_ACCEPTED_BYTES: usize = 8 << 20;
-
-/// Refuses a result that would use up this agent's memory, which may be far less than a server's.
-fn check_size(select: &Select, len: usize, memory: usize) -> Result<(), NodeError> {
-    let growth = if select.selection.returns_keys() {
-        KEYS_GROWTH
-    } else {
-        OTHER_GROWTH
-    };
-    if len <= ALWAYS_ACCEPTED_BYTES.max(memory / growth) {
-        return Ok(());
-    }
-    let [len, memory] = [len, memory].map(format);
-    Err(NodeError::Invalid(format!(
-        "a result of {len} is too large for this agent, which has {memory} of memory; read less at \
-         once, or ask the leader"
-    )))
-}
 
 impl Router {
     /// Routes a read, and fetches its result.
@@ -60,9 +38,13 @@ impl Router {
         Ok(shown.with(match reading.data {
             Payload::Known => None,
             Payload::Local(data) => Some(data),
-            Payload::Inline(bytes) => Some(Selected::from_wire(&bytes)?),
+            Payload::Inline(bytes) => Some(Selected::from_wire(&bytes, self.workers.memory())?),
             Payload::Stored { at, id, len } => {
-                Some(Box::pin(self.fetch(caller, select, at, id, len)).await?)
+                let fetched = Box::pin(self.fetch(caller, at, id, len)).await;
+                if matches!(fetched, Err(NodeError::Invalid(_))) {
+                    self.workers.refusals().note(Rule::Memory);
+                }
+                Some(fetched?)
             }
         }))
     }
@@ -70,14 +52,14 @@ impl Router {
     async fn fetch(
         &self,
         caller: &ApiCaller,
-        select: &Select,
         at: SocketAddr,
         id: u64,
         len: usize,
     ) -> Result<Arc<Selected>, NodeError> {
         let workers = self.workers.for_caller(caller);
         let mut is_reachable = true;
-        let room = check_size(select, len, workers.memory()).and_then(|()| workers.reserve(len));
+        let memory = workers.memory();
+        let room = check_result_size(len, memory).and_then(|()| workers.reserve(len));
         let (_held, mut bytes) = match room.and_then(|held| Ok((held, allocate(len)?))) {
             Ok(room) => room,
             Err(error) => {
@@ -96,7 +78,9 @@ impl Router {
             }
             bytes.extend_from_slice(&chunk);
         }
-        workers.run(len, move || Selected::from_wire(&bytes)).await
+        workers
+            .run(len, move || Selected::from_wire(&bytes, memory))
+            .await
     }
 
     /// Fetches one chunk. Clears `is_reachable` if the server at `at` cannot be asked directly.
