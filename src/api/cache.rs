@@ -1,8 +1,8 @@
 //! The agent's cache, for `?cached` and `dns_config.use_cache`.
 //!
 //! A cache miss goes to the servers. A background task then keeps the entry current with blocking
-//! reads. While that fails, the entry still answers, and reports its age. If the servers
-//! refuse the caller, the entry is dropped.
+//! reads. While that fails, the entry still answers, and reports its age, and the agent warns. If
+//! retrying cannot help, the entry is dropped.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -16,10 +16,17 @@ use super::sharing::SlotKey;
 use super::upstream::Upstream;
 use super::{ErrorKind, NodeError, Options, Reading};
 use crate::host::lock;
+use crate::why::Warning;
 
-/// Maximum number of entries, and their maximum size on the wire. A new entry evicts others.
+/// Maximum number of entries. Each keeps a blocking read open at a server.
 const ENTRIES_MAX: usize = 4_096;
-const BYTES_MAX: usize = 64 << 20;
+/// The cache may take an eighth of the agent's memory.
+const MEMORY_DIVISOR: usize = 8;
+/// An estimate for an entry's tasks and its blocking read.
+const ENTRY_BYTES: usize = 4 << 10;
+
+/// A refresh that has failed for this long raises a warning. An election takes less.
+const WARN_AFTER: Duration = Duration::from_secs(10);
 
 /// An entry that has not been requested for this long is dropped, unless no server could replace it.
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
@@ -46,8 +53,22 @@ struct Entry {
 #[derive(Debug, Clone)]
 struct Latest {
     reading: Reading,
-    /// When the result was last known to be current; `None` while it is.
-    unsure_since: Option<Instant>,
+    /// `None` while the result is current.
+    failure: Option<Failure>,
+}
+
+/// Why an entry is not being refreshed.
+#[derive(Debug, Clone)]
+struct Failure {
+    since: Instant,
+    error: NodeError,
+}
+
+impl Entry {
+    fn bytes(&self, key: &[u8]) -> usize {
+        // The key, the selection and the request in flight each hold the filter.
+        ENTRY_BYTES + 3 * key.len() + self.latest.borrow().reading.data.held_bytes()
+    }
 }
 
 impl Cache {
@@ -66,7 +87,9 @@ impl Cache {
             (latest, true)
         } else {
             let reading = upstream.current(None).await?;
-            (self.insert(key, upstream, reading), false)
+            let latest = self.insert(key, upstream, reading);
+            self.trim(upstream.source.workers().memory());
+            (latest, false)
         };
         if let Some(min) = options
             .min_index
@@ -74,20 +97,26 @@ impl Cache {
         {
             let seen = Arc::clone(&latest.borrow().reading.data);
             let is_new =
-                |it: &Latest| it.reading.index > min && !Arc::ptr_eq(&it.reading.data, &seen);
+                |now: &Latest| now.reading.index > min && !Arc::ptr_eq(&now.reading.data, &seen);
+            let began = Instant::now();
             // On a timeout, respond with the unchanged result.
             let changed = timeout(options.wait, latest.wait_for(is_new)).await;
             match changed.map(|changed| changed.is_ok()) {
                 Ok(true) => is_hit = false,
-                // The entry is gone, perhaps because its caller was refused.
-                Ok(false) => return Ok((upstream.current(None).await?, None)),
+                // The entry was evicted, or its caller was refused.
+                Ok(false) => {
+                    let wait = options.wait.saturating_sub(began.elapsed());
+                    let next = Box::pin(upstream.next(min, wait, options.max_stale));
+                    return Ok((next.await?, None));
+                }
                 Err(_elapsed) => {}
             }
         }
         let Latest {
             mut reading,
-            unsure_since,
+            failure,
         } = latest.borrow().clone();
+        let unsure_since = failure.map(|failure| failure.since);
         let mut age = unsure_since.map_or(Duration::ZERO, |since| since.elapsed());
         if !reading.known_leader {
             age += Duration::from_millis(reading.last_contact_ms);
@@ -116,21 +145,9 @@ impl Cache {
         if let Some(entry) = entries.get(&key) {
             return entry.latest.clone();
         }
-        let size = |entry: &Entry| entry.latest.borrow().reading.data.size();
-        let mut bytes = reading.data.size() + entries.values().map(size).sum::<usize>();
-        while entries.len() >= ENTRIES_MAX || bytes > BYTES_MAX {
-            // Evict empty results first, so that queries for made-up names displace no others.
-            let rank = |it: &Entry| (!it.latest.borrow().reading.data.is_empty(), it.last_used);
-            let oldest = entries.iter().min_by_key(|(_, it)| rank(it));
-            let oldest = oldest.map(|(key, _)| Arc::clone(key));
-            let Some(evicted) = oldest.and_then(|key| entries.remove(&key)) else {
-                break;
-            };
-            bytes = bytes.saturating_sub(size(&evicted));
-        }
         let (sender, latest) = watch::channel(Latest {
             reading,
-            unsure_since: None,
+            failure: None,
         });
         let refreshing = tokio::spawn(refresh(Arc::downgrade(self), upstream.clone(), sender));
         let entry = Entry {
@@ -142,12 +159,51 @@ impl Cache {
         latest
     }
 
+    /// Evicts entries until the rest fit an agent with this much `memory`.
+    fn trim(&self, memory: usize) {
+        let max = memory / MEMORY_DIVISOR;
+        let mut entries = lock(&self.entries);
+        // An entry that can never fit must not displace the others first.
+        entries.retain(|key, entry| entry.bytes(key) <= max);
+        let mut bytes: usize = entries.iter().map(|(key, entry)| entry.bytes(key)).sum();
+        while entries.len() > ENTRIES_MAX || bytes > max {
+            // Evict empty results first, so that queries for made-up names displace no others.
+            let oldest = entries.iter().min_by_key(|(_, entry)| {
+                (
+                    !entry.latest.borrow().reading.data.is_empty(),
+                    entry.last_used,
+                )
+            });
+            let Some((key, entry)) = oldest else { break };
+            bytes = bytes.saturating_sub(entry.bytes(key));
+            let key = Arc::clone(key);
+            entries.remove(&key);
+        }
+    }
+
+    /// The warning about the entry whose refresh has failed for the longest time.
+    pub(super) fn warning(&self) -> Option<Warning> {
+        let oldest = lock(&self.entries)
+            .values()
+            .filter_map(|entry| entry.latest.borrow().failure.clone())
+            .filter(|failure| failure.since.elapsed() >= WARN_AFTER)
+            .min_by_key(|failure| failure.since)?;
+        Some(Warning::new(
+            format!(
+                "cached results may be out of date, because their refresh fails: {}",
+                oldest.error
+            ),
+            "Remove that cause; this agent keeps trying. To limit the age of DNS answers, set \
+             `dns_config.cache_max_age`.",
+        ))
+    }
+
     /// Drops the entry if it is idle, and returns whether it is gone.
     fn drop_if_idle(&self, key: &[u8]) -> bool {
         let mut entries = lock(&self.entries);
         let is_idle = entries
             .get(key)
-            .is_none_or(|it| it.last_used.elapsed() >= IDLE_TIMEOUT);
+            .is_none_or(|entry| entry.last_used.elapsed() >= IDLE_TIMEOUT);
         if is_idle {
             entries.remove(key);
         }
@@ -155,51 +211,122 @@ impl Cache {
     }
 }
 
-/// Whether an entry must not outlive this error: its caller is refused, or its datacenter is gone.
+/// Whether an entry must not outlive this error: its caller is refused, its datacenter is gone, or
+/// its result has become too large.
 fn is_final(error: &NodeError) -> bool {
-    error.is_refusal() || error.kind() == ErrorKind::NotFound
+    error.is_refusal() || matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Invalid)
 }
 
 /// Keeps an entry current until it is idle.
 async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<Latest>) {
     let slot = upstream.slot();
-    let evict = || {
-        if let Some(cache) = cache.upgrade() {
-            lock(&cache.entries).remove(slot.key());
-        }
-    };
-    loop {
-        let index = latest.borrow().reading.index;
-        let polled = upstream.poll(&slot, index, WAIT).0.outcome().await;
-        if polled.as_ref().is_err_and(is_final) {
-            return evict();
-        }
-        let reading = if let Ok(polled) = polled {
-            let unchanged = || Arc::clone(&latest.borrow().reading.data);
-            polled.with(polled.data.clone().unwrap_or_else(unchanged))
-        } else {
-            latest.send_modify(|it| it.unsure_since = Some(Instant::now()));
-            // A blocking read would not tell that the servers are back.
-            loop {
-                let (current, ()) = tokio::join!(upstream.current(None), sleep(RETRY_DELAY / 10));
-                match current {
-                    Ok(reading) => break reading,
-                    Err(error) if is_final(&error) => return evict(),
-                    Err(_reported_as_age) => sleep(RETRY_DELAY).await,
-                }
-            }
-        };
+    while let Some(reading) = next_reading(&upstream, &latest).await {
         let has_leader = reading.known_leader;
+        let has_grown = reading.data.size() > latest.borrow().reading.data.size();
         latest.send_replace(Latest {
             reading,
-            unsure_since: None,
+            failure: None,
         });
-        if has_leader
-            && cache
-                .upgrade()
-                .is_none_or(|cache| cache.drop_if_idle(slot.key()))
-        {
+        let Some(cache) = cache.upgrade() else { return };
+        if has_leader && cache.drop_if_idle(slot.key()) {
             return;
+        }
+        if has_grown {
+            cache.trim(upstream.source.workers().memory());
+        }
+    }
+    if let Some(cache) = cache.upgrade() {
+        lock(&cache.entries).remove(slot.key());
+    }
+}
+
+/// Waits for an entry's next result, and records failures until then. `None` after a final error.
+async fn next_reading(upstream: &Upstream, latest: &watch::Sender<Latest>) -> Option<Reading> {
+    let index = latest.borrow().reading.index;
+    let mut error = match upstream
+        .poll(&upstream.slot(), index, WAIT)
+        .0
+        .outcome()
+        .await
+    {
+        Ok(polled) => {
+            let unchanged = || Arc::clone(&latest.borrow().reading.data);
+            return Some(polled.with(polled.data.clone().unwrap_or_else(unchanged)));
+        }
+        Err(error) => error,
+    };
+    let since = Instant::now();
+    let mut pause = RETRY_DELAY / 10;
+    while !is_final(&error) {
+        latest.send_modify(|latest| latest.failure = Some(Failure { since, error }));
+        sleep(pause).await;
+        pause = RETRY_DELAY;
+        // A blocking read would not tell that the servers are back.
+        match upstream.current(None).await {
+            Ok(reading) => return Some(reading),
+            Err(next) => error = next,
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use futures_util::future::{BoxFuture, pending};
+
+    use super::*;
+    use crate::api::{ApiCaller, Data, Outcome, Reader, Select, Selected, Source, Workers, query};
+    use crate::state::Answer;
+
+    /// Answers the first read with 10 KiB, and the first refresh with `grown_kib`, if any.
+    struct Growing {
+        workers: Workers,
+        grown_kib: Option<usize>,
+    }
+
+    impl Source for Growing {
+        fn select<'a>(&'a self, _caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
+            let (index, kib) = match (select.min_index, self.grown_kib) {
+                (None, _) => (1, 10),
+                (Some(1), Some(kib)) => (2, kib),
+                _ => return pending().boxed(),
+            };
+            let keys = Data::Answer(Answer::Keys(vec!["x".repeat(kib << 10)]));
+            let data = Some(Selected::new(keys, false));
+            let reading = Reading {
+                data,
+                index,
+                known_leader: true,
+                last_contact_ms: 0,
+            };
+            std::future::ready(Ok(reading)).boxed()
+        }
+
+        fn workers(&self) -> &Workers {
+            &self.workers
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn newest_entries_stay_within_an_eighth_of_the_memory_also_when_they_grow() {
+        for (grown_kib, expected) in [(None, 7), (Some(40), 2), (Some(200), 0)] {
+            let workers = Workers::with_memory(800 << 10);
+            let reader = Reader::new(Arc::new(Growing { workers, grown_kib }));
+            let options = Options {
+                is_cached: true,
+                ..Options::default()
+            };
+            let read = |number: usize| reader.read(query::keys(number.to_string(), None), options);
+            for number in (0..20).rev() {
+                read(number).await.unwrap();
+                sleep(RETRY_DELAY).await;
+            }
+            let mut hits = 0;
+            while read(hits).await.unwrap().cache_age.is_some() {
+                hits += 1;
+            }
+            assert_eq!(hits, expected, "{grown_kib:?}");
         }
     }
 }

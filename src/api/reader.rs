@@ -170,6 +170,11 @@ impl Reader {
         self.source.keyring(&self.caller, change).await
     }
 
+    /// The warning about cached results that cannot be refreshed, if there are any.
+    pub(crate) fn cache_warning(&self) -> Option<crate::why::Warning> {
+        self.cache.warning()
+    }
+
     /// Performs a read.
     pub(crate) fn read<T>(
         &self,

@@ -13,7 +13,7 @@ use super::{INLINE_BYTES_MAX, NodeError, ROW_BYTES, Selection, Workers, allocate
 use crate::acl::{Authorizer, Kind, Object, Rule};
 use crate::host::lock;
 use crate::state::acl::View;
-use crate::state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_up_to};
+use crate::state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_of, memory_up_to};
 use crate::types::{bytes::format, encoded_len};
 
 /// How long a large encoding is kept for further callers. The watchers of one change arrive within
@@ -172,6 +172,14 @@ impl Selected {
         *self.size.get_or_init(|| encoded_len(&self.data))
     }
 
+    /// About how much memory the result takes now, with its encodings.
+    pub(super) fn held_bytes(&self) -> usize {
+        let data = *self.data_bytes.get_or_init(|| memory_of(&self.data));
+        let encodings = lock(&self.encodings);
+        let encoded = encodings.iter().filter_map(|(_, cell)| cell.get());
+        data + encoded.map(Bytes::len).sum::<usize>()
+    }
+
     /// Whether the result is an empty list, or nothing. That takes two tags and a zero.
     pub(crate) fn is_empty(&self) -> bool {
         self.size() <= 3
@@ -236,9 +244,13 @@ impl Selected {
         let make = || {
             let own = Arc::clone(self);
             Box::pin(async move {
-                let bytes = workers
-                    .encode(own.size(), move || encode(&own.data))
-                    .await?;
+                let encode = move || {
+                    let mut buffer = encode(&own.data)?;
+                    // The cache may keep the buffer for hours.
+                    buffer.shrink_to_fit();
+                    Ok(buffer)
+                };
+                let bytes = workers.encode(self.size(), encode).await?;
                 if self.size() > INLINE_BYTES_MAX {
                     tokio::spawn(expire(Arc::downgrade(self), name));
                 }

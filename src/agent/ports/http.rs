@@ -170,6 +170,11 @@ pub(crate) fn serve(
     let first = opened.iter().find_map(|one| one.plain);
     let node = AgentNode::new(Arc::clone(parts));
     tasks.spawn("statsd", statsd::run(node.clone()));
+    let warnings = parts.why.warnings.clone();
+    tasks.spawn(
+        "cache",
+        warn_of_stale_cache(reader.clone(), warnings.clone()),
+    );
     let api = Api::with_backend(
         reader,
         Box::new(move |caller| Arc::new(node.for_caller(caller))),
@@ -187,10 +192,17 @@ pub(crate) fn serve(
             drop(one.socket);
         });
     }
-    let warnings = parts.why.warnings.clone();
     tasks.spawn("http limits", warn_of_refusals(api.refusals(), warnings));
     tasks.spawn("watches", watches::run(api.clone(), parts.settings.watch()));
     (api, first)
+}
+
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+async fn warn_of_stale_cache(reader: Reader, warnings: Warnings) {
+    loop {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        warnings.set(WarningCode::CacheStale, reader.cache_warning());
+    }
 }
 
 /// Keeps a warning raised until no connection has been turned away for a minute.

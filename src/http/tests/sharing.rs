@@ -129,9 +129,11 @@ async fn cache_follows_changes_and_reports_its_age_without_servers() {
     fake.set("a", b"1");
     sleep(MINUTE / 2).await;
     assert_eq!(read(cached()).await, Ok((1, Some(0))));
+    assert!(reader.cache_warning().is_none());
     fake.fail(NodeError::NoServers);
     sleep(MINUTE * 3 / 2).await;
     assert_eq!(read(cached()).await, Ok((1, Some(60))));
+    assert!(reader.cache_warning().is_some());
     let with_index = Options {
         is_cached: true,
         ..blocking(1, MINUTE)
