@@ -15,10 +15,9 @@ use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport};
 use crate::host::{OldestFirst, Refused, connection_limit, propagate_panic};
 
-/// Maximum number of open TCP connections. A further connection ends the oldest. The maximum is an
-/// estimate: most DNS clients use UDP, so few connections are needed. The number of connections is
-/// also capped at 1/12 of the process's file descriptor limit.
-pub(super) const CONNECTIONS_MAX: usize = 500;
+/// Maximum number of open TCP connections, which take a few KiB each. A further connection ends the
+/// oldest. The number is also capped at 1/12 of the process's file descriptor limit.
+pub(super) const CONNECTIONS_MAX: usize = 4_096;
 /// The timeout for an idle connection, and for writing a response. The value is an estimate. DNS
 /// clients send their query immediately and reconnect when needed, so they should not need longer.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);

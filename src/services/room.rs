@@ -13,8 +13,7 @@ use crate::types::bytes::format;
 use crate::types::{ErrorKind, Service, encoded_len};
 
 /// The agent holds several copies of a definition, and fetches all from the catalog to compare them.
-const MEMORY_DIVISOR: usize = 32;
-const BYTES_MIN: usize = 8 << 20;
+const MEMORY_DIVISOR: usize = 16;
 
 /// The bytes that an agent's services and checks take, and may take.
 #[derive(Debug, Clone, Copy)]
@@ -32,17 +31,17 @@ impl Default for Room {
 
 /// The bytes that services and checks may take on a machine with this much memory.
 pub(super) fn share_of(memory: usize) -> usize {
-    BYTES_MIN.max(memory / MEMORY_DIVISOR)
+    memory / MEMORY_DIVISOR
 }
 
 /// What a check counts as. Its entry in the catalog repeats its service.
 pub(super) fn check_bytes(check: &CheckDefinition, service: Option<&Service>) -> usize {
     let file = FileChange::check(&check.check(), Some(check), &ApiCaller::default());
-    file.content.map_or(0, |it| it.len()) + service.map_or(0, encoded_len)
+    file.content.map_or(0, |content| content.len()) + service.map_or(0, encoded_len)
 }
 
 impl Table {
-    /// Checks that there is room for a registration. One caller leaves a quarter to the others.
+    /// Checks that there is room for a registration. One token leaves a quarter to the others.
     pub(super) fn check_room(
         &self,
         caller: &ApiCaller,
@@ -50,28 +49,36 @@ impl Table {
         checks: &[CheckDefinition],
     ) -> Result<(), String> {
         let mut new = service.map_or(0, memory_of);
-        let stored = service.and_then(|it| self.services.get(&it.id));
-        let mut old = stored.map_or(0, |it| it.bytes);
+        let stored = service.and_then(|service| self.services.get(&service.id));
+        let mut old = stored.map_or(0, |row| row.bytes);
         for check in checks {
-            let stored = self.services.get(&check.service_id).map(|it| &*it.service);
+            let stored = self
+                .services
+                .get(&check.service_id)
+                .map(|row| &*row.service);
             new += check_bytes(check, service.or(stored));
-            old += self.checks.get(&check.id).map_or(0, |it| it.bytes);
+            old += self.checks.get(&check.id).map_or(0, |row| row.bytes);
         }
-        let (Room { taken, max }, more) = (self.room, new.saturating_sub(old));
+        let Room { taken, max } = self.room;
+        let more = new.saturating_sub(old);
         let share = max / 4 * 3;
-        if more == 0 || taken + more <= share {
+        let fits_share = || taken + more <= share || self.bytes_of(caller) + more <= share;
+        if more == 0 || (taken + more <= max && fits_share()) {
             return Ok(());
         }
-        let services = self.services.values().map(|it| (&it.caller, it.bytes));
-        let all = services.chain(self.checks.values().map(|it| (&it.caller, it.bytes)));
-        let own: usize = all.filter(|it| it.0 == caller).map(|it| it.1).sum();
-        if own + more <= share && taken + more <= max {
-            return Ok(());
-        }
-        let [taken, max, share] = [taken, max, share].map(format);
+        let [max, share] = [max, share].map(format);
         Err(ErrorKind::QuotaExceeded.message(&format!(
-            ": this agent's services and checks take {taken}. With its memory they may take {max}, \
-             and those of one token {share}. Deregister some, or give the agent more memory"
+            ": this agent's services and checks may take {max}, a sixteenth of its memory, and those \
+             of one token {share}. Deregister some, or give the agent more memory"
         )))
+    }
+
+    fn bytes_of(&self, caller: &ApiCaller) -> usize {
+        let services = self.services.values().filter(|row| row.caller == *caller);
+        let checks = self.checks.values().filter(|row| row.caller == *caller);
+        services
+            .map(|row| row.bytes)
+            .chain(checks.map(|row| row.bytes))
+            .sum()
     }
 }
