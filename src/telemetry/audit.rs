@@ -170,8 +170,8 @@ fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
 }
 
 fn append(file: &mut Option<LogFile>, sink: &AuditSink, text: &[u8]) -> io::Result<()> {
-    // A file that was deleted or moved away would take the lines with it.
-    let mut open = if let Some(open) = file.take().filter(|_| sink.path.exists()) {
+    // A file that was deleted, moved or replaced would take the lines with it.
+    let mut open = if let Some(open) = file.take().filter(LogFile::is_at_path) {
         open
     } else {
         let folder = sink.path.parent().unwrap_or_else(|| Path::new(""));

@@ -5,7 +5,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -66,6 +66,14 @@ impl LogFile {
         };
         opened.remove_old()?;
         Ok(opened)
+    }
+
+    /// Whether the path still leads to the open file. Logrotate puts a new file in its place.
+    pub(super) fn is_at_path(&self) -> bool {
+        match (self.file.metadata(), fs::metadata(&self.path)) {
+            (Ok(open), Ok(named)) => open.dev() == named.dev() && open.ino() == named.ino(),
+            _ => false,
+        }
     }
 
     /// Writes a line. If a rotation is due, rotates the file first.
