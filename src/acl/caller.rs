@@ -1,6 +1,7 @@
 //! The sender of a request, and the tokens that an agent uses for requests without one.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
@@ -76,6 +77,21 @@ pub(crate) struct ApiCaller {
     /// travels after the request, where earlier versions skip it.
     #[serde(skip)]
     pub(crate) origin: Option<ecow::EcoString>,
+    /// It travels after `origin`, and only the audit log reads it.
+    #[serde(skip)]
+    pub(crate) initiator: Initiator,
+}
+
+/// What has made an agent send a request, according to that agent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Initiator {
+    /// The agent's own work, a client of a unix socket, or an agent before version 0.6.
+    #[default]
+    Unknown,
+    /// A client of the HTTP API at this address.
+    Client(IpAddr),
+    /// The agent copies its services to the catalog. It uses stored tokens, whoever made the change.
+    CatalogSync,
 }
 
 impl ApiCaller {
@@ -101,6 +117,10 @@ impl ApiCaller {
             datacenter: Some(name.into()),
             ..self
         }
+    }
+
+    pub(crate) fn initiated_by(self, initiator: Initiator) -> Self {
+        Self { initiator, ..self }
     }
 
     pub(crate) const fn is_anonymous(&self) -> bool {

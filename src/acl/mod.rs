@@ -21,7 +21,7 @@ pub(crate) mod template;
 mod tests;
 
 pub(crate) use authorizer::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Source};
-pub(crate) use caller::{AgentTokens, ApiCaller, Secret, TokenSetting};
+pub(crate) use caller::{AgentTokens, ApiCaller, Initiator, Secret, TokenSetting};
 pub(crate) use node_rights::NodeRights;
 pub(crate) use object::{
     ANONYMOUS_ID, AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, MANAGEMENT_ID,

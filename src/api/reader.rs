@@ -152,6 +152,11 @@ impl Reader {
         self.source.leader_warnings(&self.caller).await
     }
 
+    /// Tells a server about a change by [`Self::sender`], for its audit log.
+    pub(crate) async fn audit(&self, change: super::audit::AgentChange) -> Result<(), NodeError> {
+        self.source.audit(self.caller.clone(), change).await
+    }
+
     /// Reports the leader's scheduled backups.
     pub(crate) async fn backups(&self) -> Result<super::backups::Report, NodeError> {
         self.source.backups(&self.caller).await

@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
+use super::audit::AgentChange;
 use super::enrolment;
 use super::limits::Report;
 use super::node::{Found, Node, Read};
@@ -89,6 +90,15 @@ pub(crate) trait Source: Send + Sync + 'static {
         _caller: &'a ApiCaller,
     ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
         std::future::ready(Ok(Vec::new())).boxed()
+    }
+
+    /// Tells a server about a change, for its audit log.
+    fn audit(
+        &self,
+        _caller: ApiCaller,
+        _change: AgentChange,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        std::future::ready(Ok(())).boxed()
     }
 
     /// Reports the leader's scheduled backups.

@@ -116,3 +116,17 @@ fn near_sorts_by_distance_with_unknown_nodes_last() {
     assert_eq!(sorted("nobody"), ["close", "far", "here", "new"]);
     assert_eq!(sorted("HERE"), ["here", "close", "far", "new"]);
 }
+
+#[test]
+fn lookup_without_outputs_changes_only_with_health() {
+    let look_up = |status, output: &str| {
+        let mut check = check("c", "web", status);
+        output.clone_into(&mut check.output);
+        let state = after(&[on_node("a", service("web", "web"), vec![check])]);
+        let lookup = query::instances("web".into()).without_outputs();
+        lookup.into_selection().run(&state, None).unwrap()
+    };
+    let failed = look_up(Health::Critical, "refused");
+    assert!(failed.equals(&look_up(Health::Critical, "timed out")));
+    assert!(!failed.equals(&look_up(Health::Passing, "refused")));
+}

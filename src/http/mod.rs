@@ -5,6 +5,7 @@
 //! share the JSON types.
 
 mod archive;
+mod audit;
 mod client;
 #[cfg(test)]
 pub(crate) mod fake;

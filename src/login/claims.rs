@@ -34,6 +34,8 @@ pub(crate) struct Claims {
     lists: BTreeMap<String, Vec<String>>,
     /// The full names of the fields that the proof has. The others are empty.
     present: BTreeSet<String>,
+    /// Who the holder is: a JWT's `sub`, a service account or an ARN. Empty if the proof does not say.
+    pub(crate) subject: String,
 }
 
 impl Claims {
@@ -67,6 +69,7 @@ impl Claims {
             values: values.collect(),
             lists: BTreeMap::new(),
             present: BTreeSet::new(),
+            subject: String::new(),
         }
     }
 

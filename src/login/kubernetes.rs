@@ -99,6 +99,7 @@ impl Kubernetes {
             Reviewer::Enrolment { .. } => Value::Null,
         };
         let alias = account.pointer(NAME_ANNOTATION).and_then(Value::as_str);
+        claims.subject = format!("{namespace}/{name}");
         claims.set("serviceaccount.namespace", namespace);
         claims.set("serviceaccount.name", alias.unwrap_or(name));
         claims.set("serviceaccount.uid", user("uid"));

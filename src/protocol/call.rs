@@ -205,6 +205,9 @@ calls! {
     stopping(server: RaftId) -> () {
         Request::Stopping(server), Response::Changed => ()
     }
+    audit(change: crate::api::audit::AgentChange) -> () {
+        Request::Audit(Box::new(change)), Response::Changed => ()
+    }
     backup_view() -> crate::api::backups::BackupView {
         Request::BackupView, Response::BackupView(view) => *view
     }

@@ -18,7 +18,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::acl::{Grant, Object};
+use crate::acl::{Grant, Initiator, Object};
+use crate::api::audit::AgentChange;
 use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
 use crate::bootstrap;
 use crate::bootstrap::machines::Addresses;
@@ -136,6 +137,8 @@ pub(crate) enum Request {
     Stopping(RaftId),
     /// Asks for the leader's warnings.
     Warnings,
+    /// Reports a change that an agent has decided alone, for the audit log.
+    Audit(Box<AgentChange>),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -244,6 +247,7 @@ impl Request {
             | Self::PullAcls(_)
             | Self::AskPrimary(_)
             | Self::Limits(_)
+            | Self::Audit(_)
             | Self::Backups
             | Self::Warnings
             | Self::BackupView
@@ -361,6 +365,7 @@ impl Request {
             | Self::PullAcls(_)
             | Self::AskPrimary(_)
             | Self::Limits(_)
+            | Self::Audit(_)
             | Self::Backups
             | Self::Warnings
             | Self::Replication(_)
@@ -402,7 +407,7 @@ pub(crate) enum Response {
     NotLeader,
     /// The request was refused or failed.
     Failed(NodeError),
-    /// The response to `RemovePeer`, `RemoveServer`, `TransferLeader` and `Stopping`.
+    /// The response to `RemovePeer`, `RemoveServer`, `TransferLeader`, `Stopping` and `Audit`.
     Changed,
     /// The response to `Removal`: the record of the removal, if the server named in the request was
     /// removed.
@@ -552,7 +557,7 @@ pub(crate) fn encode_request_to(
     caller: &ApiCaller,
     request: &Request,
 ) -> Result<Bytes, WireError> {
-    let rest = (request, Origin(caller.origin.as_deref()));
+    let rest = (request, Trailer(caller));
     let from = || Request::From(caller.clone());
     match target {
         Some(target) => {
@@ -580,14 +585,19 @@ pub(crate) fn encode_request_to(
     }
 }
 
-/// The node that a server forwards a request for. Without one, nothing is encoded.
-struct Origin<'a>(Option<&'a str>);
+/// What follows a request: the node that a server forwards it for, and then its initiator. Earlier
+/// versions skip what they do not know.
+struct Trailer<'a>(&'a ApiCaller);
 
-impl Serialize for Origin<'_> {
+impl Serialize for Trailer<'_> {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.0 {
-            Some(name) => serializer.serialize_str(name),
-            None => serializer.serialize_unit(),
+        /// Invalid UTF-8, because version 0.5 would take an empty string for a node's name.
+        const NO_ORIGIN: &[u8] = &[0xff];
+        match (self.0.origin.as_deref(), self.0.initiator) {
+            (None, Initiator::Unknown) => serializer.serialize_unit(),
+            (origin, initiator) => {
+                (origin.map_or(NO_ORIGIN, str::as_bytes), initiator).serialize(serializer)
+            }
         }
     }
 }
@@ -609,8 +619,9 @@ pub(crate) fn decode_request(payload: &[u8]) -> Result<Decoded, WireError> {
         caller = from;
         (envelope.request, rest) = postcard::take_from_bytes(rest).map_err(WireError)?;
     }
-    if !rest.is_empty() {
-        let origin = decode::<&str>(rest)
+    if let Ok((origin, rest)) = postcard::take_from_bytes::<&[u8]>(rest) {
+        caller.initiator = decode(rest).unwrap_or_default();
+        let origin = str::from_utf8(origin)
             .ok()
             .filter(|origin| origin.len() <= ORIGIN_BYTES_MAX);
         caller.origin = origin.map(Into::into);
@@ -640,6 +651,18 @@ mod tests {
     }
 
     #[test]
+    fn initiator_does_not_change_the_origin_that_an_older_server_reads() {
+        for origin in [None, Some("n1")] {
+            let mut caller = ApiCaller::default().initiated_by(Initiator::CatalogSync);
+            caller.origin = origin.map(Into::into);
+            let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
+            assert_eq!(decode_request(&bytes).unwrap().1, caller);
+            let (_, trailer) = postcard::take_from_bytes::<Envelope>(&bytes).unwrap();
+            assert_eq!(decode::<&str>(trailer).ok(), origin);
+        }
+    }
+
+    #[test]
     fn datacenter_comes_first_so_that_an_older_server_cannot_overlook_it() {
         let caller = ApiCaller::with_token("t");
         let remote = caller.clone().in_datacenter("dc2");
@@ -656,6 +679,7 @@ mod tests {
         crate::formats::pin::<Envelope>("server-request");
         crate::formats::pin::<Response>("server-response");
         crate::formats::pin::<crate::api::Data>("selected");
+        crate::formats::pin::<Initiator>("initiator");
         crate::formats::pin::<Command>("command");
         crate::formats::pin::<crate::types::Health>("health");
         crate::formats::pin::<SocketAddr>("socket-address");

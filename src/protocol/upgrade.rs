@@ -40,7 +40,9 @@ pub(crate) fn request_since(request: &Request) -> Version {
             let query = select.selection.plain_query();
             query.map_or(V0_3, query_since).max(V0_3)
         }
-        Request::OwnAddresses(_) | Request::Stopping(_) | Request::Warnings => V0_6,
+        Request::OwnAddresses(_) | Request::Stopping(_) | Request::Warnings | Request::Audit(_) => {
+            V0_6
+        }
         Request::AskPrimary(_)
         | Request::Limits(_)
         | Request::Backups

@@ -3,18 +3,20 @@
 //! An entry names keys and other objects, but never holds a value, a secret or an error's text, which
 //! could quote one.
 
+use std::net::IpAddr;
 use std::num::NonZeroU32;
 
 use serde::Serialize;
 
 use super::limits::Sender;
-use crate::acl::Object;
+use super::local::Local;
+use crate::acl::{ANONYMOUS_ID, ApiCaller, Body, Initiator, Object};
+use crate::api::audit::{AgentChange, AgentOutcome};
 use crate::api::enrolment::Operation;
 use crate::api::{Edit, ErrorKind};
 use crate::protocol::{Request, Response};
 use crate::state::{
-    Applied, ChecksOf, Command, PreparedWrite, Query, Registration, RestoreStep, State, TxnOp,
-    limits,
+    Applied, ChecksOf, Command, PreparedWrite, Query, Registration, RestoreStep, TxnOp, limits,
 };
 use crate::telemetry::{AuditLog, rfc3339};
 
@@ -40,43 +42,90 @@ pub(crate) struct Entry<'a> {
     operation: String,
     objects: Vec<String>,
     result: Outcome,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    details: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    address: Option<IpAddr>,
+    /// The stored token that an agent has used for its catalog sync. It need not be the caller's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sync_accessor_id: Option<String>,
 }
 
-impl<'a> Entry<'a> {
-    pub(super) fn new(
-        log: &'a AuditLog,
-        now_ms: u64,
-        Sender { accessor, node }: Sender<'_>,
+impl Local {
+    /// Begins the audit log's line for a request, if there is such a log.
+    pub(super) fn audit(
+        &self,
+        sender: Sender<'_>,
+        initiator: Initiator,
         request: &Request,
-        state: &State,
-    ) -> Self {
+    ) -> Option<Box<Entry<'_>>> {
+        let log = self.audit_log.as_deref()?;
         let (operation, objects) = describe(request);
-        Self {
+        let mut entry = Box::new(Entry {
             log: Some(log),
             needs_no_rights: match request {
-                Request::Write(command) => state.needs_no_write_access(command),
-                _ => matches!(
-                    request,
-                    Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
-                ),
+                Request::Write(command) => self.state().needs_no_write_access(command),
+                Request::Audit(_) => {
+                    self.guard().config.enabled && matches!(sender.accessor, "" | ANONYMOUS_ID)
+                }
+                Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. }) => true,
+                _ => false,
             },
-            time: rfc3339(now_ms),
-            accessor_id: accessor.to_owned(),
-            node: node.to_owned(),
+            time: rfc3339(self.guard().now_ms()),
+            accessor_id: sender.accessor.to_owned(),
+            node: sender.node.to_owned(),
             operation,
-            objects: objects
-                .iter()
-                .map(|name| name.chars().take(NAME_CHARS_MAX).collect())
-                .collect(),
+            objects,
             result: Outcome::Unknown,
+            details: details_of(request),
+            address: None,
+            sync_accessor_id: None,
+        });
+        match initiator {
+            Initiator::Client(address) => entry.address = Some(address.to_canonical()),
+            Initiator::CatalogSync => {
+                entry.sync_accessor_id = Some(std::mem::take(&mut entry.accessor_id));
+            }
+            Initiator::Unknown => {}
         }
+        Some(entry)
+    }
+
+    /// Writes the line for a change that an agent reports. This server looks up the token itself, so
+    /// an agent can name only a caller whose secret it has seen.
+    pub(super) fn audit_agent_change(&self, caller: &ApiCaller, change: &AgentChange) -> Response {
+        // Only the leader knows the newest tokens. Repairs without a leader get their lines too.
+        if self.audit_log.is_some() && self.guard().follows() {
+            return Response::NotLeader;
+        }
+        let rights = self.guard().stored_rights(caller).ok();
+        let sender = self.sender(caller, rights.as_deref());
+        let request = Request::Audit(Box::new(change.clone()));
+        if let Some(mut entry) = self.audit(sender, caller.initiator, &request) {
+            entry.result = match change.outcome {
+                AgentOutcome::Unknown => Outcome::Unknown,
+                AgentOutcome::Ok => Outcome::Ok,
+                AgentOutcome::Denied => Outcome::Denied,
+                AgentOutcome::Failed => Outcome::Failed,
+            };
+        }
+        Response::Changed
+    }
+}
+
+impl Entry<'_> {
+    /// Names who has logged in.
+    pub(super) fn set_identity(&mut self, identity: &str) {
+        self.details.push(format!("identity={identity}"));
     }
 
     /// Records the outcome. `None` means that another server handles the request and writes the
     /// line.
     pub(super) fn finish(&mut self, response: &Response, outcome: Option<Outcome>) {
         if let Response::Acl(Some(object)) = response {
-            (self.objects, self.needs_no_rights) = (names_of(object), false);
+            self.needs_no_rights = false;
+            self.objects = names_of(object);
+            self.details.extend(grants_of(object));
         }
         match outcome {
             Some(outcome) => self.result = outcome,
@@ -87,16 +136,26 @@ impl<'a> Entry<'a> {
 
 impl Drop for Entry<'_> {
     fn drop(&mut self) {
-        match (self.log, self.result) {
-            (Some(log), Outcome::Denied | Outcome::OverQuota | Outcome::RateLimited) => {
-                self.objects.truncate(REFUSED_OBJECTS_MAX);
-                log.write_refusal(self);
+        if let Some(log) = self.log {
+            let texts = self.objects.iter_mut().chain(&mut self.details);
+            for text in texts.chain([&mut self.operation]) {
+                if let Some((end, _)) = text.char_indices().nth(NAME_CHARS_MAX) {
+                    text.truncate(end);
+                }
             }
-            // Anybody can make a login fail, or a transaction that needs no rights.
-            (Some(log), Outcome::Failed) => log.write_refusal(self),
-            (Some(log), _) if self.needs_no_rights => log.write_refusal(self),
-            (Some(log), _) => log.write(self),
-            (None, _) => {}
+            let is_refused = matches!(
+                self.result,
+                Outcome::Denied | Outcome::OverQuota | Outcome::RateLimited
+            );
+            if is_refused {
+                self.objects.truncate(REFUSED_OBJECTS_MAX);
+                self.details.truncate(REFUSED_OBJECTS_MAX);
+            }
+            if is_refused || self.result == Outcome::Failed || self.needs_no_rights {
+                log.write_refusal(self);
+            } else {
+                log.write(self);
+            }
         }
     }
 }
@@ -150,6 +209,48 @@ fn names_of(object: &Object) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
+/// The rights that an ACL object gives, and the auth method that it belongs to.
+fn grants_of(object: &Object) -> Vec<String> {
+    let mut grants = Vec::new();
+    grants.extend(object.auth_method().map(|name| format!("method={name}")));
+    if let Some(links) = object.links() {
+        for (kind, links) in [("policy", &links.policies), ("role", &links.roles)] {
+            for link in links {
+                let name = if link.name.is_empty() {
+                    &link.id
+                } else {
+                    &link.name
+                };
+                grants.push(format!("{kind}={name}"));
+            }
+        }
+        for identity in links.identities() {
+            grants.push(format!("{}={}", identity.template, identity.name));
+        }
+    }
+    match &object.body {
+        Body::Policy(policy) => grants.extend(policy.rules.iter().map(ToString::to_string)),
+        Body::BindingRule(rule) => grants.extend([
+            format!("{}={}", rule.bind_type, rule.bind_name),
+            format!("selector={}", rule.selector),
+        ]),
+        Body::Token(_) | Body::Role(_) | Body::AuthMethod(_) => {}
+    }
+    grants
+}
+
+fn details_of(request: &Request) -> Vec<String> {
+    match request {
+        Request::Audit(change) => change.details.clone(),
+        Request::Write(Command::Register(registrations)) => registrations
+            .iter()
+            .flat_map(|registration| &registration.checks)
+            .map(|check| format!("{}={}", check.id, check.status))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
 /// The operation, and the names of its objects.
 fn describe(request: &Request) -> (String, Vec<String>) {
     let (operation, objects) = match request {
@@ -172,6 +273,10 @@ fn describe(request: &Request) -> (String, Vec<String>) {
                 format!("acl.{}.delete", kind.as_str().replace(' ', "-")),
                 vec![short(id)],
             );
+        }
+        Request::Audit(change) => {
+            let objects = change.object.iter().cloned().collect();
+            return (format!("agent.{}", change.operation), objects);
         }
         Request::Acl(Edit::Clone { id, .. }) => ("acl.token.clone", vec![short(id)]),
         Request::Acl(Edit::Bootstrap(_)) => ("acl.bootstrap", Vec::new()),

@@ -48,6 +48,7 @@ impl Server for Local {
         let entry = node.and_then(|node| {
             self.audit(
                 Sender::new("", node.as_str()),
+                crate::acl::Initiator::Unknown,
                 &Request::Write(command.clone()),
             )
         });

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
-use super::audit::Outcome;
+use super::audit::{Entry, Outcome};
 use super::limits::{Limiter, Links, Sender};
 use super::reads::{Admitted, Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
@@ -214,6 +214,10 @@ impl Local {
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
     pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
+        // No limit or missing right may suppress a line of the audit log.
+        if let Request::Audit(change) = request {
+            return self.audit_agent_change(caller, change);
+        }
         let authorizer = match self.admit(caller, request).await {
             Ok(authorizer) => authorizer,
             Err(response) => {
@@ -223,9 +227,17 @@ impl Local {
         };
         let sender = self.sender(caller, Some(&authorizer));
         let is_audited = request.is_change() || matches!(request, Request::SaveSnapshot(_));
-        let entry = is_audited.then(|| self.audit(sender, request)).flatten();
+        let mut entry = is_audited
+            .then(|| self.audit(sender, caller.initiator, request))
+            .flatten();
         let response = self
-            .run(caller, sender, request, Arc::clone(&authorizer))
+            .run(
+                caller,
+                sender,
+                request,
+                Arc::clone(&authorizer),
+                entry.as_deref_mut(),
+            )
             .await;
         let outcome = Outcome::of(&response);
         if let Some(outcome) = outcome.filter(|_| !caller.is_server || caller.token.is_some()) {
@@ -244,6 +256,7 @@ impl Local {
         sender: Sender<'_>,
         request: &Request,
         authorizer: Arc<Authorizer>,
+        entry: Option<&mut Entry<'_>>,
     ) -> Response {
         // Box the futures of the large match arms. Otherwise they would enlarge this function's
         // future, and every read would pay for allocating and moving it.
@@ -265,7 +278,7 @@ impl Local {
             }
             Request::Enrolment(operation) => Box::pin(self.enrolment(caller, operation)).await,
             Request::Acl(edit) => {
-                let edited = Box::pin(self.acls.edit(caller, sender, edit.clone())).await;
+                let edited = Box::pin(self.acls.edit(caller, sender, edit.clone(), entry)).await;
                 edited.map_or_else(
                     |rejection| rejection,
                     |object| Response::Acl(object.map(Box::new)),
@@ -304,6 +317,7 @@ impl Local {
             | Request::BackupView
             | Request::OwnAddresses(_)
             | Request::Stopping(_)
+            | Request::Audit(_)
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

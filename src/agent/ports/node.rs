@@ -14,6 +14,7 @@ use crate::agent::peers::Prober;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
+use crate::api::audit::AgentChange;
 use crate::api::enrolment::Operation;
 use crate::api::limits;
 use crate::api::wan::Wan;
@@ -194,6 +195,17 @@ impl Source for AgentNode {
     ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
         let node = self.for_caller(caller.clone());
         async move { node.ask(call::warnings()).await }.boxed()
+    }
+
+    fn audit(
+        &self,
+        caller: ApiCaller,
+        change: AgentChange,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.parts
+            .router
+            .ask_for(caller, call::audit(change))
+            .boxed()
     }
 
     fn backups<'a>(

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Parts;
 use super::cloud::OwnMachine;
+use crate::acl::Initiator;
 use crate::agent::route::Router;
 use crate::api::{ApiCaller, ErrorKind};
 use crate::config::{AgentConfig, Config};
@@ -99,9 +100,8 @@ impl AgentCatalog {
     }
 
     async fn write(&self, command: Command) -> Result<Applied, NodeError> {
-        self.router
-            .ask_for(self.caller.clone(), call::write(command))
-            .await
+        let caller = self.caller.clone().initiated_by(Initiator::CatalogSync);
+        self.router.ask_for(caller, call::write(command)).await
     }
 
     /// Registers this agent's node without its services and checks, in the format of version 0.1.

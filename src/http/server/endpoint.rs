@@ -18,10 +18,11 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::acl::DefaultPolicy;
+use crate::acl::{DefaultPolicy, Initiator};
 use crate::api::node::Node;
 use crate::api::wan::{Wan, no_path};
 use crate::api::{AccessControl, ApiCaller, Reader};
+use crate::http::audit::{Report, Reporter};
 use crate::http::server::compression;
 use crate::http::server::csrf::reject_cross_origin;
 use crate::http::server::endpoints::Endpoint;
@@ -81,6 +82,7 @@ pub(in crate::http) struct Shared {
     /// Which user events this agent lists.
     pub(in crate::http) events: EventHorizon,
     page: Page,
+    reporter: Arc<Reporter>,
     /// Cancelled when the agent is about to stop.
     stopping: CancellationToken,
 }
@@ -101,6 +103,7 @@ impl Context {
             events: EventHorizon::new(node.now_ms()),
             own,
             restoring: Arc::default(),
+            reporter: Reporter::new(),
             stopping,
         });
         Self(Arc::new(Backend {
@@ -111,9 +114,6 @@ impl Context {
     }
 
     fn for_caller(&self, caller: ApiCaller) -> Self {
-        if caller.is_anonymous() && caller.datacenter.is_none() {
-            return self.clone();
-        }
         Self(Arc::new(Backend {
             node: (self.node_for)(caller.clone()),
             reader: self.reader.for_caller(caller),
@@ -192,7 +192,9 @@ impl Context {
     pub(in crate::http) fn services(&self) -> Result<Services, Refusal> {
         let missing = || Refusal::failed("this agent does not support services");
         let services = self.node.services().ok_or_else(missing)?;
-        Ok(services.for_caller(self.reader.sender().clone()))
+        // The same registration from another address is no change.
+        let caller = self.reader.sender().clone();
+        Ok(services.for_caller(caller.initiated_by(Initiator::Unknown)))
     }
 }
 
@@ -236,6 +238,7 @@ fn serve(
         return at_once(with_allow(endpoint, refusal.into_response()));
     }
     let mut spare = HeaderMap::new();
+    let mut report = Report::default();
     let replying = match check(endpoint, context, &request, origin) {
         Ok((context, params)) => {
             let (head, body) = request.into_parts();
@@ -248,6 +251,8 @@ fn serve(
             }
             let is_allowed = |rest: &String| context.rules.check_path(&whole(rest)).is_ok();
             request.cleaned_rest = cleaned.filter(is_allowed).map(Box::from);
+            report = context.reporter.begin(&context.reader, endpoint, &request);
+            request.report = report.clone();
             endpoint.call(context, request)
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
@@ -258,6 +263,7 @@ fn serve(
         refusal.into_response()
     };
     replying
+        .inspect(move |result| report.finish(result))
         .map_ok_or_else(refuse, |reply| reply.into_response_with(spare))
         .boxed()
 }
@@ -302,7 +308,9 @@ fn check(
         .non_empty("datacenter")
         .or_else(|| params.non_empty("dc"));
     let datacenter = datacenter.filter(|_| endpoint.obeys_datacenter);
-    let context = context.for_caller(caller_of(&params, request.headers()));
+    let initiator = origin.0.map_or(Initiator::Unknown, Initiator::Client);
+    let caller = caller_of(&params, request.headers()).initiated_by(initiator);
+    let context = context.for_caller(caller);
     Ok((
         context.in_datacenter(datacenter.unwrap_or_default())?,
         params,

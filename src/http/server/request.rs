@@ -16,6 +16,7 @@ use serde_json::Value;
 use crate::api::Options;
 use crate::config::HttpConfig;
 use crate::http::Consistency;
+use crate::http::audit::Report;
 use crate::http::server::reply::Refusal;
 use crate::types::{Loose, decode, duration};
 
@@ -236,6 +237,8 @@ pub(in crate::http) struct ApiRequest {
     pub(in crate::http) accept: Option<Box<str>>,
     /// Whether the client accepts gzip.
     pub(in crate::http) accepts_gzip: bool,
+    /// What the audit log will say about this request.
+    pub(in crate::http) report: Report,
     /// The request body. The mutex is never contended. Its only purpose is to make the request
     /// `Sync`, so that the request can be borrowed across an `await`.
     body: Mutex<Body>,
@@ -256,6 +259,7 @@ impl ApiRequest {
             method: parts.method.clone(),
             rest,
             cleaned_rest: None,
+            report: Report::default(),
             params,
             random,
             accept: accept.and_then(|value| value.to_str().ok()).map(Box::from),

@@ -134,6 +134,8 @@ pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> Hand
 /// disconnects.
 pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> HandlerResult {
     let force = request.params.has("force");
+    // Afterwards the agent has no server to report to.
+    request.report.send();
     let leaving = tokio::spawn(async move { context.node.leave(force).await });
     let interrupted = |error| Refusal::failed(format!("the leave was interrupted: {error}"));
     let stages = leaving.await.map_err(interrupted)??;

@@ -9,6 +9,7 @@ use super::agent_services::{reply_after_sync, require};
 use crate::acl::{Authorizer, Level, Resource};
 use crate::api::filter::fields;
 use crate::definition::CheckDefinition;
+use crate::http::audit::Report;
 use crate::http::json::catalog::CheckJson;
 use crate::http::json::services::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
 use crate::http::listing;
@@ -36,7 +37,9 @@ pub(in crate::http) async fn checks(context: Context, request: ApiRequest) -> Ha
 
 /// Registers the check in the body.
 pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
+    let report = request.report.clone();
     let check = CheckDefinition::read(request.into_object().await?)?;
+    report.set_object(&check.id);
     let services = context.services()?;
     let service = services.service(&check.service_id);
     if service.is_some() || check.service_id.is_empty() {
@@ -89,27 +92,42 @@ pub(in crate::http) async fn fail(context: Context, request: ApiRequest) -> Hand
 
 async fn note(context: Context, request: ApiRequest, status: Health) -> HandlerResult {
     let note = request.params.value("note").unwrap_or_default();
-    update_ttl(&context, &request.rest, status, note).await
+    update_ttl(&context, &request.report, &request.rest, status, note).await
 }
 
 /// Sets a check to the health state given in the request body. The URL path names the check.
 pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
     let id = request.rest.clone();
+    let report = request.report.clone();
     let mut body = request.into_object().await?;
     let status = body.text("Status")?;
     let status = status
         .parse()
         .map_err(|_other| Refusal::bad(format!("Invalid check status: '{status}'")))?;
     let output = body.text("Output")?;
-    update_ttl(&context, &id, status, &output).await
+    update_ttl(&context, &report, &id, status, &output).await
 }
 
 /// Sets the status of a TTL check. Some updates, such as a change of status, must reach the
 /// cluster's catalog immediately. For those, the reply waits for the catalog write.
-async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
+async fn update_ttl(
+    context: &Context,
+    report: &Report,
+    id: &str,
+    status: Health,
+    text: &str,
+) -> HandlerResult {
     let services = context.services()?;
     require_write(context, id).await?;
-    if services.update_ttl(id, status, text).await? {
+    let before = services.check(id).map(|entry| entry.check.status);
+    let needs_sync = services.update_ttl(id, status, text).await?;
+    if before == Some(status) {
+        // Heartbeats must not reach the servers.
+        report.discard();
+    } else {
+        report.add_detail(format!("status={status}"));
+    }
+    if needs_sync {
         return Ok(reply_after_sync(&services).await);
     }
     Ok(Reply::empty())

@@ -200,6 +200,7 @@ fn read_caller(document: &Document, claims: &mut Claims) -> Option<String> {
     };
     let id = one("UserId")?.split(':').next();
     claims.set("entity_id", id.filter(|id| !id.is_empty())?);
+    one("Arn")?.clone_into(&mut claims.subject);
     claims.set("entity_name", name);
     claims.set("partition", arn.partition);
     claims.set("account_id", arn.account);

@@ -102,6 +102,9 @@ impl Jwt {
         let validation = self.validation(header.alg, &keys, challenge);
         let payload = decode(token, &keys, header.kid.as_deref(), &validation)?;
         self.check_times(&payload)?;
+        if let Some(subject) = payload.get("sub").and_then(Value::as_str) {
+            subject.clone_into(&mut claims.subject);
+        }
         self.map(&payload, claims)
     }
 

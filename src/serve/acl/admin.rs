@@ -17,6 +17,7 @@ use crate::config::AclRules;
 use crate::protocol::{Response, upgrade};
 use crate::raft::{Freshness, Raft};
 use crate::rpc::Pool;
+use crate::serve::audit::Entry;
 use crate::serve::limits::Sender;
 use crate::serve::reads::{Rejection, barrier, failed};
 use crate::serve::writes::Writes;
@@ -58,13 +59,14 @@ impl AclAdmin {
         caller: &ApiCaller,
         sender: Sender<'_>,
         edit: Edit,
+        entry: Option<&mut Entry<'_>>,
     ) -> Result<Option<Object>, Rejection> {
         let may_revoke = match &edit {
             Edit::Put { is_new, .. } => !is_new,
             Edit::Delete(..) | Edit::Logout => true,
             Edit::Clone { .. } | Edit::Bootstrap(_) | Edit::Login { .. } => false,
         };
-        let object = self.perform(caller, sender, edit).await?;
+        let object = self.perform(caller, sender, edit, entry).await?;
         if may_revoke {
             self.writes.reach_live_servers().await.map_err(failed)?;
         }
@@ -76,6 +78,7 @@ impl AclAdmin {
         caller: &ApiCaller,
         sender: Sender<'_>,
         edit: Edit,
+        entry: Option<&mut Entry<'_>>,
     ) -> Result<Option<Object>, Rejection> {
         if !self.guard.config.enabled {
             return Err(failed(self.guard.disabled()));
@@ -120,16 +123,25 @@ impl AclAdmin {
                 meta,
             } => {
                 let datacenter = self.guard.datacenter.as_str();
-                let token = self
+                let login = self
                     .logins
                     .log_in(acls, &method, &bearer, &meta, datacenter, now)
                     .await;
-                let mut object = token.map_err(failed)?;
-                if let Body::Token(token) = &mut object.body {
+                let mut login = login.map_err(failed)?;
+                if let Body::Token(token) = &mut login.token.body {
                     // Logins must work without the primary.
                     token.is_local |= is_secondary;
                 }
-                Ok(Change::Create(object))
+                if let Some(entry) = entry {
+                    entry.set_identity(&login.identity);
+                }
+                // A login has no token yet. Its identity tells it from the others on its machine.
+                let method = login.token.auth_method().unwrap_or_default();
+                let name = format!("login:{method}/{}", login.identity);
+                let sender = Sender::new(&name, sender.node);
+                return self
+                    .write_for(Some(sender), Change::Create(login.token))
+                    .await;
             }
         };
         self.write_for(Some(sender), change.map_err(invalid)?).await

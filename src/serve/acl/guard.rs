@@ -409,6 +409,7 @@ impl Guard {
         let stored = state.acls().by_secret(caller.secret());
         let with_token = |token| ApiCaller {
             origin: caller.origin.clone(),
+            initiator: caller.initiator,
             ..ApiCaller::with_token(token)
         };
         let Some(local) = stored.filter(|token| !token.is_global()) else {
@@ -554,6 +555,7 @@ impl Guard {
             | Request::BackupView
             | Request::OwnAddresses(_)
             | Request::Stopping(_)
+            | Request::Audit(_)
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

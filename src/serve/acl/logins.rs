@@ -22,6 +22,9 @@ const PENDING_MAX: usize = 256;
 /// Maximum size of a login's `Meta`, which is stored in the token's description.
 const META_BYTES_MAX: usize = 4_096;
 
+/// A longer identity is cut, because the leader keeps it in its table of callers.
+const IDENTITY_CHARS_MAX: usize = 200;
+
 /// The verifier of each auth method, by the method's name. A verifier caches the issuer's keys.
 type Verifiers = HashMap<String, Cached>;
 
@@ -29,6 +32,13 @@ type Verifiers = HashMap<String, Cached>;
 struct Cached {
     modify_index: u64,
     verifier: Arc<Verifier>,
+}
+
+/// A login whose proof is valid.
+pub(super) struct Login {
+    pub(super) token: Object,
+    /// See [`Claims::subject`].
+    pub(super) identity: String,
 }
 
 /// The logins at the leader.
@@ -57,7 +67,7 @@ impl Logins {
         meta: &BTreeMap<String, String>,
         datacenter: &str,
         now: u64,
-    ) -> Result<Object, NodeError> {
+    ) -> Result<Login, NodeError> {
         let (object, method) = method_of(acls, name).ok_or_else(|| {
             NodeError::Failed(format!("{NOT_FOUND}: auth method {name:?} not found"))
         })?;
@@ -98,7 +108,10 @@ impl Logins {
             created: now,
             expires: (ttl > 0).then(|| now.saturating_add(ttl)),
         };
-        Ok(Object::new(&uuid(), &description, Body::Token(token)))
+        Ok(Login {
+            token: Object::new(&uuid(), &description, Body::Token(token)),
+            identity: claims.subject.chars().take(IDENTITY_CHARS_MAX).collect(),
+        })
     }
 
     fn verifier(

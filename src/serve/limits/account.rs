@@ -10,7 +10,7 @@ use crate::limits::{
     BYTES_PER_ROW_WRITTEN, CallerId, Class, LOCAL_WRITE_WAIT_MAX, Rule, WAIT_MAX, WRITES_CAPACITY,
 };
 use crate::protocol::{Payload, Request, Response};
-use crate::serve::audit::{Entry, Outcome};
+use crate::serve::audit::Outcome;
 use crate::serve::local::Local;
 use crate::serve::reads::{Rejection, failed};
 use crate::state::Command;
@@ -85,18 +85,6 @@ impl Local {
         self.limiter.admit(sender, request, &state).map_err(failed)
     }
 
-    /// Begins the audit log's line for a request, if there is such a log.
-    pub(crate) fn audit(&self, sender: Sender<'_>, request: &Request) -> Option<Box<Entry<'_>>> {
-        let log = self.audit_log.as_deref()?;
-        Some(Box::new(Entry::new(
-            log,
-            self.guard().now_ms(),
-            sender,
-            request,
-            &self.state(),
-        )))
-    }
-
     /// Counts and audits a request that was not run.
     pub(crate) fn note_refusal(&self, caller: &ApiCaller, request: &Request, response: &Response) {
         let outcome = match (response, Outcome::of(response)) {
@@ -108,7 +96,7 @@ impl Local {
         let rights = self.guard().stored_rights(caller).ok();
         let sender = self.sender(caller, rights.as_deref());
         self.count(sender, request, response, outcome);
-        if let Some(mut entry) = self.audit(sender, request) {
+        if let Some(mut entry) = self.audit(sender, caller.initiator, request) {
             entry.finish(response, Some(outcome));
         }
     }

@@ -1,6 +1,7 @@
 //! ACLs with real agents. `src/serve/acl/tests.rs` tries every route with every kind of token.
 
 mod agents;
+mod audit;
 pub(super) mod commands;
 mod datacenters;
 mod elections;

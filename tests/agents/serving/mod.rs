@@ -6,3 +6,4 @@ pub(super) mod dns;
 mod hostile;
 mod reads;
 mod services;
+mod small_clients;
