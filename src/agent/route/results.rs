@@ -59,7 +59,10 @@ impl Router {
         let workers = self.workers.for_caller(caller);
         let mut is_reachable = true;
         let memory = workers.memory();
-        let room = check_result_size(len, memory).and_then(|()| workers.reserve(len));
+        let room = match check_result_size(len, memory) {
+            Ok(()) => workers.wait_for_memory(len).await,
+            Err(error) => Err(error),
+        };
         let (_held, mut bytes) = match room.and_then(|held| Ok((held, allocate(len)?))) {
             Ok(room) => room,
             Err(error) => {
