@@ -99,6 +99,7 @@ impl Restore {
             world.out.line(line);
         }
         world.out.line("Restored snapshot");
+        crate::cli::operator::warn_if_full(&client, &self.server.params(), world).await;
         Ok(())
     }
 }
