@@ -8,12 +8,12 @@ use std::num::NonZeroU32;
 
 use serde::Serialize;
 
-use super::limits::Sender;
 use super::local::Local;
 use crate::acl::{ANONYMOUS_ID, ApiCaller, Body, Initiator, Object};
 use crate::api::audit::{AgentChange, AgentOutcome};
 use crate::api::enrolment::Operation;
 use crate::api::{Edit, ErrorKind};
+use crate::limits::Caller;
 use crate::protocol::{Request, Response};
 use crate::state::{
     Applied, ChecksOf, Command, PreparedWrite, Query, Registration, RestoreStep, TxnOp, limits,
@@ -55,7 +55,7 @@ impl Local {
     /// Begins the audit log's line for a request, if there is such a log.
     pub(super) fn audit(
         &self,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         initiator: Initiator,
         request: &Request,
     ) -> Option<Box<Entry<'_>>> {

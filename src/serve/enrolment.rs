@@ -10,7 +10,6 @@ use rand::seq::IteratorRandom as _;
 use serde_json::{Value, json};
 
 use super::audit::Outcome;
-use super::limits::Sender;
 use super::local::Local;
 use super::majority;
 use crate::acl::{ApiCaller, Authorizer, Secret};
@@ -18,6 +17,7 @@ use crate::api::enrolment::Operation;
 use crate::api::{ErrorKind, NodeError};
 use crate::enrol::{Digests, Issuer, Server, Status};
 use crate::gossip::members::other_servers;
+use crate::limits::Caller;
 use crate::protocol::{Request, Response, call, upgrade};
 use crate::rpc::Enrolments;
 use crate::state::{Applied, Command};
@@ -47,7 +47,7 @@ impl Server for Local {
         };
         let entry = node.and_then(|node| {
             self.audit(
-                Sender::new("", node.as_str()),
+                Caller::new("", node.as_str()),
                 crate::acl::Initiator::Unknown,
                 &Request::Write(command.clone()),
             )

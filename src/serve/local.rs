@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
 use super::audit::{Entry, Outcome};
-use super::limits::{Limiter, Links, Sender};
+use super::limits::{Limiter, Links};
 use super::reads::{Admitted, Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -27,6 +27,7 @@ use crate::http::{
     Archive, AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer,
     SavedSnapshot,
 };
+use crate::limits::Caller;
 use crate::protocol::{Payload, Request, Response, call};
 use crate::raft::{Freshness, Raft, ServerState, Status};
 use crate::rpc::Pool;
@@ -253,7 +254,7 @@ impl Local {
     async fn run(
         &self,
         caller: &ApiCaller,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         request: &Request,
         authorizer: Arc<Authorizer>,
         entry: Option<&mut Entry<'_>>,
@@ -411,7 +412,7 @@ impl Local {
     async fn write(
         &self,
         command: &Command,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         authorizer: &Authorizer,
     ) -> Response {
         let restore = match command {
@@ -462,7 +463,7 @@ impl Local {
     async fn write_visible(
         &self,
         command: &Command,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         authorizer: &Authorizer,
     ) -> Response {
         let shortened = match command {

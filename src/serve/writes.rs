@@ -7,10 +7,11 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use super::limits::{Quota, Sender};
+use super::limits::Quota;
 use super::reads::{Rejection, barrier, failed};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::gossip::Gossip;
+use crate::limits::Caller;
 use crate::protocol::cluster_version::{self, cluster_version};
 use crate::protocol::{Response, upgrade};
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
@@ -54,7 +55,7 @@ impl Writes {
 
     /// Writes a command if the quota has room for it, and responds when it is applied.
     /// Without a sender, the write is this server's own.
-    pub(super) async fn write(&self, command: &Command, sender: Option<Sender<'_>>) -> Response {
+    pub(super) async fn write(&self, command: &Command, sender: Option<Caller<'_>>) -> Response {
         // A follower's state may be out of date.
         if self.raft.role() == ServerState::Follower {
             return Response::NotLeader;

@@ -14,11 +14,11 @@ use super::replica::Replica;
 use crate::acl::{ApiCaller, Body, DENIED, Kind, NOT_FOUND, Object, Secret};
 use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::AclRules;
+use crate::limits::Caller;
 use crate::protocol::{Response, upgrade};
 use crate::raft::{Freshness, Raft};
 use crate::rpc::Pool;
 use crate::serve::audit::Entry;
-use crate::serve::limits::Sender;
 use crate::serve::reads::{Rejection, barrier, failed};
 use crate::serve::writes::Writes;
 use crate::state::Applied;
@@ -57,7 +57,7 @@ impl AclAdmin {
     pub(crate) async fn edit(
         &self,
         caller: &ApiCaller,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         edit: Edit,
         entry: Option<&mut Entry<'_>>,
     ) -> Result<Option<Object>, Rejection> {
@@ -76,7 +76,7 @@ impl AclAdmin {
     async fn perform(
         &self,
         caller: &ApiCaller,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         edit: Edit,
         entry: Option<&mut Entry<'_>>,
     ) -> Result<Option<Object>, Rejection> {
@@ -138,7 +138,7 @@ impl AclAdmin {
                 // A login has no token yet. Its identity tells it from the others on its machine.
                 let method = login.token.auth_method().unwrap_or_default();
                 let name = format!("login:{method}/{}", login.identity);
-                let sender = Sender::new(&name, sender.node);
+                let sender = Caller::new(&name, sender.node);
                 return self
                     .write_for(Some(sender), Change::Create(login.token))
                     .await;
@@ -154,7 +154,7 @@ impl AclAdmin {
 
     async fn write_for(
         &self,
-        sender: Option<Sender<'_>>,
+        sender: Option<Caller<'_>>,
         change: Change,
     ) -> Result<Option<Object>, Rejection> {
         let written = match &change {

@@ -1,13 +1,14 @@
 //! Applies the steps that depend on a request's sender: rate limits, fair queueing, counting and
 //! auditing.
 
-use super::{ENROLLED_ELSEWHERE, Sender};
+use super::ENROLLED_ELSEWHERE;
 use crate::acl::{ApiCaller, Authorizer, Pass};
 use crate::api::{NodeError, Turn, Workers};
 use crate::host::lock;
 use crate::limits::callers::Activity;
 use crate::limits::{
-    BYTES_PER_ROW_WRITTEN, CallerId, Class, LOCAL_WRITE_WAIT_MAX, Rule, WAIT_MAX, WRITES_CAPACITY,
+    BYTES_PER_ROW_WRITTEN, Caller, CallerId, Class, LOCAL_WRITE_WAIT_MAX, Rule, WAIT_MAX,
+    WRITES_CAPACITY,
 };
 use crate::protocol::{Payload, Request, Response};
 use crate::serve::audit::Outcome;
@@ -59,13 +60,13 @@ impl Local {
         &'a self,
         caller: &'a ApiCaller,
         rights: Option<&'a Authorizer>,
-    ) -> Sender<'a> {
+    ) -> Caller<'a> {
         let accessor = match rights.and_then(Authorizer::accessor) {
             Some(_anonymous) if Pass::is_shown_by(caller) => ENROLLED_ELSEWHERE,
             accessor => accessor.unwrap_or_default(),
         };
         let node = caller.origin.as_deref().unwrap_or(&self.guard().node);
-        Sender::new(accessor, node)
+        Caller::new(accessor, node)
     }
 
     /// A request counts at the server that answers it, not at one that passes it on.
@@ -75,7 +76,7 @@ impl Local {
 
     pub(crate) fn check_rates(
         &self,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         request: &Request,
     ) -> Result<(), Rejection> {
         let state = self.state();
@@ -103,7 +104,7 @@ impl Local {
 
     pub(crate) fn count(
         &self,
-        sender: Sender<'_>,
+        sender: Caller<'_>,
         request: &Request,
         response: &Response,
         outcome: Outcome,

@@ -14,8 +14,6 @@ pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
 pub(crate) use watch::{warn_of_refusals, watch};
 
-pub(crate) use crate::limits::Caller as Sender;
-
 use crate::api::Edit;
 use crate::limits::Class;
 use crate::protocol::Request;
