@@ -236,7 +236,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
         (backup.url, backup.restores) = (None, false);
     }
     let lacks_key = backup.key.is_none() && !has_secret;
-    let add_key = "set backup.key to the output of `quorate keygen`, and keep a copy elsewhere";
+    let add_key = "set secure_join.secret_file or secret_command if the cluster has a secret file; \
+                   otherwise set backup.key to the output of `quorate keygen`, and keep a copy elsewhere";
     if lacks_key && !std::mem::take(&mut backup.of_consul.0).is_empty() {
         ignore(
             it,

@@ -257,7 +257,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
         (
             admits && !(is_server && tls.verify_incoming),
             "secure_join.rules and secure_join.allow_tokens need a server that verifies clients",
-            "set server, and verify_incoming in tls.defaults or tls.internal_rpc",
+            "set server, and secure_join.secret_file or secret_command; with certificates of your \
+             own, set verify_incoming in tls.defaults or tls.internal_rpc",
         ),
     ];
     for (_, text, hint) in conflicts.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
