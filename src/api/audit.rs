@@ -21,4 +21,5 @@ pub(crate) enum AgentOutcome {
     Ok,
     Denied,
     Failed,
+    OverQuota,
 }

@@ -23,7 +23,7 @@ pub(crate) fn check_result_size(bytes: usize, memory: usize) -> Result<(), NodeE
     }
     Err(NodeError::Invalid(format!(
         "the result would take more than a third of this agent's memory of {}; read less at once, \
-         or ask the leader",
+         or ask the leader (rule: memory)",
         format(memory)
     )))
 }

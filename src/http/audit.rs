@@ -11,7 +11,7 @@ use tracing::info;
 
 use crate::acl::TokenSetting;
 use crate::api::audit::{AgentChange, AgentOutcome};
-use crate::api::{Reader, overloaded};
+use crate::api::{ErrorKind, Reader, overloaded};
 use crate::host::{Refused, lock};
 use crate::http::server::endpoints::Endpoint;
 use crate::http::server::permission::Permission;
@@ -104,6 +104,7 @@ impl Report {
             change.outcome = match result {
                 Ok(_) => AgentOutcome::Ok,
                 Err(refusal) if refusal.kind.is_refusal() => AgentOutcome::Denied,
+                Err(refusal) if refusal.kind == ErrorKind::QuotaExceeded => AgentOutcome::OverQuota,
                 Err(_) => AgentOutcome::Failed,
             };
         });

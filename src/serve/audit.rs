@@ -107,6 +107,7 @@ impl Local {
                 AgentOutcome::Ok => Outcome::Ok,
                 AgentOutcome::Denied => Outcome::Denied,
                 AgentOutcome::Failed => Outcome::Failed,
+                AgentOutcome::OverQuota => Outcome::OverQuota,
             };
         }
         Response::Changed

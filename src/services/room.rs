@@ -69,7 +69,7 @@ impl Table {
         let [max, share] = [max, share].map(format);
         Err(ErrorKind::QuotaExceeded.message(&format!(
             ": this agent's services and checks may take {max}, a sixteenth of its memory, and those \
-             of one token {share}. Deregister some, or give the agent more memory"
+             of one token {share}. Deregister some, or give the agent more memory (rule: memory)"
         )))
     }
 

@@ -111,7 +111,8 @@ impl Style {
         match written {
             Ok(()) => Ok(body.bytes),
             Err(error) if error.is_io() => Err(NodeError::Invalid(format!(
-                "a response of more than {} is too large for this agent's memory; read less at once",
+                "a response of more than {} is too large for this agent's memory; read less at once \
+                 (rule: memory)",
                 format(body.bytes.len())
             ))),
             Err(error) => Err(NodeError::Failed(format!(

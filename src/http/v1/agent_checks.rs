@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 
-use super::agent_services::{reply_after_sync, require};
+use super::agent_services::{refuse_registration, reply_after_sync, require};
 use crate::acl::{Authorizer, Level, Resource};
 use crate::api::filter::fields;
 use crate::definition::CheckDefinition;
@@ -52,7 +52,8 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
         services.permit_check_id(&check.id, &check.service_id, authorizer)
     };
     context.enforce(permit).await?;
-    services.register_check(check).await?;
+    let registered = services.register_check(check).await;
+    registered.map_err(|error| refuse_registration(&context, error))?;
     Ok(reply_after_sync(&services).await)
 }
 

@@ -15,9 +15,10 @@ use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, Params};
-use crate::services::Services;
+use crate::limits::Rule;
+use crate::services::{Services, ServicesError};
 use crate::state::ServiceEntry;
-use crate::types::{Datacenter, Service};
+use crate::types::{Datacenter, ErrorKind, Service};
 
 /// All services by id.
 pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
@@ -111,8 +112,18 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
         checks.try_for_each(|check| services.permit_check_id(&check.id, id, authorizer))
     };
     context.enforce(permit).await?;
-    services.register(definition, replaces).await?;
+    let registered = services.register(definition, replaces).await;
+    registered.map_err(|error| refuse_registration(&context, error))?;
     Ok(reply_after_sync(&services).await)
+}
+
+/// Converts the error of a registration, and counts it for the operator if the agent has no room.
+pub(super) fn refuse_registration(context: &Context, error: ServicesError) -> Refusal {
+    let refusal = Refusal::from(error);
+    if refusal.kind == ErrorKind::QuotaExceeded {
+        context.reader.workers().refusals().note(Rule::Memory);
+    }
+    refusal
 }
 
 /// Removes the service in the path.

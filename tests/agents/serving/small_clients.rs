@@ -61,7 +61,7 @@ async fn service_with_ten_megabytes_of_outputs_stays_in_dns_and_can_be_listed() 
 }
 
 #[tokio::test]
-async fn one_program_registers_nine_megabytes_of_services() {
+async fn one_program_registers_nine_megabytes_of_services_and_a_leak_is_counted() {
     let world = World::new();
     let (_server, client) = start(&world).await;
     // These count as much as 2,500 services with six tags and two checks, but are written sooner.
@@ -70,6 +70,37 @@ async fn one_program_registers_nine_megabytes_of_services() {
         put(&client, "/v1/agent/service/register", service)
     };
     join_all((0..30).map(register)).await;
+
+    let leak = async |number| {
+        let service = json!({"Name": format!("leak{number}"), "Tags": ["x".repeat(500_000)]});
+        let request = client.http().put(client.url("/v1/agent/service/register"));
+        request
+            .body(service.to_string())
+            .send()
+            .await
+            .unwrap()
+            .status()
+            .as_u16()
+    };
+    let mut number = 0;
+    while leak(number).await != 507 {
+        number += 1;
+        assert!(number < 10);
+    }
+    eventually("the client warns", || async {
+        let why = client
+            .http()
+            .get(client.url("/v1/agent/why"))
+            .send()
+            .await
+            .ok()?;
+        why.text()
+            .await
+            .ok()?
+            .contains("requests-refused")
+            .then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
