@@ -243,6 +243,9 @@ fn grants_of(object: &Object) -> Vec<String> {
 fn details_of(request: &Request) -> Vec<String> {
     match request {
         Request::Audit(change) => change.details.clone(),
+        Request::Write(Command::KvLock { session, .. }) => {
+            vec![format!("session={}", short(session))]
+        }
         Request::Write(Command::Register(registrations)) => registrations
             .iter()
             .flat_map(|registration| &registration.checks)
