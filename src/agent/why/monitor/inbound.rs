@@ -29,7 +29,7 @@ pub(super) async fn run(gossip: &Gossip, warnings: &Warnings) {
     loop {
         tick.tick().await;
         let (now, own) = (gossip.counters(), gossip.own());
-        deaf = count(deaf, received_nothing(&before, &now));
+        deaf = count(deaf, is_udp_blocked(&before, &now));
         // Once a call is due it stays due, because the others may declare this agent failed.
         let is_due = uncalled > 0 || expects_call(gossip, &own);
         uncalled = count(uncalled, is_due && !gossip.was_called());
@@ -105,7 +105,7 @@ fn unreachable(own: &Announcement, is_deaf: bool) -> Warning {
 fn udp_blocked(own: &Announcement) -> Warning {
     let (name, addr) = (&own.name, own.gossip_addr);
     Warning::new(
-        format!("no UDP packets received from other members at {addr}"),
+        format!("no UDP packets received from other members at {addr}, or none can be sent"),
         format!(
             "Allow UDP to and from port {} of {name} in every firewall on the way, or correct its \
              `advertise_addr`.",
@@ -114,13 +114,15 @@ fn udp_blocked(own: &Announcement) -> Warning {
     )
 }
 
-/// Whether this agent sent datagrams to live members and received none.
-fn received_nothing(before: &Counters, now: &Counters) -> bool {
+/// Whether this agent sent datagrams to live members and received none, or could send none, as when
+/// its own firewall drops them.
+fn is_udp_blocked(before: &Counters, now: &Counters) -> bool {
     let gone = now.failed.saturating_add(now.left);
     let has_peers = now.members.saturating_sub(gone) > 1;
-    has_peers
-        && now.datagrams_sent > before.datagrams_sent
-        && now.datagrams_received == before.datagrams_received
+    if now.datagrams_sent == before.datagrams_sent {
+        return has_peers && now.datagrams_unsent > before.datagrams_unsent;
+    }
+    has_peers && now.datagrams_received == before.datagrams_received
 }
 
 #[cfg(test)]
@@ -142,15 +144,17 @@ mod tests {
             failed,
             ..before
         };
-        assert!(received_nothing(&before, &now(20, 5, 1)));
-        assert!(!received_nothing(&before, &now(20, 6, 1)));
+        assert!(is_udp_blocked(&before, &now(20, 5, 1)));
+        let dropped = Counters {
+            datagrams_unsent: 4,
+            ..now(10, 6, 1)
+        };
+        assert!(is_udp_blocked(&before, &dropped));
+        assert!(!is_udp_blocked(&before, &now(20, 6, 1)));
         assert!(
-            !received_nothing(&before, &now(10, 5, 1)),
+            !is_udp_blocked(&before, &now(10, 5, 1)),
             "it said nothing itself"
         );
-        assert!(
-            !received_nothing(&before, &now(20, 5, 2)),
-            "nobody is there"
-        );
+        assert!(!is_udp_blocked(&before, &now(20, 5, 2)), "nobody is there");
     }
 }
