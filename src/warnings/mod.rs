@@ -2,7 +2,7 @@
 
 mod readiness;
 
-pub(crate) use readiness::log_readiness;
+pub(crate) use readiness::{is_settling, log_readiness};
 
 use std::collections::BTreeMap;
 

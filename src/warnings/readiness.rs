@@ -1,12 +1,26 @@
 //! Writes the findings of the readiness checks to the log.
 
+use std::time::Duration;
+
 use tracing::{info, warn};
 
 use crate::types::{Reason, Stage};
 use crate::why::{Finding, Problem, Said};
 
+/// Longer than a join or an election takes when nothing is wrong.
+const SETTLING_TIME: Duration = Duration::from_secs(5);
+
+/// Whether a correct agent also passes through this state, and it has not lasted long yet.
+pub(crate) fn is_settling(reason: Reason, held: Duration) -> bool {
+    held < SETTLING_TIME
+        && matches!(
+            reason,
+            Reason::WaitingForServers | Reason::WaitingUnknownPeers | Reason::NoLeader
+        )
+}
+
 /// Logs the reason with its advice, and the other findings in the field `also`.
-pub(crate) fn log_readiness(said: &Said, findings: &[Finding]) {
+pub(crate) fn log_readiness(said: &Said, findings: &[Finding], is_settling: bool) {
     let reason = said.reason;
     let detail = &said.line;
     if reason == Reason::Ready {
@@ -14,8 +28,10 @@ pub(crate) fn log_readiness(said: &Said, findings: &[Finding]) {
     }
     let mut problems = findings.iter().map(|finding| &finding.problem);
     let first = problems.next();
-    if reason.stage() == Stage::Well {
-        let advice = first.and_then(|problem| problem.remedy.as_deref());
+    if is_settling || reason.stage() == Stage::Well {
+        let advice = first
+            .filter(|_| !is_settling)
+            .and_then(|problem| problem.remedy.as_deref());
         return info!(target: "agent", %reason, detail, advice, "agent is not ready");
     }
     let advice = first.map(Problem::advice);

@@ -14,6 +14,7 @@ mod signs;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
 use crate::types::Reason;
-use crate::warnings::{Warnings, log_readiness};
+use crate::warnings::{Warnings, is_settling, log_readiness};
 use crate::why::{Finding, Listing, Report, Said, Source, WarningCode, diagnose};
 use facts::Gatherer;
 
@@ -84,6 +85,8 @@ pub(crate) struct Publisher {
     findings: watch::Receiver<Vec<Finding>>,
     /// The last readiness status that was logged, and when; `None` if none has been logged yet.
     logged: Mutex<Option<(Said, Instant)>>,
+    /// Whether the current reason has yet to be logged as a warning, with its advice.
+    was_settling: AtomicBool,
 }
 
 impl Why {
@@ -115,6 +118,7 @@ impl Why {
             heartbeat,
             findings: why.findings.subscribe(),
             logged,
+            was_settling: AtomicBool::new(false),
         };
         (why, publisher)
     }
@@ -257,8 +261,14 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
 impl Publisher {
     pub(crate) fn publish(&self, said: Said, is_formed: bool, now_ms: u64) {
         self.heartbeat.send_replace(Instant::now());
-        if self.should_log(&said) {
-            log_readiness(&said, &self.findings.borrow());
+        let held = match &*self.shown.borrow() {
+            shown if shown.said.reason == said.reason => shown.since.elapsed(),
+            _ => Duration::ZERO,
+        };
+        let is_settling = is_settling(said.reason, held);
+        let was_settling = self.was_settling.swap(is_settling, Ordering::Relaxed);
+        if self.should_log(&said) || (was_settling && !is_settling) {
+            log_readiness(&said, &self.findings.borrow(), is_settling);
         }
         self.shown.send_if_modified(|shown| {
             if shown.said == said && shown.is_formed == is_formed {
