@@ -46,7 +46,10 @@ pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
 pub(super) fn headline(why: &WhyJson) -> String {
     // The agent sends no line to a caller that lacks the permission.
     let line = match why.line.as_str() {
-        "" => "for details, use a token with agent:read, such as the file agent-recovery-token",
+        "" => {
+            "no details, because the token is missing, lacks agent:read, or could not be checked in \
+             time; the file agent-recovery-token always works"
+        }
         line => line,
     };
     format!("{}: {line}", why.code)

@@ -199,10 +199,11 @@ reasons! {
         "a bootstrap is stuck, because servers do not answer or cannot write, or a backup cannot \
          be restored",
         "Bring the servers back or repair their disks; only if they are lost for good, run \
-         `quorate operator bootstrap abandon`. A restore has its own advice.";
+         `quorate operator bootstrap abandon`. For a restore, `quorate status` names the obstacle.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
-        "Restore the complete directory; or, if other servers have the data, move it aside.";
+        "If the other servers have a leader, move this server's data directory aside and \
+         restart the server. Otherwise put back a complete copy of that directory.";
     QuorumLost, Serving, "quorum-lost",
         "too many voters are missing to elect a leader",
         "Start the servers whose data is intact, and check whether running servers hang or have \

@@ -13,8 +13,8 @@ settings! {
     "acl.default_policy" => acl.default = |it| it.parse(default_policy), default("allow"),
         was(&["acl_default_policy"]), never_empty;
 
-    /// What a client does with a token while no server answers: extend-cache, async-cache, deny or
-    /// allow. With deny, the servers of a secondary datacenter refuse global tokens while the primary
+    /// What a client does with a token while no server answers: use its cached rights
+    /// (extend-cache; async-cache also never waits for a refresh), deny or allow. With deny, the servers of a secondary datacenter refuse global tokens while the primary
     /// does not answer.
     "acl.down_policy" => acl.down_policy = |it| it.parse(down_policy), default("extend-cache"),
         was(&["acl_down_policy"]), never_empty, needs(&[ACLS]);
