@@ -82,6 +82,9 @@ locals {
   HCL
 
   client_settings = <<-HCL
+    # After a restart, also try the known members, in case the EC2 API is down.
+    rejoin_after_leave = true
+
     secure_join {
       ca_digest = "${var.ca_digest}"
       platform  = "aws"
