@@ -27,8 +27,8 @@ datacenter = "dc1"
 # File that the process id is written to. Flag: -pid-file.
 #pid_file = "/run/quorate.pid"
 
-# Create a random node id. If false, it is derived from the machine's id, which cloned machines
-# and containers may share. Flag: -disable-host-node-id.
+# If true, a new node gets a random id. If false, the node id is derived from the machine's id,
+# which cloned machines and containers may share. Flag: -disable-host-node-id.
 disable_host_node_id = true
 
 # Reload within seconds after a configuration file or a certificate has changed. Flag:
@@ -51,9 +51,10 @@ bootstrap_expect = 0
 # -bootstrap.
 bootstrap = false
 
-# Condition for bootstrapping a cluster: majority (more than half of all possible servers
-# agree), strict (in addition every listed address answers and no member is down), or open (as
-# in Consul: servers that don't answer are ignored). Flag: -bootstrap-safety.
+# Guards against creating a second cluster while some servers cannot be reached. With majority,
+# new servers bootstrap only if they are more than half of all known or listed servers. With
+# strict, every listed address must also answer, and no member may be down. With open, servers
+# that don't answer are ignored, as in Consul. Flag: -bootstrap-safety.
 bootstrap_safety = "majority"
 
 
@@ -67,8 +68,9 @@ cloud {
   # The cloud of this machine: aws, azure, gce or k8s. By default it is detected.
   #provider = "aws"
 
-  # In Azure, also poll the scheduled events. That switches them on for the whole scale set, and
-  # a restart by a user then waits for up to 15 minutes.
+  # In Azure, read termination notices from the Scheduled Events service. Reading them turns
+  # that service on for the whole scale set, and Azure then delays the VM restarts that you
+  # request by up to 15 minutes.
   azure_scheduled_events = false
 }
 
@@ -119,8 +121,9 @@ reconnect_timeout = "72h"
 # Reloadable. Flag: -encrypt.
 #encrypt = "..."
 
-# Up to 8 additional keys, used only to decrypt. To rotate keys, add the new key here on all
-# members, then swap it with the old key in encrypt. Reloadable.
+# Up to 8 additional gossip keys, used only to decrypt. To rotate keys, first add the new key
+# here on all members. Then, on each member, put the new key in encrypt and the old key here.
+# Reloadable.
 #encrypt_accept = ["..."]
 
 # If a gossip key is set, refuse unencrypted gossip. Set to false while encryption is turned on
@@ -166,8 +169,9 @@ gossip_lan {
 ### Other datacenters
 
 ports {
-  # Consul's port for WAN gossip. Nothing listens there: a WAN address with this port, or with
-  # none, means ports.server. -1 closes this server to other datacenters. Flag: -serf-wan-port.
+  # Quorate does not listen on this port, which Consul uses for WAN gossip. If a WAN join
+  # address has this port or no port, Quorate connects to ports.server instead. Set -1 to close
+  # this server to other datacenters. Flag: -serf-wan-port.
   serf_wan = 8302
 }
 
@@ -285,9 +289,12 @@ acl {
   # What a token may do where it has no rule: allow or deny.
   default_policy = "allow"
 
-  # What a client does with a token while no server answers: extend-cache, async-cache, deny or
-  # allow. With deny, the servers of a secondary datacenter refuse global tokens while the
-  # primary does not answer.
+  # How a client treats a token that it cannot check because no server answers. With
+  # extend-cache, it keeps using the token's cached rights after they expire. With async-cache,
+  # it does the same, and also refreshes expired rights in the background so that requests need
+  # not wait. With deny it refuses the request, and with allow it permits the request. On the
+  # servers of a secondary datacenter, deny refuses global tokens while the primary does not
+  # answer.
   down_policy = "extend-cache"
 
   # How long a client caches a token for its own endpoints.
@@ -299,21 +306,22 @@ acl {
   # How long a client caches a token that has roles.
   role_ttl = "0s"
 
-  # Require the level list on a prefix to list its keys.
+  # Let a token list the keys below a prefix only if it has list access there; read access is
+  # not enough.
   enable_key_list_policy = false
 
-  # Keep tokens that are set through the API in the data directory. They win over these
-  # settings.
+  # Store the agent's tokens in the data directory when they are set through the API, so that
+  # they survive a restart. Stored tokens override those in acl.tokens.
   enable_token_persistence = false
 }
 
-# The datacenter that holds the policies, roles and global tokens of all. By default each
-# datacenter has its own.
+# The datacenter that holds the ACL policies, roles and global tokens for all linked
+# datacenters. By default each datacenter has its own ACLs.
 #primary_datacenter = "dc2"
 
 acl {
-  # In a secondary datacenter, copy all global tokens, not only those that are used there. A
-  # secret file turns it on.
+  # In a secondary datacenter, copy all global tokens from the primary, not only those in use in
+  # the secondary. Setting secure_join.secret_file turns this on.
   enable_token_replication = false
 
   tokens {
@@ -333,8 +341,8 @@ acl {
     # Former name of acl.tokens.agent_recovery. Reloadable.
     #agent_master = "..."
 
-    # A token for this agent's own endpoints that needs no server. Defaults to a random one in
-    # the file agent-recovery-token of the data directory. Reloadable.
+    # A token for this agent's own endpoints that works even when no server answers. Defaults to
+    # a random token, stored in the file agent-recovery-token in the data directory. Reloadable.
     #agent_recovery = "..."
 
     # The token for services and checks in configuration files that have none. Reloadable.
@@ -344,8 +352,8 @@ acl {
     #dns = "..."
 
     # The token with which the servers of a secondary datacenter copy all policies and roles. It
-    # needs acl:write in the primary. Defaults to the management token of a secret file.
-    # Reloadable.
+    # needs acl:write in the primary. Defaults to the management token in
+    # secure_join.secret_file. Reloadable.
     #replication = "..."
   }
 }
@@ -368,16 +376,18 @@ secure_join {
   # keys and an agent token. Needs ca_digest or ca_file. Flag: -secure-join.
   enabled = false
 
-  # On a client: the digest of the servers' CA from `quorate secure-join init`, or several with
-  # commas between them. It is public, and replaces ca_file. Without another method, it implies
-  # secure_join.enabled. Flag: -ca-digest.
+  # On a client: the digest of the servers' CA, as printed by `quorate secure-join init`.
+  # Separate several digests with commas. A digest is not secret, and replaces ca_file. The
+  # client enrols with its cloud identity unless you configure another method, such as a join
+  # token. Flag: -ca-digest.
   #ca_digest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
   # The platform whose identity is used: aws, azure, gce or k8s. By default it is detected.
   #platform = "gce"
 
-  # The audience of the identity token, as in the servers' rule. Azure needs it. In Google Cloud
-  # it defaults to quorate.
+  # The audience for which a client requests its cloud identity token. It must match the
+  # audience in the servers' secure_join.rules. Required in Azure; in Google Cloud it defaults
+  # to quorate.
   #audience = "api://a"
 
   # In Azure: the client id of the managed identity to use, if the VM has several. Defaults to
@@ -392,8 +402,8 @@ secure_join {
   #kubernetes_token_file = "t"
 
   # On a client: join with this token from `quorate secure-join token create`. Needs no ca_file.
-  # Flags are visible in `ps`, so prefer the file if the token has several uses. Flag:
-  # -join-token.
+  # Flags are visible in `ps`, so prefer secure_join.token_file for a token that can be used
+  # more than once. Flag: -join-token.
   #token = "..."
 
   # File with a join token. It is read at each attempt, and may be deleted after the first join.
@@ -404,7 +414,9 @@ secure_join {
   allow_tokens = false
 
   # On servers: the cloud identities that may join, such as { platform = "aws", account =
-  # "123456789012", role = "web" }. A rule may grant services, policies and dns. Reloadable.
+  # "123456789012", role = "web" }. A rule may also list the services that its clients may
+  # register and the ACL policies that they get, and allow their DNS lookups with dns.
+  # Reloadable.
   #rules = [{ platform = "aws" account = 123456789012 role = "a" }]
 
   # On servers: how long the certificates of clients are valid. The default and maximum is 72h.
@@ -446,8 +458,9 @@ auto_config {
   # More IP addresses for the certificate.
   #ip_sans = ["10.0.0.1"]
 
-  # On servers: { enabled = true, static { ... } } admits clients with a JWT. `static` has the
-  # settings of a jwt auth method, claim_assertions and allow_reuse. Reloadable.
+  # On servers: { enabled = true, static { ... } } admits clients with a JWT. The `static` block
+  # takes the settings of a jwt auth method. It also takes claim_assertions (conditions that the
+  # JWT must meet) and allow_reuse (accept a JWT more than once). Reloadable.
   #authorization = { enabled = true static { claim_assertions = ["a"] } }
 }
 
@@ -459,9 +472,9 @@ auto_config {
 # -bind.
 bind_addr = "0.0.0.0"
 
-# IP address at which other agents reach this one. Defaults to bind_addr. If that is 0.0.0.0,
-# the machine's only private IPv4 address is used; if it is ::, its only public IPv6 address.
-# Flag: -advertise.
+# IP address at which other agents reach this one. Defaults to bind_addr. If bind_addr is
+# 0.0.0.0, the default is the machine's only private IPv4 address. If bind_addr is ::, the
+# default is its only public IPv6 address. Flag: -advertise.
 #advertise_addr = "10.0.0.5"
 
 # IPv4 address that the catalog shows as lan_ipv4, if it differs from advertise_addr.
@@ -630,12 +643,12 @@ dns_config {
   # Exclude instances in the warning state as well as critical ones. Reloadable.
   only_passing = false
 
-  # Answer for a service only with its instances in the local zone, if enough are healthy. Needs
-  # cloud.enabled or locality.zone.
+  # Answer a service lookup only with the instances in this agent's zone, if at least
+  # prefer_zone_min nodes there have a passing instance. Needs cloud.enabled or locality.zone.
   prefer_zone = false
 
-  # How many nodes with a passing instance this agent's zone needs. With fewer, all zones are
-  # used.
+  # With prefer_zone: how many nodes in this agent's zone must have a passing instance of the
+  # service. With fewer, the answer has instances from all zones.
   prefer_zone_min = 2
 
   # Maximum number of records in a UDP response to a client without EDNS. Reloadable.
@@ -738,8 +751,8 @@ performance {
 
 autopilot {
   # Remove dead servers from the raft configuration when they are replaced or no longer needed.
-  # The first leader of a cluster stores this and the other autopilot settings; after that,
-  # change them with `quorate operator autopilot set-config`.
+  # The autopilot settings in files apply only when a cluster is created. Change them later with
+  # `quorate operator autopilot set-config`.
   cleanup_dead_servers = true
 
   # A server is unhealthy if it has not answered the leader for longer than this.
@@ -754,9 +767,9 @@ autopilot {
   # How long a new server must be healthy before it becomes a voter.
   server_stabilization_time = "10s"
 
-  # The node_meta entry that holds a server's zone. The voters are spread over the zones, and
-  # further servers are non-voters. With cloud.enabled, use "quorate-zone". By default all
-  # servers vote.
+  # Name of the node_meta entry that holds a server's zone; with cloud.enabled, use
+  # "quorate-zone". If this is set, the leader spreads the voters over the zones and keeps spare
+  # servers as non-voters. By default all servers vote.
   #redundancy_zone_tag = "rack"
 }
 
@@ -775,20 +788,23 @@ backup {
   # How many of its own backups a cluster keeps. 0 keeps all.
   retain = 30
 
-  # Key that encrypts the backups, from `quorate keygen`. With a secret file none is needed.
+  # Key that encrypts the backups, from `quorate keygen`. Not needed if the servers have
+  # secure_join.secret_file.
   #key = "..."
 
   # Former keys, used only to decrypt backups.
   #old_keys = ["..."]
 
-  # New servers restore the newest backup once the old servers are known to be gone. Without
-  # cloud.enabled, an operator has to confirm that. No cluster is created while the store cannot
-  # be read.
+  # After all servers are lost, their replacements restore the newest backup; later writes are
+  # lost. They first wait for confirmation that the old servers are gone: from the cloud with
+  # cloud.enabled, otherwise from an operator. They create no cluster while backup.url cannot be
+  # read.
   restore_at_bootstrap = false
 }
 
-# Consul's settings for its snapshot agent. The leader also stores its backups in these
-# destinations, and takes snapshot.interval and snapshot.retain from here.
+# The configuration block of Consul's snapshot agent. Quorate's leader stores backups in the
+# destinations that this block names, in addition to backup.url, and uses the block's
+# snapshot.interval and snapshot.retain.
 #snapshot_agent = { backup_destinations = { local_storage = [{ path = "/var/backups" }] } }
 
 
@@ -850,9 +866,9 @@ limits {
   rpc_max_burst = 1000
 
   request_limits {
-    # On a server: what happens to requests beyond read_rate and write_rate: disabled ignores
-    # the rates, permissive counts the requests, and enforcing answers them with 429.
-    # Reloadable.
+    # On a server: how to treat requests that exceed read_rate or write_rate. With disabled,
+    # they are served. With permissive, they are served but counted as over the limit. With
+    # enforcing, they are refused with 429. Reloadable.
     mode = "disabled"
 
     # How many reads a second the server answers for all callers together. -1 means no limit.

@@ -91,36 +91,38 @@ reasons! {
         "Wait; a lookup times out after 30 s.";
     WaitingForProposer, Well, "waiting-for-proposer",
         "enough servers are here, and another server is about to start the bootstrap",
-        "Nothing; if it persists, check the status of the named server.";
+        "Wait. If this state persists, run `quorate status` on that other server.";
     FoundingInProgress, Well, "founding-in-progress",
         "servers are bootstrapping a cluster right now",
-        "Nothing; if it persists, check the status of the named server.";
+        "Wait. If this state persists, run `quorate status` on the server that the message names.";
     Joining, Well, "joining",
         "a cluster exists, and this agent is waiting to be added to it",
-        "Nothing while the cluster has a leader; otherwise bring its servers back. If all are \
-         lost with their data, run `quorate operator raft replace-cluster ID` on a new server.";
+        "If the cluster has a leader, just wait. If it has none, bring its servers back. If all \
+         servers are lost with their data, run `quorate operator raft replace-cluster ID` on a new \
+         server, with the lost cluster's id. Only a backup can then bring the data back.";
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and is catching up",
-        "Nothing; it is ready once it has applied what was committed and its node is in the \
+        "Wait. The agent is ready once it has applied the committed writes and its node is in the \
          catalog.";
     Leaving, Well, "leaving",
         "the agent is leaving",
         "Nothing; start it again if that was not intended.";
     NoSources, Finding, "no-sources",
         "no join addresses are configured; waiting for others to join",
-        "Set `retry_join` and restart the agent, or run `quorate join ADDRESS`. If it is set, its \
-         file was not read: the file must be in `-config-dir`, and end in .hcl, .json or .toml.";
+        "Set `retry_join` and restart the agent, or run `quorate join ADDRESS`. If a file already \
+         sets `retry_join`, the agent did not read that file: it must be in `-config-dir`, and end \
+         in .hcl, .json or .toml.";
     DiscoveryEmpty, Finding, "discovery-empty",
         "a retry_join entry lists no address",
-        "Check that the servers run, and have the entry's tag or name in the region that it \
-         searches.";
+        "Check that the servers are running, that they have the tag or name given in the entry, \
+         and that the entry searches their region.";
     DiscoveryGaps, Finding, "discovery-gaps",
         "part of the lookup failed",
         "Try the entry with `quorate discover -explain`, as the agent's user.";
     OnlySelf, Finding, "only-self",
         "only this agent itself was found",
-        "Start the other agents. If they run, give them the tag in `retry_join`, or add their \
-         addresses to it.";
+        "Start the other agents. If they are already running, give their machines the tag that \
+         `retry_join` searches for, or add their addresses to `retry_join`.";
     Misconfigured, Finding, "source-misconfigured",
         "a retry_join entry is invalid",
         "Correct the named `retry_join` entry and restart the agent.";
@@ -130,85 +132,92 @@ reasons! {
          permissions. Check the clock too.";
     Throttled, Finding, "throttled",
         "the cloud's API is rate limiting lookups",
-        "Nothing: the next attempt waits as long as the API asks.";
+        "No action is needed: the agent retries after the delay that the API asks for.";
     DiscoveryTimeout, Finding, "discovery-timeout",
         "the lookup of a retry_join entry timed out",
         "Check that this machine reaches the cloud's API or its name servers: routes, proxy, \
          firewall.";
     DiscoveryFailed, Finding, "discovery-failed",
         "the lookup of a retry_join entry failed",
-        "For a DNS name, check its spelling and its record. Try a provider with `quorate discover \
-         -explain`, as the agent's user.";
+        "If the entry is a DNS name, check its spelling and its record. If it names a provider, \
+         run `quorate discover -explain 'ENTRY'` as the agent's user.";
     PeersUnreachable, Finding, "peers-unreachable",
         "no agent answered at any of the addresses",
-        "Check that agents run there and port 8301 is open over TCP and UDP. That is the port to \
-         join at, not 8300 or 8500.";
+        "Check that agents run at those addresses, and that port 8301 is open over TCP and UDP. A \
+         join address must use this gossip port, not 8300 or 8500.";
     KeyMismatch, Refused, "gossip-key-mismatch",
         "the others use another gossip key",
-        "If the others are another cluster, give each cluster its own tag or list in \
-         `retry_join`, because sharing credentials would merge them. Otherwise set the same \
-         `encrypt` everywhere and restart this agent. An enrolled client fetches the key itself \
-         from port 8300.";
+        "If those agents belong to another cluster, change `retry_join` so that it no longer finds \
+         them; copying their key would merge the clusters. If they belong to this cluster, set the \
+         same `encrypt` key as theirs and restart this agent. A client that uses secure join \
+         fetches the key itself, so check that it reaches the servers' port 8300.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
-        "If the others are another cluster, give each cluster its own tag or list in \
-         `retry_join`, because sharing credentials would merge them. Otherwise give every agent a \
-         valid certificate from the same CA (for `server.<datacenter>.consul` on servers) and the \
-         same `tls` block, and reload.";
+        "If that server belongs to another cluster, change `retry_join` so that it no longer finds \
+         the server; copying its credentials would merge the clusters. Otherwise give every agent \
+         the same `tls` block and a valid certificate from the same CA, and reload. A server's \
+         certificate must be for `server.<datacenter>.consul`.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
-        "Correct `retry_join`. Moving this agent to their cluster leaves its own cluster's data \
-         behind: for that, move its data directory aside and restart it. All clients follow after \
-         `quorate operator raft replace-cluster OLD_ID` on one of their servers.";
+        "If this agent found them by mistake, correct `retry_join`. If it should join them, move \
+         its data directory aside and restart it; none of its old data is carried over. If their \
+         cluster replaces a lost one, run `quorate operator raft replace-cluster OLD_ID` on a new \
+         server, and all clients of the lost cluster move over.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
-        "Make `retry_join` list one cluster only, with a tag for each cluster. On a new server, \
-         also move the data directory aside, and restart it.";
+        "Give each cluster its own tag, so that `retry_join` finds only one cluster. If this agent \
+         is a new server, also move the data directory aside and restart the server.";
     NodeIdConflict, Refused, "node-id-conflict",
         "two live agents have the same node id, and the one that came later is refused",
-        "Stop the agent that came later, or give it another node id; if its data directory is a \
-         copy of the other's, move that aside.";
+        "Stop the refused agent, or give it another `node_id`. If its data directory was copied \
+         from the other agent, move the copy aside, because the id is stored there.";
     NameConflict, Refused, "name-conflict",
         "two live agents have the same name, and the one that came later is refused",
         "Give the agent that came later another `node_name`, or stop one of the two.";
     WrongDatacenter, Refused, "wrong-datacenter",
         "an agent tries to join agents of another datacenter, and they refuse it",
-        "If that agent belongs to their datacenter, correct its `datacenter`. Otherwise take their \
-         addresses out of its `retry_join`: servers link datacenters with `retry_join_wan`. Then \
-         restart it.";
+        "If the refused agent belongs in their datacenter, correct its `datacenter` and restart \
+         it. Otherwise remove their addresses from its `retry_join` and restart it. To link two \
+         datacenters, use `retry_join_wan` on the servers.";
     WaitingForServers, Founding, "waiting-for-servers",
         "fewer servers were found than `bootstrap_expect` requires",
-        "Start the missing servers. If they run, give them the tag in `retry_join`, or add their \
-         addresses to it. If no more are planned, lower `bootstrap_expect` on all servers and \
-         restart them.";
+        "Start the missing servers. If they are already running, make sure that `retry_join` finds \
+         them, by tag or by address. If you want fewer servers, lower `bootstrap_expect` on all \
+         servers and restart them.";
     WaitingUnknownPeers, Founding, "waiting-unknown-peers",
         "some known or listed servers do not answer, and could already be in a cluster",
-        "Start them, open their ports 8301 and 8300, or take addresses that are gone for good off \
-         the list.";
+        "If those servers are stopped, start them. If they are running, open their ports 8301 and \
+         8300. If they are gone for good, make sure that `retry_join` no longer lists them.";
     PortUnreached, Founding, "server-port-unreached",
         "gossip works, but requests or log entries do not get through between the servers' ports",
-        "Open port 8300 of the named server in every firewall on the way, or correct its \
-         `advertise_addr`; if only log entries are held up, check the MTU.";
+        "Open port 8300 of the affected server in every firewall on the way, and check its \
+         `advertise_addr`. If heartbeats arrive but log entries do not, the network may drop large \
+         packets, so check the MTU.";
     ExpectMismatch, Founding, "expect-mismatch",
         "servers disagree about `bootstrap_expect`",
         "Set the same number on every server and restart the servers that you changed.";
     FoundNotAsked, Founding, "found-not-asked",
         "this server was given no `bootstrap_expect` and waits for a cluster to add it",
-        "Start the cluster's servers, or set `bootstrap_expect` on every server of a new one.";
+        "To join an existing cluster, start that cluster's servers. To create a new cluster, set \
+         `bootstrap_expect` on every server.";
     FoundingBlocked, Founding, "founding-blocked",
         "a bootstrap is stuck, because servers do not answer or cannot write, or a backup cannot \
          be restored",
-        "Bring the servers back or repair their disks; only if they are lost for good, run \
-         `quorate operator bootstrap abandon`. For a restore, `quorate status` names the obstacle.";
+        "If a server does not answer, bring it back; only if it is lost for good, run `quorate \
+         operator bootstrap abandon`. If a server cannot write, free or repair its disk. If a \
+         backup cannot be restored, `quorate status` says why.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
-        "If the other servers have a leader, move this server's data directory aside and \
-         restart the server. Otherwise put back a complete copy of that directory.";
+        "If the other servers have a leader, move this server's data directory aside and restart \
+         the server, which then gets the data from the leader. Otherwise keep the directory, \
+         because it may hold the only copy of the data, and put back the complete directory from a \
+         disk backup.";
     QuorumLost, Serving, "quorum-lost",
         "too many voters are missing to elect a leader",
-        "Start the servers whose data is intact, and check whether running servers hang or have \
-         port 8300 blocked. A recovery can lose the last writes, so see `quorate operator raft \
-         recover --plan` only if their disks are lost for good.";
+        "Start the stopped servers whose data is intact. Check whether running servers hang or \
+         have port 8300 blocked. Only if the missing servers' disks are lost for good, plan a \
+         recovery with `quorate operator raft recover --plan`. A recovery can lose the last \
+         writes.";
     NoLeader, Serving, "no-leader",
         "in a cluster, but no leader is known",
         "Wait a few seconds for an election. Then run `quorate status` on the servers, and check \
@@ -218,11 +227,12 @@ reasons! {
         "Start the servers. If they run, make `retry_join` list them, and open their port 8301.";
     ServersSilent, Serving, "servers-silent",
         "servers are alive in gossip, but none answers this client on its server port",
-        "Open the servers' port 8300 for this client. If it is full, raise their limit of open files.";
+        "Open the servers' port 8300 for this client. If the servers have too many connections to \
+         accept another, raise their limit of open files.";
     Removed, Serving, "removed",
         "this server was removed from its cluster",
-        "To bring it back, move its data directory aside and start it. It stops by itself, and does \
-         not start with the old directory.";
+        "The server stops by itself, and does not start again with its old data. To add it back as \
+         a new server, move its data directory aside and start it.";
 }
 
 impl fmt::Display for Reason {

@@ -13,9 +13,12 @@ settings! {
     "acl.default_policy" => acl.default = |it| it.parse(default_policy), default("allow"),
         was(&["acl_default_policy"]), never_empty;
 
-    /// What a client does with a token while no server answers: use its cached rights
-    /// (extend-cache; async-cache also never waits for a refresh), deny or allow. With deny, the servers of a secondary datacenter refuse global tokens while the primary
-    /// does not answer.
+    /// How a client treats a token that it cannot check because no server answers. With
+    /// extend-cache, it keeps using the token's cached rights after they expire. With async-cache,
+    /// it does the same, and also refreshes expired rights in the background so that requests need
+    /// not wait. With deny it refuses the request, and with allow it permits the request. On the
+    /// servers of a secondary datacenter, deny refuses global tokens while the primary does not
+    /// answer.
     "acl.down_policy" => acl.down_policy = |it| it.parse(down_policy), default("extend-cache"),
         was(&["acl_down_policy"]), never_empty, needs(&[ACLS]);
 
@@ -28,20 +31,22 @@ settings! {
     /// How long a client caches a token that has roles.
     "acl.role_ttl" => acl.role_ttl, default("0s"), needs(&[ACLS]);
 
-    /// Require the level list on a prefix to list its keys.
+    /// Let a token list the keys below a prefix only if it has list access there; read access is
+    /// not enough.
     "acl.enable_key_list_policy" => acl.guards_key_lists, default("false"),
         was(&["acl_enable_key_list_policy"]), needs(&[ACLS]);
 
-    /// Keep tokens that are set through the API in the data directory. They win over these settings.
+    /// Store the agent's tokens in the data directory when they are set through the API, so that
+    /// they survive a restart. Stored tokens override those in acl.tokens.
     "acl.enable_token_persistence" => acl.persists_tokens, default("false"), needs(&[ACLS]);
 
-    /// The datacenter that holds the policies, roles and global tokens of all. By default each
-    /// datacenter has its own.
+    /// The datacenter that holds the ACL policies, roles and global tokens for all linked
+    /// datacenters. By default each datacenter has its own ACLs.
     "primary_datacenter" => acl.primary = |it| it.text().map(str::to_lowercase),
         was(&["acl_datacenter"]), weaker_if_empty;
 
-    /// In a secondary datacenter, copy all global tokens, not only those that are used there. A
-    /// secret file turns it on.
+    /// In a secondary datacenter, copy all global tokens from the primary, not only those in use in
+    /// the secondary. Setting secure_join.secret_file turns this on.
     "acl.enable_token_replication" => acl.replicates_tokens, default("false"),
         was(&["enable_acl_replication"]), needs(&[ACLS, PRIMARY]);
 
@@ -61,8 +66,8 @@ settings! {
     /// Former name of acl.tokens.agent_recovery.
     "acl.tokens.agent_master" => acl.tokens.agent_recovery, secret, reloaded, needs(&[ACLS]);
 
-    /// A token for this agent's own endpoints that needs no server. Defaults to a random one in the
-    /// file agent-recovery-token of the data directory.
+    /// A token for this agent's own endpoints that works even when no server answers. Defaults to a
+    /// random token, stored in the file agent-recovery-token in the data directory.
     "acl.tokens.agent_recovery" => acl.tokens.agent_recovery, secret, reloaded,
         was(&["acl_agent_master_token"]), needs(&[ACLS]);
 
@@ -73,7 +78,7 @@ settings! {
     "acl.tokens.dns" => acl.tokens.dns, secret, reloaded;
 
     /// The token with which the servers of a secondary datacenter copy all policies and roles. It
-    /// needs acl:write in the primary. Defaults to the management token of a secret file.
+    /// needs acl:write in the primary. Defaults to the management token in secure_join.secret_file.
     "acl.tokens.replication" => acl.tokens.replication, secret, reloaded,
         was(&["acl_replication_token"]), needs(&[ACLS, PRIMARY]);
 }

@@ -17,8 +17,9 @@ settings! {
     /// addresses may be templates such as {{ GetPrivateIP }} or {{ GetInterfaceIP "eth0" }}.
     "bind_addr" => bind_addr = bind_addr, flag("bind"), default("0.0.0.0"), dev("127.0.0.1");
 
-    /// IP address at which other agents reach this one. Defaults to bind_addr. If that is 0.0.0.0,
-    /// the machine's only private IPv4 address is used; if it is ::, its only public IPv6 address.
+    /// IP address at which other agents reach this one. Defaults to bind_addr. If bind_addr is
+    /// 0.0.0.0, the default is the machine's only private IPv4 address. If bind_addr is ::, the
+    /// default is its only public IPv6 address.
     "advertise_addr" => advertise_addr = advertise_addr, flag("advertise");
 
     /// IPv4 address that the catalog shows as lan_ipv4, if it differs from advertise_addr.

@@ -27,21 +27,24 @@ settings! {
     /// How many of its own backups a cluster keeps. 0 keeps all.
     "backup.retain" => backup.retain, default("30"), needs(&[BACKUPS]);
 
-    /// Key that encrypts the backups, from `quorate keygen`. With a secret file none is needed.
+    /// Key that encrypts the backups, from `quorate keygen`. Not needed if the servers have
+    /// secure_join.secret_file.
     "backup.key" => backup.key = |it| it.parse(GossipKey::parse), secret, never_empty,
         needs(&[BACKUPS]);
 
     /// Former keys, used only to decrypt backups.
     "backup.old_keys" => backup.old_keys = old_keys, secret, needs(&[BACKUPS]);
 
-    /// New servers restore the newest backup once the old servers are known to be gone. Without
-    /// cloud.enabled, an operator has to confirm that. No cluster is created while the store cannot
-    /// be read.
+    /// After all servers are lost, their replacements restore the newest backup; later writes are
+    /// lost. They first wait for confirmation that the old servers are gone: from the cloud with
+    /// cloud.enabled, otherwise from an operator. They create no cluster while backup.url cannot be
+    /// read.
     "backup.restore_at_bootstrap" => backup.restores, default("false"),
         needs(&[SERVER, CLOUD_FOR_RESTORE]);
 
-    /// Consul's settings for its snapshot agent. The leader also stores its backups in these
-    /// destinations, and takes snapshot.interval and snapshot.retain from here.
+    /// The configuration block of Consul's snapshot agent. Quorate's leader stores backups in the
+    /// destinations that this block names, in addition to backup.url, and uses the block's
+    /// snapshot.interval and snapshot.retain.
     "snapshot_agent" => backup.of_consul = snapshot_agent, nested, needs(&[SERVER]);
 }
 

@@ -29,9 +29,10 @@ settings! {
     /// Bootstrap a single-server cluster. Set this on at most one server per cluster.
     "bootstrap" => bootstrap, flag("bootstrap"), default("false");
 
-    /// Condition for bootstrapping a cluster: majority (more than half of all possible servers
-    /// agree), strict (in addition every listed address answers and no member is down), or open (as
-    /// in Consul: servers that don't answer are ignored).
+    /// Guards against creating a second cluster while some servers cannot be reached. With
+    /// majority, new servers bootstrap only if they are more than half of all known or listed
+    /// servers. With strict, every listed address must also answer, and no member may be down. With
+    /// open, servers that don't answer are ignored, as in Consul.
     "bootstrap_safety" => bootstrap_safety = |it| it.parse(safety),
         flag("bootstrap-safety"), default("majority");
 }

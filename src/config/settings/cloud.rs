@@ -18,8 +18,9 @@ settings! {
     /// The cloud of this machine: aws, azure, gce or k8s. By default it is detected.
     "cloud.provider" => cloud.provider = |it| it.parse(provider), needs(&[CLOUD]);
 
-    /// In Azure, also poll the scheduled events. That switches them on for the whole scale set, and
-    /// a restart by a user then waits for up to 15 minutes.
+    /// In Azure, read termination notices from the Scheduled Events service. Reading them turns
+    /// that service on for the whole scale set, and Azure then delays the VM restarts that you
+    /// request by up to 15 minutes.
     "cloud.azure_scheduled_events" => cloud.azure_scheduled_events, default("false"),
         needs(&[CLOUD]);
 

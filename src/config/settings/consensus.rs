@@ -22,8 +22,8 @@ settings! {
     "performance.rpc_hold_timeout" => rpc_hold_timeout, default("7s");
 
     /// Remove dead servers from the raft configuration when they are replaced or no longer needed.
-    /// The first leader of a cluster stores this and the other autopilot settings; after that,
-    /// change them with `quorate operator autopilot set-config`.
+    /// The autopilot settings in files apply only when a cluster is created. Change them later with
+    /// `quorate operator autopilot set-config`.
     "autopilot.cleanup_dead_servers" => autopilot.cleanup_dead_servers, default("true");
 
     /// A server is unhealthy if it has not answered the leader for longer than this.
@@ -38,8 +38,8 @@ settings! {
     /// How long a new server must be healthy before it becomes a voter.
     "autopilot.server_stabilization_time" => autopilot.server_stabilization_time, default("10s");
 
-    /// The node_meta entry that holds a server's zone. The voters are spread over the zones, and
-    /// further servers are non-voters. With cloud.enabled, use "quorate-zone". By default all
-    /// servers vote.
+    /// Name of the node_meta entry that holds a server's zone; with cloud.enabled, use
+    /// "quorate-zone". If this is set, the leader spreads the voters over the zones and keeps spare
+    /// servers as non-voters. By default all servers vote.
     "autopilot.redundancy_zone_tag" => autopilot.redundancy_zone_tag, needs(&[ZONE_TAG]);
 }

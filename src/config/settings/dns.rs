@@ -45,11 +45,12 @@ settings! {
     /// Exclude instances in the warning state as well as critical ones.
     "dns_config.only_passing" => dns.only_passing, default("false"), reloaded;
 
-    /// Answer for a service only with its instances in the local zone, if enough are healthy. Needs
-    /// cloud.enabled or locality.zone.
+    /// Answer a service lookup only with the instances in this agent's zone, if at least
+    /// prefer_zone_min nodes there have a passing instance. Needs cloud.enabled or locality.zone.
     "dns_config.prefer_zone" => cloud.prefers_zone, default("false"), needs(&[ZONE]);
 
-    /// How many nodes with a passing instance this agent's zone needs. With fewer, all zones are used.
+    /// With prefer_zone: how many nodes in this agent's zone must have a passing instance of the
+    /// service. With fewer, the answer has instances from all zones.
     "dns_config.prefer_zone_min" => cloud.preferred_min, default("2"), needs(&[PREFER_ZONE]);
 
     /// Maximum number of records in a UDP response to a client without EDNS.

@@ -28,9 +28,10 @@ settings! {
     /// keys and an agent token. Needs ca_digest or ca_file.
     "secure_join.enabled" => enrolment.secure_join.enabled, flag("secure-join"), default("false");
 
-    /// On a client: the digest of the servers' CA from `quorate secure-join init`, or several with
-    /// commas between them. It is public, and replaces ca_file. Without another method, it implies
-    /// secure_join.enabled.
+    /// On a client: the digest of the servers' CA, as printed by `quorate secure-join init`.
+    /// Separate several digests with commas. A digest is not secret, and replaces ca_file. The
+    /// client enrols with its cloud identity unless you configure another method, such as a join
+    /// token.
     "secure_join.ca_digest" => enrolment.secure_join.ca_digests = |it| it.parse(CaDigests::parse),
         flag("ca-digest"), never_empty;
 
@@ -38,8 +39,9 @@ settings! {
     "secure_join.platform" => enrolment.secure_join.platform = |it| it.parse(Platform::parse),
         never_empty, needs(&[CLIENT, CLOUD_IDENTITY]);
 
-    /// The audience of the identity token, as in the servers' rule. Azure needs it. In Google Cloud
-    /// it defaults to quorate.
+    /// The audience for which a client requests its cloud identity token. It must match the
+    /// audience in the servers' secure_join.rules. Required in Azure; in Google Cloud it defaults
+    /// to quorate.
     "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience), never_empty,
         needs(&[CLIENT, CLOUD_IDENTITY]);
 
@@ -57,8 +59,9 @@ settings! {
     "secure_join.kubernetes_token_file" => enrolment.secure_join.kubernetes_token_file, never_empty,
         needs(&[CLIENT, CLOUD_IDENTITY]);
 
-    /// On a client: join with this token from `quorate secure-join token create`. Needs no
-    /// ca_file. Flags are visible in `ps`, so prefer the file if the token has several uses.
+    /// On a client: join with this token from `quorate secure-join token create`. Needs no ca_file.
+    /// Flags are visible in `ps`, so prefer secure_join.token_file for a token that can be used
+    /// more than once.
     "secure_join.token" => enrolment.secure_join.token = |it| it.parse(str::parse::<JoinTokenText>),
         flag("join-token"), secret, never_empty;
 
@@ -70,7 +73,8 @@ settings! {
     "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false"), reloaded;
 
     /// On servers: the cloud identities that may join, such as { platform = "aws", account =
-    /// "123456789012", role = "web" }. A rule may grant services, policies and dns.
+    /// "123456789012", role = "web" }. A rule may also list the services that its clients may
+    /// register and the ACL policies that they get, and allow their DNS lookups with dns.
     "secure_join.rules" => enrolment.secure_join.rules = rules, reloaded, nested;
 
     /// On servers: how long the certificates of clients are valid. The default and maximum is 72h.
@@ -112,8 +116,9 @@ settings! {
     /// More IP addresses for the certificate.
     "auto_config.ip_sans" => enrolment.auto_config.ip_sans = addresses, needs(&[ENROLMENT]);
 
-    /// On servers: { enabled = true, static { ... } } admits clients with a JWT. `static` has the
-    /// settings of a jwt auth method, claim_assertions and allow_reuse.
+    /// On servers: { enabled = true, static { ... } } admits clients with a JWT. The `static` block
+    /// takes the settings of a jwt auth method. It also takes claim_assertions (conditions that the
+    /// JWT must meet) and allow_reuse (accept a JWT more than once).
     "auto_config.authorization" => enrolment.auto_config.authorization = authorization, reloaded, nested,
         needs(&[SERVER, SERVER_CERTIFICATE]);
 }

@@ -35,8 +35,8 @@ settings! {
     /// File that the process id is written to.
     "pid_file" => pid_file, flag("pid-file");
 
-    /// Create a random node id. If false, it is derived from the machine's id, which cloned
-    /// machines and containers may share.
+    /// If true, a new node gets a random id. If false, the node id is derived from the machine's
+    /// id, which cloned machines and containers may share.
     "disable_host_node_id" => disable_host_node_id, flag("disable-host-node-id"), default("true");
 
     /// Reload within seconds after a configuration file or a certificate has changed.

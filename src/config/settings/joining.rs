@@ -46,8 +46,8 @@ settings! {
     "encrypt" => encrypt = |it| it.parse(GossipKey::parse), flag("encrypt"), secret, reloaded,
         weaker_if_empty;
 
-    /// Up to 8 additional keys, used only to decrypt. To rotate keys, add the new key here on all
-    /// members, then swap it with the old key in encrypt.
+    /// Up to 8 additional gossip keys, used only to decrypt. To rotate keys, first add the new key
+    /// here on all members. Then, on each member, put the new key in encrypt and the old key here.
     "encrypt_accept" => encrypt_accept = accepted_keys, secret, reloaded;
 
     /// If a gossip key is set, refuse unencrypted gossip. Set to false while encryption is turned

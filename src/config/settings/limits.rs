@@ -20,8 +20,9 @@ settings! {
     "limits.rpc_max_burst" => rates.rpc_max_burst = |it| it.limit::<u32>(), default("1000"), reloaded,
         needs(&[RPC_RATE]);
 
-    /// On a server: what happens to requests beyond read_rate and write_rate: disabled ignores the
-    /// rates, permissive counts the requests, and enforcing answers them with 429.
+    /// On a server: how to treat requests that exceed read_rate or write_rate. With disabled, they
+    /// are served. With permissive, they are served but counted as over the limit. With enforcing,
+    /// they are refused with 429.
     "limits.request_limits.mode" => rates.mode = |it| it.parse(mode), default("disabled"), reloaded,
         needs(&[SERVER, REQUEST_RATE]);
 

@@ -15,8 +15,9 @@ use crate::config::{JoinSource, Mode, Texts, mask};
 const RECONNECT_MIN: Duration = Duration::from_hours(8);
 
 settings! {
-    /// Consul's port for WAN gossip. Nothing listens there: a WAN address with this port, or with
-    /// none, means ports.server. -1 closes this server to other datacenters.
+    /// Quorate does not listen on this port, which Consul uses for WAN gossip. If a WAN join
+    /// address has this port or no port, Quorate connects to ports.server instead. Set -1 to close
+    /// this server to other datacenters.
     "ports.serf_wan" => wan.port = |it| Some(u16::try_from(it.value()?.to_i128()?).ok()),
         flag("serf-wan-port"), default("8302"),
         show(|c| json!(c.wan.port.map_or(-1, i32::from)));
