@@ -11,7 +11,7 @@ use super::{ApiCaller, ErrorKind, FairQueue, NodeError, Refusals, Turn, overload
 use crate::host::{Host, Real, lock, run_blocking};
 use crate::limits::budget::{Budget, Form};
 use crate::limits::queue::FirstRequest;
-use crate::limits::{CallerId, Rule, WAIT_MAX, WRITES_CAPACITY};
+use crate::limits::{CallerId, Rule, WAIT_MAX, WRITES_CAPACITY, queue_wait};
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -30,6 +30,7 @@ const MEMORY_POLL: Duration = Duration::from_millis(50);
 pub(crate) struct Workers {
     shared: Arc<Shared>,
     caller: CallerId,
+    queue_wait: Duration,
     /// Whether the request succeeds without this work, which then does not wait for memory.
     is_optional: bool,
 }
@@ -78,6 +79,7 @@ impl Workers {
         Self {
             shared: shared.into(),
             caller: CallerId::default(),
+            queue_wait: WAIT_MAX,
             is_optional: false,
         }
     }
@@ -86,6 +88,7 @@ impl Workers {
     pub(crate) fn for_caller(&self, caller: &ApiCaller) -> Self {
         Self {
             caller: CallerId::of(caller),
+            queue_wait: queue_wait(caller),
             ..self.clone()
         }
     }
@@ -159,7 +162,7 @@ impl Workers {
         } else {
             &self.shared.large_threads
         };
-        let turn = threads.enter(self.caller, 1, WAIT_MAX).await;
+        let turn = threads.enter(self.caller, 1, self.queue_wait).await;
         turn.ok_or_else(|| {
             self.refusals()
                 .refuse(Rule::Queue, "too many large reads are waiting")

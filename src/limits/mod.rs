@@ -22,12 +22,21 @@ use crate::acl::ApiCaller;
 /// How long a request waits for its turn or for memory. This is less than `rpc_hold_timeout`, so
 /// that an agent which has forwarded the request gets the refusal before it gives up.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(4);
-/// How long a write waits at the agent that its program talks to. No timeout has begun there yet.
-pub(crate) const LOCAL_WRITE_WAIT_MAX: Duration = Duration::from_secs(30);
+/// How long it waits for its turn at the agent that its program talks to, where no such timeout runs.
+const LOCAL_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The bytes of writes that one agent has in progress before callers take turns.
 pub(crate) const WRITES_CAPACITY: usize = 4 << 20;
 /// Applying one row takes about as long as replicating this many bytes.
 pub(crate) const BYTES_PER_ROW_WRITTEN: usize = 1 << 10;
+
+/// How long a request of this caller may wait in a queue of this agent.
+pub(crate) const fn queue_wait(caller: &ApiCaller) -> Duration {
+    if caller.origin.is_some() {
+        WAIT_MAX
+    } else {
+        LOCAL_WAIT_MAX
+    }
+}
 
 /// A token at a node.
 #[derive(Debug, Clone, Copy, Hash)]

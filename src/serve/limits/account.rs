@@ -7,8 +7,7 @@ use crate::api::{NodeError, Turn, Workers};
 use crate::host::lock;
 use crate::limits::callers::Activity;
 use crate::limits::{
-    BYTES_PER_ROW_WRITTEN, Caller, CallerId, Class, LOCAL_WRITE_WAIT_MAX, Rule, WAIT_MAX,
-    WRITES_CAPACITY,
+    BYTES_PER_ROW_WRITTEN, Caller, CallerId, Class, Rule, WRITES_CAPACITY, queue_wait,
 };
 use crate::protocol::{Payload, Request, Response};
 use crate::serve::audit::Outcome;
@@ -38,11 +37,7 @@ pub(crate) async fn write_turn(
         state.rows_written(command, WRITES_CAPACITY / BYTES_PER_ROW_WRITTEN)
     });
     let cost = encoded_len(command) + rows * BYTES_PER_ROW_WRITTEN;
-    let wait = if caller.origin.is_some() {
-        WAIT_MAX
-    } else {
-        LOCAL_WRITE_WAIT_MAX
-    };
+    let wait = queue_wait(caller);
     if let Some(turn) = workers.write_queue(caller).enter(id, cost, wait).await {
         return Ok(Some(turn));
     }

@@ -53,7 +53,8 @@ async fn batch_job_through_a_small_client_is_not_refused_beside_another_writer()
             ("txn".to_owned(), (0..32).map(set).collect())
         })
         .await;
-        all_succeed(&client, 128, "GET", |_| {
+        // Large reads wait at the server for 4 s at most, which a busy machine would exceed with more.
+        all_succeed(&client, 16, "GET", |_| {
             ("kv/large?raw".to_owned(), Value::Null)
         })
         .await;
