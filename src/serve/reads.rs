@@ -309,7 +309,8 @@ impl Reads {
             if is_over {
                 return Ok(Update { index, data: None });
             }
-            seen = Some(data);
+            // A server that lags behind the caller does not know what the caller has seen.
+            seen = (index >= min).then_some(data);
             tokio::select! {
                 biased;
                 woken = timeout_at(deadline, watch.changed()) => is_over = woken.is_err(),

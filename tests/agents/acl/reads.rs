@@ -329,3 +329,24 @@ async fn token_list_explains_a_missing_bootstrap_and_takes_one_filter() {
     let refused = get(&server, token["SecretID"].as_str().unwrap(), path).await;
     assert!(refused.text.contains("only filter by one"), "{refused:?}");
 }
+
+/// Such a caller has read from a server that is further ahead, where the result may have differed.
+#[tokio::test]
+async fn query_with_an_index_ahead_of_the_server_returns_once_the_server_has_passed_it() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    register(&server, "far", "web", "web").await;
+    let ahead = get(&server, ROOT, "catalog/service/web").await.index + 10;
+    let path = format!("catalog/service/web?index={ahead}");
+    let writes = async {
+        for number in 0..20 {
+            put(&server, "kv/other", json!(number)).await;
+        }
+        // A check moves the service's index, and leaves this result as it is.
+        let check = json!({"Name": "up", "ServiceID": "web"});
+        let body = json!({"Node": "far", "Address": "192.0.2.1", "Check": check});
+        put(&server, "catalog/register", body).await;
+    };
+    let (reply, ()) = tokio::join!(get(&server, ROOT, &path), writes);
+    assert!(reply.index > ahead);
+}
