@@ -147,7 +147,7 @@ fn has_new_kind_of_name(command: &Command) -> bool {
 /// The first version that can hold this state. Later releases record their version, so this table
 /// does not grow.
 fn state_since(state: &State) -> Version {
-    use Section::{AclSource, Acls, Catalog, Enrolment, GivenCas, Granted, Prepared, Sessions};
+    use Section::{AclSource, Acls, Enrolment, GivenCas, Granted, Prepared, Sessions};
     let uses = |sections: &[Section]| sections.iter().any(|section| section.is_used(state));
     if uses(&[Section::AclLineage, Section::Limits, Section::EnrolledIds]) {
         V0_5
@@ -155,7 +155,8 @@ fn state_since(state: &State) -> Version {
         V0_4
     } else if uses(&[Acls, Enrolment, Prepared]) {
         V0_3
-    } else if uses(&[Catalog, Sessions]) {
+    } else if uses(&[Sessions]) || state.has_services_or_checks() {
+        // The section `Catalog` proves nothing: it also indexes the nodes that 0.1 has registered.
         V0_2
     } else {
         V0_1
@@ -256,6 +257,12 @@ pub(super) mod tests {
                     .ends_with("upgrade s2 first")
             );
         }
+    }
+
+    #[test]
+    fn nodes_alone_need_no_later_version() {
+        let log = [on_node("a", None, Vec::new())];
+        assert_eq!(versions(&["0.6.0", "0.1.0"], &log).cluster, V0_1);
     }
 
     #[test]

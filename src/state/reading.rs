@@ -16,6 +16,10 @@ use crate::types::{Coordinate, Health, NodeId, Service};
 type NodeWithChecks = (Arc<CatalogNode>, Vec<CheckEntry>);
 
 impl State {
+    pub(crate) fn has_services_or_checks(&self) -> bool {
+        self.tables.catalog.len() > 0
+    }
+
     /// The number of keys.
     pub(crate) fn key_count(&self) -> usize {
         self.kv.len()
