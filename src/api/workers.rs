@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::budget::Reservation;
 use super::{ApiCaller, ErrorKind, FairQueue, NodeError, Refusals, Turn, overloaded, refusals};
@@ -163,10 +163,22 @@ impl Workers {
             &self.shared.large_threads
         };
         let turn = threads.enter(self.caller, 1, self.queue_wait).await;
-        turn.ok_or_else(|| {
-            self.refusals()
-                .refuse(Rule::Queue, "too many large reads are waiting")
-        })
+        turn.ok_or_else(|| self.refuse_read())
+    }
+
+    fn refuse_read(&self) -> NodeError {
+        self.refusals()
+            .refuse(Rule::Queue, "too many large reads are waiting")
+    }
+
+    /// Refuses a read whose `steps` have not ended at the `deadline`.
+    pub(crate) async fn until<T>(
+        &self,
+        deadline: Instant,
+        steps: impl Future<Output = Result<T, NodeError>>,
+    ) -> Result<T, NodeError> {
+        let ended = timeout_at(deadline, steps).await;
+        ended.unwrap_or_else(|_elapsed| Err(self.refuse_read()))
     }
 
     /// Waits before the next attempt to get memory, or gives up with the `error` of the last one.
@@ -302,6 +314,20 @@ mod tests {
         let refused = workers.run(MEDIUM_BYTES_MAX + 1, || Ok(7)).await;
         assert_eq!(refused.unwrap_err().kind(), ErrorKind::Overloaded);
         assert_eq!(workers.refusals().recent()["queue"], 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waits_of_one_read_end_together_at_its_deadline() {
+        let workers = Workers::with_memory(1 << 30);
+        let _busy = workers.thread(usize::MAX).await.unwrap();
+        let deadline = Instant::now() + WAIT_MAX * 3 / 2;
+        let steps = async {
+            sleep(WAIT_MAX).await;
+            workers.run(usize::MAX, || Ok(7)).await
+        };
+        let refused = workers.until(deadline, steps).await;
+        assert_eq!(refused.unwrap_err().kind(), ErrorKind::Overloaded);
+        assert_eq!(Instant::now(), deadline);
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,6 +24,8 @@ use crate::acl::ApiCaller;
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(4);
 /// How long it waits for its turn at the agent that its program talks to, where no such timeout runs.
 const LOCAL_WAIT_MAX: Duration = Duration::from_secs(30);
+/// The time that a refusal gets to reach the agent which has forwarded the request.
+const RETURN_TRIP: Duration = Duration::from_secs(1);
 /// The bytes of writes that one agent has in progress before callers take turns.
 pub(crate) const WRITES_CAPACITY: usize = 4 << 20;
 /// Applying one row takes about as long as replicating this many bytes.
@@ -36,6 +38,12 @@ pub(crate) const fn queue_wait(caller: &ApiCaller) -> Duration {
     } else {
         LOCAL_WAIT_MAX
     }
+}
+
+/// How long a server may spend on a forwarded read in all. A large read waits several times: to be
+/// computed, to be encoded, and for equal reads that do either before it.
+pub(crate) fn forwarded_read_time(rpc_hold_timeout: Duration) -> Duration {
+    rpc_hold_timeout.saturating_sub(RETURN_TRIP).max(WAIT_MAX)
 }
 
 /// A token at a node.

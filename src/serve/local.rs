@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
@@ -28,6 +29,7 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::limits::Caller;
+use crate::limits::forwarded_read_time;
 use crate::protocol::{Payload, Request, Response, call};
 use crate::raft::{Freshness, Raft, ServerState, Status};
 use crate::rpc::Pool;
@@ -87,6 +89,7 @@ impl Local {
             workers.clone(),
             Arc::clone(&guard),
             stopping.clone(),
+            forwarded_read_time(config.rpc_hold_timeout),
         );
         let writes = Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone()));
         let data_dir = config.data_dir.as_deref();
@@ -375,16 +378,19 @@ impl Local {
         }
     }
 
-    /// Prepares a response for another agent: encodes a result of this server.
+    /// Prepares a response for another agent: encodes a result of this server. The response is `due`
+    /// at the request's arrival, or at the end of a blocking read's wait.
     pub(crate) async fn encode_result(
         &self,
         response: &mut Response,
         workers: &Workers,
+        due: Instant,
     ) -> Result<(), NodeError> {
         if let Response::Selected(reading) = response
             && let Payload::Local(data) = &reading.data
         {
-            let bytes = data.to_wire(workers).await?;
+            let deadline = due + self.reads.forwarded_time;
+            let bytes = workers.until(deadline, data.to_wire(workers)).await?;
             reading.data = self.transfers.offer(bytes, || self.addr());
         }
         Ok(())

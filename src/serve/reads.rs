@@ -70,6 +70,8 @@ pub(super) struct Reads {
     workers: Workers,
     guard: Arc<Guard>,
     stopping: CancellationToken,
+    /// See [`crate::limits::forwarded_read_time`].
+    pub(super) forwarded_time: Duration,
     slots: Slots,
     lookups: Mutex<Lookups>,
 }
@@ -80,12 +82,14 @@ impl Reads {
         workers: Workers,
         guard: Arc<Guard>,
         stopping: CancellationToken,
+        forwarded_time: Duration,
     ) -> Self {
         Self {
             raft,
             workers,
             guard,
             stopping,
+            forwarded_time,
             slots: Slots::default(),
             lookups: Mutex::default(),
         }
@@ -420,7 +424,13 @@ impl Reads {
                 })
             }
         };
-        let computed = slot.batch(compute).outcome().await?;
+        let batch = slot.batch(compute);
+        let computed = if caller.origin.is_some() {
+            let deadline = Instant::now() + self.forwarded_time;
+            Box::pin(self.workers.until(deadline, batch.outcome())).await?
+        } else {
+            batch.outcome().await?
+        };
         Ok((computed.index, computed.data.ok_or(NodeError::NoLeader)?))
     }
 

@@ -380,6 +380,7 @@ fn serve(
             .local()
             .ok_or_else(|| Refusal::new("this agent is no server"))?;
         let workers = router.workers().for_caller(&user);
+        let due = tokio::time::Instant::now() + request.wait();
         let mut response = if is_last_hop {
             match crate::serve::limits::write_turn(&workers, Some(local), &user, &request).await {
                 Ok(_turn) => local.answer(&user, &request).await,
@@ -388,7 +389,7 @@ fn serve(
         } else {
             Box::pin(forward(&router, local, user, request)).await
         };
-        let encoded = local.encode_result(&mut response, &workers).await;
+        let encoded = local.encode_result(&mut response, &workers, due).await;
         Ok(encoded.map_or_else(Response::Failed, |()| response))
     }
 }
