@@ -83,7 +83,7 @@ pub enum GossipError {
     },
     /// The two agents have different keys.
     #[error(
-        "gossip key mismatch with {addr} (mine {mine}); if both are of one cluster, set the same `encrypt` on both"
+        "gossip key mismatch with {addr} (mine {mine}); if both are of one cluster, set the same `encrypt` or secret file on both"
     )]
     KeyMismatch {
         /// The address.

@@ -79,7 +79,11 @@ impl Denied {
     fn advice(&self, node: &NodeInfo, has_grant: bool) -> String {
         let (rule, datacenter, node) = (&self.rule, &node.datacenter, node.name.as_str());
         let set = |setting: TokenSetting| {
-            format!("`quorate acl set-agent-token {}` on {node}", setting.name())
+            let name = setting.name();
+            format!(
+                "`quorate acl set-agent-token {name}` on {node}, and set it there as \
+                 `acl.tokens.{name}` for the next start"
+            )
         };
         match (self.kind, self.token) {
             (ErrorKind::NotBootstrapped, _) => {

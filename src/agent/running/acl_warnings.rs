@@ -202,12 +202,13 @@ async fn dns(parts: &Parts) -> Option<Warning> {
     Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),
         if is_enrolled {
-            "Add `dns = true` to the servers' rule for this machine, or run `quorate secure-join \
-             forget` for it and give it a join token with -dns. A granted policy can allow fewer \
-             services, if it reads `node_prefix \"\"` and `query_prefix \"\"`."
+            "Add `dns = true` to the servers' rule for this machine. If it came by a join token, \
+             first give it a new one with -dns and its other grants, and only then run `quorate \
+             secure-join forget` for it. A granted policy can allow fewer services, if it reads \
+             `node_prefix \"\"` and `query_prefix \"\"`."
         } else {
             "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
-             it with `quorate acl set-agent-token dns`."
+             it with `quorate acl set-agent-token dns`, and as `acl.tokens.dns` for the next start."
         },
     ))
 }

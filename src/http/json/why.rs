@@ -5,7 +5,6 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use serde::{Deserialize, Serialize};
 
 use crate::telemetry::rfc3339;
-use crate::types::Reason;
 use crate::why::{
     Details, Finding, Founding, Gap, ListedWarning, Listing, Problem, Refused, Report, ServerWord,
     Source, WarningCode,
@@ -334,10 +333,8 @@ impl DetailedWhyJson {
         self.missing.clear();
         self.sources.clear();
         self.founding = None;
-        if let Ok(reason) = self.code.parse::<Reason>()
-            && !self.ready
-        {
-            self.advice = format!("{ADVICE} In general: {}", reason.advice());
+        if !self.ready {
+            ADVICE.clone_into(&mut self.advice);
         }
         for warning in &mut self.warnings {
             LINE.clone_into(&mut warning.line);

@@ -42,6 +42,10 @@ pub(in crate::why) fn new_servers(facts: &Facts, signs: &Signs) -> Outcome {
 
 /// Says why this server's cluster has no leader.
 pub(in crate::why) fn quorum(facts: &Facts, signs: &Signs) -> Outcome {
+    // The other servers have a leader, which does not reach this one.
+    if facts.cut_off.is_some() {
+        return Outcome::Passed;
+    }
     let problem = |cluster| {
         if let Some(lost) = facts.bootstrap_in(&[Reason::QuorumLost]) {
             return lost_quorum(cluster, lost, signs);

@@ -150,9 +150,7 @@ async fn servers_of_another_datacenter_in_retry_join_are_named() {
     let servers = [5, 6].map(|n| deployment.world.agent(n, &flags));
     servers[0].logged("must be valid for server.dc2").await;
     // The refusal of the join comes after that error, which goes on.
-    says(&servers[0], "wrong-datacenter", "").await;
-    let (_, why) = servers[0].get("/v1/agent/why").await;
-    assert!(why.contains("retry_join_wan"), "{why}");
+    says(&servers[0], "wrong-datacenter", "retry_join_wan").await;
 }
 
 #[tokio::test]
