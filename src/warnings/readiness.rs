@@ -15,7 +15,10 @@ pub(crate) fn is_settling(reason: Reason, held: Duration) -> bool {
     held < SETTLING_TIME
         && matches!(
             reason,
-            Reason::WaitingForServers | Reason::WaitingUnknownPeers | Reason::NoLeader
+            Reason::OnlySelf
+                | Reason::WaitingForServers
+                | Reason::WaitingUnknownPeers
+                | Reason::NoLeader
         )
 }
 

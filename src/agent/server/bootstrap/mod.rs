@@ -382,7 +382,7 @@ impl BootstrapDriver {
             // Log Consul's "no known peers" message, because operators and scripts look for it.
             let is_alone = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
             if now.reason == Reason::Starting && is_alone.contains(&said.reason) {
-                warn!(target: "agent.server.raft", reason = %said.reason, detail = said.line,
+                info!(target: "agent.server.raft", reason = %said.reason, detail = said.line,
                     "no known peers, aborting election");
             } else {
                 debug!(target: "agent.server", reason = %said.reason, detail = said.line,
