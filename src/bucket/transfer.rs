@@ -126,6 +126,19 @@ impl Bucket {
         self.begin(name, keys).await.map(drop)
     }
 
+    /// Checks the start of each backup that new servers could restore, and returns their names.
+    pub(crate) async fn check_newest(&self, keys: &Keys) -> Result<Vec<String>, BucketError> {
+        let history = self.history().await?;
+        let mut names = Vec::new();
+        for cluster in history.latest() {
+            if let Some(name) = self.source(&history, cluster).await? {
+                self.check_start(&name.to_string(), keys).await?;
+                names.push(name.to_string());
+            }
+        }
+        Ok(names)
+    }
+
     /// Returns the means to decrypt a backup, and the range of its segments.
     async fn begin(
         &self,

@@ -70,16 +70,8 @@ async fn try_place(subject: &Subject, location: &Location, keys: Option<&Keys>) 
     vec![store, backup]
 }
 
-/// Reads only the start of the backup that new servers would restore, because it may be very large.
 async fn open_newest(bucket: &Bucket, keys: &Keys) -> Result<String, BucketError> {
-    let history = bucket.history().await?;
-    let mut opened = Vec::new();
-    for cluster in history.latest() {
-        if let Some(name) = bucket.source(&history, cluster).await? {
-            bucket.check_start(&name.to_string(), keys).await?;
-            opened.push(name.to_string());
-        }
-    }
+    let opened = bucket.check_newest(keys).await?;
     if opened.is_empty() {
         return Ok("there is no backup yet".to_owned());
     }

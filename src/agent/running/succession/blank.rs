@@ -8,14 +8,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::advice::{doubt, unreadable, unusable};
+use super::advice::{Wait, doubt, unreadable, unusable};
 use super::lost::Witness;
 use super::partners::{left_out, missed_backup, partners, stand_aside};
 use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::{Gate, Plan};
 use crate::api::backups::Finding;
 use crate::backup::Name;
-use crate::backup::decide::{Observed, Own, Stage};
+use crate::backup::decide::{Cause, Observed, Own, Stage};
 use crate::bootstrap::Predecessors;
 use crate::bucket::{Bucket, BucketError};
 use crate::gossip::members::alive_servers;
@@ -104,7 +104,10 @@ impl<'a> Blank<'a> {
                 is_exclusive,
                 ..
             },
-        ) = advanced.map_err(|wait| wait.for_blank(&bucket.location))?;
+        ) = match advanced {
+            Ok(advanced) => advanced,
+            Err(wait) => return Err(self.explain(wait, &bucket).await),
+        };
         let Stage::Ready { old, agreeing } = stage else {
             return missed_backup(self.parts).await.map_or(Ok(Gate::Open), Err);
         };
@@ -133,6 +136,26 @@ impl<'a> Blank<'a> {
             partners,
             is_exclusive,
         })))
+    }
+
+    /// Backups with another key are most likely another cluster's, so that is said before any advice
+    /// on replacing their cluster.
+    async fn explain(&self, wait: Wait, bucket: &Bucket) -> Warning {
+        let (Wait::Doubt { old, .. } | Wait::Blocked(Cause::OtherSources { old, .. })) = wait
+        else {
+            return wait.for_blank(&bucket.location);
+        };
+        let warning = wait.for_blank(&bucket.location);
+        match bucket.check_newest(&self.stores.keys).await {
+            Err(error @ BucketError::OtherKey(_)) => {
+                let other_key = unusable(&error, old);
+                Warning::new(
+                    format!("{}; {}", other_key.line, warning.line),
+                    other_key.advice,
+                )
+            }
+            _ => warning,
+        }
     }
 
     async fn verify(&mut self, bucket: &Bucket, backup: Name) -> Verdict {

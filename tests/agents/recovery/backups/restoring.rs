@@ -262,3 +262,12 @@ async fn store_whose_backups_have_expired_is_not_empty() {
         .await;
     explains(&new, &["\"ready\""]).await;
 }
+
+#[tokio::test]
+async fn server_with_another_key_is_first_advised_to_use_another_store() {
+    let site = Site::new();
+    lose(site.server(1)).await;
+    let other_key = r#"-hcl=backup { key = "AAAAAAAAAAAAAAAAAAAAAA==" }"#;
+    let staging = site.server_with(2, &[RESTORES, "-bootstrap-expect=1", other_key]);
+    explains(&staging, &["with another key", "another backup.url"]).await;
+}
