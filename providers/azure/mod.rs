@@ -154,6 +154,7 @@ async fn tagged_sets(session: &Session, settings: &Settings, name: &str, seen: &
         // Credentials made for go-discover may read only interfaces, and must still get a complete
         // answer.
         Err(error) if error.kind() == Kind::Denied || error.is_not_found() => {
+            session.keep_remedy(&error);
             return session.searched(&format!(
                 "subscription {name} without its scale sets ({})",
                 error.kind().as_str()

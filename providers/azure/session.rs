@@ -88,6 +88,13 @@ impl Session {
         self.io.searched(place);
     }
 
+    /// Keeps the remedy of a tolerated error, in case the lookup finds too little.
+    pub(super) fn keep_remedy(&self, error: &ResolveError) {
+        if let (Some(notes), Some(remedy)) = (&self.io.notes, error.remedy()) {
+            notes.set_remedy(&format!("Check the tag. If it is on a scale set: {remedy}"));
+        }
+    }
+
     /// Requests a token, unless one was fetched already.
     pub(super) async fn log_in(&self) -> Result<(), ResolveError> {
         self.token(None).await.map(drop)

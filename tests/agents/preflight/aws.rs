@@ -235,6 +235,8 @@ async fn firewall(from: Ipv4Addr, to: Ipv4Addr, closed: &str) {
     });
 }
 
+/// Only a running agent notices that its own ports are closed, so `partition::mistakes` closes those
+/// of a client.
 #[tokio::test]
 async fn each_closed_port_of_a_server_is_named() {
     let aws = Deployment::start().await;

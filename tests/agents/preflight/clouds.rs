@@ -50,6 +50,7 @@ fn json_reply(status: u16, body: &Value) -> Reply {
 
 const TOKEN: &str = r#"{"access_token": "hush", "expires_in": 3600, "token_type": "Bearer"}"#;
 const SUBSCRIPTION: &str = "11111111-1111-1111-1111-111111111111";
+const SCALE_SETS: &str = "Microsoft.Compute/virtualMachineScaleSets";
 
 fn azure(account: &mut Account, request: &Request, ip: Ipv4Addr) -> Reply {
     let path = request.url.path();
@@ -90,6 +91,61 @@ fn azure(account: &mut Account, request: &Request, ip: Ipv4Addr) -> Reply {
     if account.withheld != action {
         return json_reply(status, &body);
     }
+    azure_refusal(action, path)
+}
+
+/// The machine is in a uniform scale set, which has the tag.
+fn azure_scale_set(account: &mut Account, request: &Request, ip: Ipv4Addr) -> Reply {
+    let path = request.url.path();
+    let set = format!("/subscriptions/{SUBSCRIPTION}/resourceGroups/g/providers/{SCALE_SETS}/set");
+    let own = format!("{set}/virtualMachines/0");
+    let properties = json!({
+        "primary": true, "virtualMachine": {"id": own},
+        "ipConfigurations": [{"properties": {"primary": true, "privateIPAddress": ip}}],
+    });
+    let (action, status, body) = match path.split_once(SCALE_SETS).map(|(_, below)| below) {
+        None if path.ends_with("/token") => return reply(200, TOKEN),
+        None if path.ends_with("/compute") => {
+            let metadata =
+                json!({"location": "westeurope", "name": "set_0", "resourceId": own, "vmId": "a1"});
+            return json_reply(200, &metadata);
+        }
+        None => return json_reply(200, &json!({"value": []})),
+        Some("") => (
+            "read",
+            200,
+            json!({"value": [{"id": set, "name": "set", "tags": {"role": "prod"}}]}),
+        ),
+        Some("/set") => ("read", 200, json!({"properties": {}})),
+        Some("/set/networkInterfaces") => (
+            "networkInterfaces/read",
+            200,
+            json!({"value": [{"id": "card", "properties": properties}]}),
+        ),
+        Some("/set/virtualMachines") => (
+            "virtualMachines/read",
+            200,
+            json!({"value": [{"id": own, "location": "westeurope"}]}),
+        ),
+        Some("/set/virtualMachines/0") => (
+            "virtualMachines/read",
+            200,
+            json!({"properties": {"vmId": "a1"}}),
+        ),
+        Some(_) => (
+            "virtualMachines/read",
+            404,
+            json!({"error": {"code": "ResourceNotFound"}}),
+        ),
+    };
+    let action = format!("{SCALE_SETS}/{action}");
+    if account.withheld != action {
+        return json_reply(status, &body);
+    }
+    azure_refusal(&action, path)
+}
+
+fn azure_refusal(action: &str, path: &str) -> Reply {
     let message = format!(
         "The client 'c1' with object id 'o1' does not have authorization to perform action '{action}' over scope '{path}' or the scope is invalid."
     );
@@ -171,6 +227,30 @@ async fn each_missing_permission_in_azure_is_named() {
             .without(action, &settings)
             .await
             .blames(checks, &format!("`{action}`"));
+    }
+}
+
+#[tokio::test]
+async fn each_missing_permission_for_a_scale_set_is_named() {
+    let server = Server::start(azure_scale_set).await;
+    let settings = format!(
+        r#"retry_join = ["provider=azure subscription_id={SUBSCRIPTION} tag_name=role tag_value=prod endpoint=URL"]
+        cloud {{ enabled = true provider = "azure" }}"#
+    );
+    server
+        .without("", &settings)
+        .await
+        .passes("place machines join");
+    for (action, check) in [
+        ("read", "join"),
+        ("networkInterfaces/read", "join"),
+        ("virtualMachines/read", "machines"),
+    ] {
+        let action = format!("{SCALE_SETS}/{action}");
+        server
+            .without(&action, &settings)
+            .await
+            .blames(check, &format!("`{action}`"));
     }
 }
 

@@ -70,7 +70,7 @@ fn consuls_directory(lane: &mut Lane<'_>) {
 
 /// The slow ones come first, so that the lanes finish together.
 #[rustfmt::skip]
-pub(super) const MISTAKES: [Mistake; 30] = [
+pub(super) const MISTAKES: [Mistake; 31] = [
     Mistake {
         before: |lane| lane.writes_large = true,
         ..later("wrong MTU on one server", |lane, n| lane.net.drop_large(lane.offset + n),
@@ -84,6 +84,8 @@ pub(super) const MISTAKES: [Mistake; 30] = [
     },
     at_start("UDP blocked on one", |lane| lane.drop_port(&ALL, &[3], "udp", 8301),
         &[(3, &[READY, "udp-blocked", "port 8301 of n3"])]),
+    at_start("UDP blocked on a client", |lane| lane.drop_port(&ALL, &[4], "udp", 8301),
+        &[(4, &["udp-blocked", "port 8301 of n4"])]),
     at_start("UDP blocked on all", |lane| lane.drop_port(&ALL, &ALL, "udp", 8301),
         &[(1, &[READY, "udp-blocked"]), (4, &["udp-blocked"])]),
     at_start("client behind NAT", |lane| lane.add(&[4], "-advertise=10.77.0.200"),
