@@ -157,6 +157,11 @@ impl Reader {
         self.source.audit(self.caller.clone(), change).await
     }
 
+    /// See [`Source::show_restore`].
+    pub(crate) fn show_restore(&self, taken_ms: Option<u64>) {
+        self.source.show_restore(taken_ms);
+    }
+
     /// Reports the leader's scheduled backups.
     pub(crate) async fn backups(&self) -> Result<super::backups::Report, NodeError> {
         self.source.backups(&self.caller).await

@@ -101,6 +101,9 @@ pub(crate) trait Source: Send + Sync + 'static {
         std::future::ready(Ok(())).boxed()
     }
 
+    /// Tells operators that a snapshot from this time has been restored through this agent.
+    fn show_restore(&self, _taken_ms: Option<u64>) {}
+
     /// Reports the leader's scheduled backups.
     fn backups<'a>(
         &'a self,

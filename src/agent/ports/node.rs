@@ -30,6 +30,7 @@ use crate::http::{
 };
 use crate::protocol::call::{self, Call};
 use crate::protocol::upgrade;
+use crate::serve::backups::successions::show_manual_restore;
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
 use crate::types::{Announcement, Coordinate, Member, SessionId, short_list};
@@ -206,6 +207,14 @@ impl Source for AgentNode {
             .router
             .ask_for(caller, call::audit(change))
             .boxed()
+    }
+
+    fn show_restore(&self, taken_ms: Option<u64>) {
+        show_manual_restore(
+            &self.parts.why.warnings,
+            self.parts.clock.now_ms(),
+            taken_ms,
+        );
     }
 
     fn backups<'a>(

@@ -49,6 +49,13 @@ pub(crate) struct ArchiveMeta {
     pub(crate) version: u8,
 }
 
+impl ArchiveMeta {
+    /// When the snapshot was taken. Consul's ids end with that time too.
+    pub(crate) fn taken_ms(&self) -> Option<u64> {
+        self.id.rsplit('-').next()?.parse().ok()
+    }
+}
+
 /// An archive whose checksums match, with what was made of its `state.bin`.
 pub(crate) struct Archive<T = ()> {
     pub(crate) meta: ArchiveMeta,

@@ -96,6 +96,9 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         let keeps_acls = last == RestoreStep::Commit;
         replicate(&context, verified.export, verified.len, last).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
+        if !context.is_remote() {
+            context.reader.show_restore(verified.taken_ms);
+        }
         let mut report = verified.report;
         // This fails if the restore has replaced the caller's token, and so all ACL objects.
         let now = current_acls(&context).await.unwrap_or_default();
@@ -152,6 +155,7 @@ type Export = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 /// An upload that can be restored.
 struct Verified {
     index: u64,
+    taken_ms: Option<u64>,
     export: Export,
     /// The number of bytes that `export` writes.
     len: usize,
@@ -186,6 +190,7 @@ fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
     };
     Ok(Verified {
         index: archive.meta.index,
+        taken_ms: archive.meta.taken_ms(),
         export,
         len,
         report,

@@ -12,6 +12,7 @@ use crate::bucket::{Bucket, BucketError};
 use crate::telemetry::rfc3339;
 use crate::types::duration::millis;
 use crate::types::{ClusterId, short_list};
+use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
 const EFFECT: &str = "new servers would wait for an operator";
@@ -158,4 +159,26 @@ fn notice(restored: &Restored, record: &Location) -> Warning {
              notice ends after a week, or once you delete {record}."
         ),
     )
+}
+
+/// Shows an operator's restore on the agent that has carried it out.
+pub(crate) fn show_manual_restore(warnings: &Warnings, now_ms: u64, taken_ms: Option<u64>) {
+    let notice = Warning::new(
+        format!(
+            "at {} an operator restored the snapshot of {}; later writes, if any, are lost",
+            rfc3339(now_ms),
+            taken_ms.map_or_else(|| "an unknown time".to_owned(), rfc3339)
+        ),
+        "Nothing is needed if that was intended. This notice ends after a week, or when this agent \
+         restarts.",
+    );
+    let code = WarningCode::BackupRestored;
+    warnings.set(code, Some(notice.clone()));
+    let warnings = warnings.clone();
+    tokio::spawn(async move {
+        sleep(RESTORE_SHOWN_FOR).await;
+        if warnings.now().get(&code) == Some(&notice) {
+            warnings.set(code, None);
+        }
+    });
 }
