@@ -38,7 +38,13 @@ pub fn begin(is_told: bool) {
     IS_TOLD.store(is_told, Ordering::Relaxed);
     let ours = Targets::new().with_targets([("agent", Level::INFO), ("quorate", Level::INFO)]);
     tracing_subscriber::registry().with(ours).with(Lines).init();
-    std::panic::set_hook(Box::new(|panic| fail(&format!("panic: {panic}"))));
+    std::panic::set_hook(Box::new(|panic| {
+        fail(&format!("panic: {panic}"));
+        // The process ends now, before the run can report its failures.
+        if cfg!(panic = "abort") {
+            eprintln!("{}", failures().join("\n"));
+        }
+    }));
 }
 
 /// Sets the name and time for the following trace lines.
