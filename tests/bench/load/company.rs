@@ -1,9 +1,11 @@
 //! Light callers that work beside the measured one, because nobody is alone in a real cluster.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::time::MissedTickBehavior;
 
 use super::client::{Client as _, Http, millis_since};
@@ -11,19 +13,20 @@ use super::client::{Client as _, Http, millis_since};
 /// Each light caller sends 100 requests a second, one at a time.
 const INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long the light callers' requests took, in milliseconds.
-#[derive(Default)]
-pub(super) struct Latencies {
-    pub(super) writes: Vec<f64>,
-    pub(super) reads: Vec<f64>,
-}
+/// The usual company: one caller writes, and another reads.
+pub(super) const WRITER_AND_READER: &[&str] = &["PUT", "GET"];
 
-/// Runs `work` while one light caller writes and another reads through `agent`.
+/// How long the light callers' requests took, in milliseconds, by their method.
+pub(super) type Latencies = BTreeMap<&'static str, Vec<f64>>;
+
+/// Runs `work` while a light caller for each of the `methods` sends requests through `agent`.
 pub(super) async fn beside<T>(
     agent: Ipv4Addr,
+    methods: &[&'static str],
     latencies: &mut Latencies,
     work: impl Future<Output = T>,
 ) -> T {
+    let callers = methods.to_vec();
     let working = Arc::new(());
     let until = Arc::downgrade(&working);
     // On a thread of their own, the light callers do not wait for the generator of the load.
@@ -31,14 +34,14 @@ pub(super) async fn beside<T>(
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
-        let both = async { tokio::join!(call(agent, "PUT", &until), call(agent, "GET", &until)) };
-        runtime.unwrap().block_on(both)
+        let calls = callers.iter().map(|method| call(agent, method, &until));
+        runtime.unwrap().block_on(join_all(calls))
     });
     let result = work.await;
     drop(working);
-    let (writes, reads) = light.await.unwrap();
-    latencies.writes.extend(writes);
-    latencies.reads.extend(reads);
+    for (method, measured) in methods.iter().zip(light.await.unwrap()) {
+        latencies.entry(method).or_default().extend(measured);
+    }
     result
 }
 

@@ -40,7 +40,7 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use client::{Client, Dns, Http, Load, TOKENS, drive, millis_since};
-use company::{Latencies, beside};
+use company::{Latencies, WRITER_AND_READER, beside};
 use futures_util::future::join_all;
 use rows::{Figures, Program, Wish, quantile, until};
 use serde_json::{Value, json};
@@ -147,6 +147,7 @@ impl Cluster {
     async fn turn_in_company<T>(&self, step: impl Future<Output = T>) -> T {
         self.turn(beside(
             self.servers[COMPANY].addr(),
+            WRITER_AND_READER,
             &mut Latencies::default(),
             step,
         ))
@@ -161,28 +162,34 @@ impl Cluster {
                 |_, time| (time < WINDOW * 2).then(|| Http::request(method, "/v1/kv/bench", ""));
             let busy = || drive::<Http>(self.servers[LEADER].addr(), CONNECTIONS, next);
             let mut alone = Load::default();
-            let mut in_company = Load::default();
+            let mut beside_one = Load::default();
+            let mut beside_two = Load::default();
             let mut light = Latencies::default();
+            let agent = self.servers[COMPANY].addr();
             for _ in 0..TURNS {
                 alone.add(self.turn(busy()).await);
-                in_company.add(
-                    self.turn(beside(self.servers[COMPANY].addr(), &mut light, busy()))
+                beside_one.add(
+                    self.turn(beside(agent, &[method], &mut light, busy()))
+                        .await,
+                );
+                beside_two.add(
+                    self.turn(beside(agent, WRITER_AND_READER, &mut light, busy()))
                         .await,
                 );
             }
-            let light = if method == "PUT" {
-                light.writes
-            } else {
-                light.reads
-            };
+            let percent = |load: Load| load.per_second() / alone.per_second() * 100.0;
             figures.extend([
                 (
-                    format!("{method}/s in company, % of the rate alone"),
-                    in_company.per_second() / alone.per_second() * 100.0,
+                    format!("{method}/s beside one light {method} caller, % of the rate alone"),
+                    percent(beside_one),
+                ),
+                (
+                    format!("{method}/s beside both light callers, % of the rate alone"),
+                    percent(beside_two),
                 ),
                 (
                     format!("{method} of a light caller meanwhile, p99, ms"),
-                    quantile(&light, 0.99),
+                    quantile(&light[method], 0.99),
                 ),
             ]);
         }

@@ -1,0 +1,3 @@
+module quorate/bench/delay
+
+go 1.26.0
