@@ -62,7 +62,9 @@ fn section(provider: &dyn Provider) -> String {
         ("Credentials", about.credentials),
         ("Permissions", about.permissions),
     ] {
-        if !what.is_empty() {
+        if what.matches("; ").count() > 1 {
+            write!(text, "\n**{title}:**\n\n- {}\n", what.replace("; ", "\n- ")).unwrap();
+        } else if !what.is_empty() {
             write!(text, "\n**{title}:** {what}\n").unwrap();
         }
     }
