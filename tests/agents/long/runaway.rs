@@ -1,6 +1,6 @@
 //! Programs that write or read in a loop, against secured servers with 1.5 GB of memory and no settings for
 //! limits. `QUORATE_RUNAWAY_SECONDS` shortens each loop, and `QUORATE_PROGRAM` names another build.
-//! Name a release build, because a debug build may not reach the quota in time.
+//! Name a release build, because a debug build takes very long to reach the quota.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -14,6 +14,8 @@ use crate::support::{Agent, OURS, World, eventually, quorate, ready};
 
 const KINDS: &str = "keys transactions sessions services queries tokens";
 const CONNECTIONS: usize = 8;
+/// So many writes of any kind exceed the quota.
+const WRITES_TO_FILL: u64 = 10_000;
 /// A node without an agent. Removing it removes the services, sessions and queries of the loops.
 const EXTERNAL: &str = "external";
 const RULES: &str = r#"key_prefix "app/" { policy = "write" } node "external" { policy = "write" }
@@ -124,9 +126,16 @@ fn request(kind: &str, n: u64, session: &Value) -> (String, String) {
     (request.to_owned(), body.to_string())
 }
 
-/// Runs a loop, and returns how many of its writes the quota has refused.
-async fn run_loop(at: &Agent, secret: &str, kind: &str, session: &Value, until: Instant) -> u64 {
-    let (sent, refused) = (Cell::new(0), Cell::new(0));
+/// Runs a loop, and returns how many of its writes the quota has refused. `sent` numbers the writes.
+async fn run_loop(
+    at: &Agent,
+    secret: &str,
+    kind: &str,
+    session: &Value,
+    sent: &Cell<u64>,
+    until: Instant,
+) -> u64 {
+    let refused = Cell::new(0);
     let connection = async |_| {
         while Instant::now() < until {
             let (request, body) = request(kind, sent.replace(sent.get() + 1), session);
@@ -280,9 +289,14 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
         let [secret, accessor] =
             ["SecretID", "AccessorID"].map(|field| token[field].as_str().unwrap());
         let session = cluster.external_session(&runner).await;
-        let until = Instant::now() + Duration::from_secs(seconds);
-        let looping = run_loop(&runner, secret, kind, &session, until);
-        let (refused, ()) = join(looping, stand_by(&cluster, &bystander, until)).await;
+        let sent = Cell::new(0);
+        let mut refused = 0;
+        // A slow machine needs more time to fill the state.
+        while refused == 0 && sent.get() < WRITES_TO_FILL {
+            let until = Instant::now() + Duration::from_secs(seconds);
+            let looping = run_loop(&runner, secret, kind, &session, &sent, until);
+            (refused, ()) = join(looping, stand_by(&cluster, &bystander, until)).await;
+        }
         let (_, why) = send(&servers[1], &cluster.root, "GET agent/why", String::new()).await;
         assert!(
             refused > 0 && why.contains(accessor),
