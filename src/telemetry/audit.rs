@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::file::{LogFile, Rotation};
-use super::series;
-use crate::host::lock;
+use super::{rfc3339, series};
+use crate::host::{Host as _, Real, lock};
 
 /// How many bytes may wait for the disk: the lines of about 40,000 writes.
 const BACKLOG_BYTES_MAX: usize = 8 << 20;
@@ -154,9 +154,10 @@ fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
         let (mut text, dropped) = (lines.concat(), backlog.dropped.swap(0, Ordering::Relaxed));
         backlog.bytes.fetch_sub(text.len(), Ordering::Relaxed);
         if dropped > 0 {
-            text.extend(
-                format!("{{\"operation\":\"audit.dropped\",\"lines\":{dropped}}}\n").bytes(),
-            );
+            let time = rfc3339(Real.now_ms());
+            let line =
+                format!(r#"{{"time":"{time}","operation":"audit.dropped","lines":{dropped}}}"#);
+            text.extend(line.bytes().chain(*b"\n"));
         }
         if let Err(error) = write(&text) {
             backlog.dropped.fetch_add(dropped, Ordering::Relaxed);
@@ -256,6 +257,7 @@ mod tests {
         for line in BufReader::new(std::fs::File::open(path).unwrap()).lines() {
             let line: serde_json::Value = serde_json::from_str(&line.unwrap()).unwrap();
             written += u64::from(line == entry);
+            assert!(line["lines"].is_null() || line["time"].is_string());
             dropped += line["lines"].as_u64().unwrap_or(0);
         }
         assert!(
