@@ -83,6 +83,19 @@ async fn retry_after_is_returned_with_final_error() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn hung_api_times_out() {
+    let ec2 = three().await;
+    ec2.fail(usize::MAX, Fault::Hang);
+    let error = ask(&ec2, "").await.unwrap_err();
+    assert_eq!(
+        (error.kind(), error.retry()),
+        (Kind::Timeout, Retry::Backoff)
+    );
+    assert!(ec2.requests().len() <= 6);
+}
+
+/// Runs in real time, because a paused clock would not wait for the kernel to reset a connection.
+#[tokio::test]
 async fn persistent_failure_reports_kind_and_retry() {
     let asked_for = |status, seconds| Fault::Error {
         status,
@@ -91,7 +104,6 @@ async fn persistent_failure_reports_kind_and_retry() {
     };
     let after = |seconds| Retry::After(Duration::from_secs(seconds));
     let rows = [
-        (Fault::Hang, Kind::Timeout, Retry::Backoff),
         (Fault::Reset, Kind::Unavailable, Retry::Backoff),
         (
             error(403, "UnauthorizedOperation"),

@@ -40,6 +40,9 @@ pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mu
             }
         };
         if !goes_on {
+            // Dropping is not enough: a process that another test is starting holds a copy of the
+            // socket for a moment, in which a paused clock would jump to the client's timeout.
+            let _closed = stream.shutdown().await;
             return;
         }
     }

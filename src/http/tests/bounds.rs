@@ -105,10 +105,14 @@ async fn idle_connection_is_closed() {
     for begin in ["", "P", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", answered] {
         let mut stream = TcpStream::connect(served.addr).await.unwrap();
         stream.write_all(begin.as_bytes()).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(105)).await;
+        // A paused clock would not wait for the kernel to close the connection.
+        tokio::time::resume();
         let mut rest = Vec::new();
         let closing = stream.read_to_end(&mut rest);
-        let closed = tokio::time::timeout(Duration::from_secs(110), closing).await;
+        let closed = tokio::time::timeout(Duration::from_secs(5), closing).await;
         assert!(closed.is_ok(), "{begin:?} stays open");
+        tokio::time::pause();
     }
 }
 
