@@ -2,15 +2,19 @@
 //! path.
 
 use std::future::Future;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long a test waits. It is far above every time limit of the product, so that only a hang
 /// fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
+/// The pause between attempts grows, so that a long wait leaves the CPU to the agents.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// Benchmarks, which are optimised builds, measure their waits and need short pauses throughout.
+const PAUSE_MAX: Duration = Duration::from_millis(if cfg!(debug_assertions) { 250 } else { 20 });
 
 /// Polls until `ask` returns a value. On timeout, panics with the description `what`.
 ///
-/// Use it only for the state of other processes. It sleeps between attempts to save CPU.
+/// Use it only for the state of other processes.
 pub(crate) async fn eventually<T, F>(what: &str, ask: impl FnMut() -> F) -> T
 where
     F: Future<Output = Option<T>>,
@@ -24,12 +28,12 @@ where
     F: Future<Output = Option<T>>,
 {
     let found = tokio::time::timeout(limit, async {
-        let mut tick = tokio::time::interval(Duration::from_millis(20));
+        let began = Instant::now();
         loop {
-            tick.tick().await;
             if let Some(found) = ask().await {
                 return found;
             }
+            tokio::time::sleep((began.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
     });
     found

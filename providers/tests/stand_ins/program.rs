@@ -5,10 +5,14 @@ use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::eventually;
+use crate::eventually::within;
+
+/// On a busy machine, kube-apiserver takes over 40 s to start.
+const START_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The environment variable that names the directory of the programs.
 const FOLDER: &str = "QUORATE_STAND_INS";
@@ -133,7 +137,7 @@ impl Program {
     async fn wait<F: Future<Output = bool>>(&mut self, mut is_ready: impl FnMut() -> F) {
         let what = format!("{} answers", self.name);
         let Self { name, child, .. } = self;
-        let ready = eventually(&what, || {
+        let ready = within(START_TIMEOUT, &what, || {
             let ended = child.try_wait().unwrap();
             let answer = is_ready();
             async move {

@@ -43,7 +43,8 @@ async fn write_noise(site: &Site) -> u64 {
     let mut server = site.world.agent(1, &["-server"]);
     server.write("k", "kept").await;
     for n in 0..18 {
-        let noise: Vec<u8> = (0..500_000).map(|_| rand::random()).collect();
+        let mut noise = vec![0_u8; 500_000];
+        rand::fill(&mut noise[..]);
         let sent = server
             .http()
             .put(server.url(&format!("/v1/kv/noise/{n}")))
