@@ -205,10 +205,21 @@ async fn updates_keep_focus_and_position() {
 #[tokio::test]
 async fn memory_is_stable_over_an_hour() {
     const FASTER: u32 = 200;
-    const NEXT_UPDATE: &str = "new Promise((done) => new MutationObserver((_, observer) => { observer.disconnect(); done(1); })
-        .observe(document.querySelector('tbody'), { subtree: true, characterData: true }))";
+    // The page updates four times a minute. It measures itself after an update, so that a slow
+    // machine does the same work as a fast one.
+    const MEASURE: &str = "window.updates = 0; window.heaps = [];
+        new MutationObserver(() => {
+          updates += 1;
+          if ([40, 280].some((first) => updates >= first && updates < first + 20)) {
+            gc(); heaps.push(performance.memory.usedJSHeapSize);
+          }
+        }).observe(document.querySelector('tbody'), { subtree: true, characterData: true })";
     // Disable the JIT: compiled code counts towards the heap and would look like a leak.
-    let (world, browser) = (World::new(), Browser::with(&["--js-flags=--jitless"]));
+    let flags = [
+        "--js-flags=--jitless --expose-gc",
+        "--enable-precise-memory-info",
+    ];
+    let (world, browser) = (World::new(), Browser::with(&flags));
     let agent = world.alone().await;
     let tab = browser.tab().await;
     faster(&tab, FASTER).await;
@@ -218,27 +229,18 @@ async fn memory_is_stable_over_an_hour() {
     tab.open(&agent.page("dc1/nodes")).await;
     tab.until("document.querySelectorAll('tbody tr').length > 199")
         .await;
-    // The page updates four times a minute. Counting updates makes a slow machine do the same work.
-    let pass = async |minutes| {
-        for _ in 0..minutes * 4 {
-            tab.run(NEXT_UPDATE).await;
-        }
-    };
-    let heap = async || {
-        tab.call("HeapProfiler.collectGarbage", json!({})).await;
-        let usage = tab.call("Runtime.getHeapUsage", json!({})).await;
-        usage["usedSize"].as_f64().unwrap()
-    };
-    let mut held = [f64::MAX; 2];
-    for (least, minutes) in held.iter_mut().zip([10, 60]) {
-        pass(minutes).await;
-        // Take the minimum: an in-flight response inflates some samples, but a leak inflates all.
-        // Sample independently of page updates, to avoid always hitting the same phase of a
-        // request.
-        for _ in 0..100 {
-            *least = least.min(heap().await);
-        }
+    // Layout and painting would take most of the time, and do not use the measured heap.
+    tab.run("document.querySelector('tbody').style.display = 'none'")
+        .await;
+    tab.run(MEASURE).await;
+    for updates in (10..=300).step_by(10) {
+        tab.until(&format!("updates >= {updates}")).await;
     }
+    // Take the minimum: an in-flight response inflates some samples, but a leak inflates all.
+    let held = tab
+        .run("[Math.min(...heaps.slice(0, 20)), Math.min(...heaps.slice(20))]")
+        .await;
+    let held: [f64; 2] = serde_json::from_value(held).unwrap();
     println!("memory after ten minutes and after an hour more: {held:?} bytes");
     assert!(held[1] < held[0] * 1.1, "{held:?}");
 }
