@@ -83,6 +83,7 @@ codes! {
     BackupSettingIgnored, "backup-setting-ignored";
     BackupsNotPruned, "backups-not-pruned";
     BackupRestored, "backup-restored";
+    SnapshotRestored, "snapshot-restored";
     RestoreWaiting, "restore-waiting";
     RestoreNeedsOperator, "restore-needs-operator";
     ClusterReplaced, "cluster-replaced";

@@ -172,7 +172,7 @@ pub(crate) fn show_manual_restore(warnings: &Warnings, now_ms: u64, taken_ms: Op
         "Nothing is needed if that was intended. This notice ends after a week, or when this agent \
          restarts.",
     );
-    let code = WarningCode::BackupRestored;
+    let code = WarningCode::SnapshotRestored;
     warnings.set(code, Some(notice.clone()));
     let warnings = warnings.clone();
     tokio::spawn(async move {
