@@ -245,6 +245,12 @@ mod tests {
             };
             let text = format!("{} {}", denied.cause(), denied.advice(&node, false));
             assert!(text.contains(has) && !text.contains(has_not), "{text}");
+            // By default, an agent forgets the token from this command when it restarts.
+            assert_eq!(
+                text.contains("set-agent-token"),
+                text.contains("for the next start"),
+                "{text}"
+            );
             let names_grant = denied.advice(&node, true).contains("secure-join forget n1");
             assert_eq!(names_grant, token == Token::Unset(ConfigFile));
         }

@@ -30,6 +30,14 @@ fn cut_off_server_precedes_no_leader_and_joining() {
 }
 
 #[test]
+fn cut_off_server_does_not_say_that_its_cluster_has_no_leader() {
+    let mut facts = member(false, true);
+    assert!(codes(&facts).contains(&Reason::NoLeader));
+    facts.cut_off = Some(said(Reason::PortUnreached, &["s1"]));
+    assert!(!codes(&facts).contains(&Reason::NoLeader));
+}
+
+#[test]
 fn unreachable_leader_precedes_ready() {
     let unreached = |facts| Facts {
         leader_unreached: Some(said(Reason::PortUnreached, &["s1"])),
