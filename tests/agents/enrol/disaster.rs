@@ -219,7 +219,7 @@ async fn group_of_new_servers_that_is_lost_too_does_not_block_the_next() {
     region.client_lists(["n4", "n5", "n6"], 4).await;
     // A server forgets its members when it restarts as the successor, unless a later one still has them.
     region.launch([9, 10]).await;
-    region.servers[0].logged("confirming that").await;
+    region.servers[0].logged("restore-waiting").await;
     region.launch([11]).await;
     let (last, token) = (&region.servers[2], &region.token);
     last.logged("restore-waiting").await;
