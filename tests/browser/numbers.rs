@@ -233,7 +233,7 @@ async fn memory_is_stable_over_an_hour() {
     tab.run("document.querySelector('tbody').style.display = 'none'")
         .await;
     tab.run(MEASURE).await;
-    for updates in (10..=300).step_by(10) {
+    for updates in 1..=300 {
         tab.until(&format!("updates >= {updates}")).await;
     }
     // Take the minimum: an in-flight response inflates some samples, but a leak inflates all.
