@@ -2,8 +2,9 @@
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU32, Ordering};
 
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
@@ -23,13 +24,18 @@ pub(crate) struct Agent {
     addr: Ipv4Addr,
     flags: Vec<String>,
     child: Child,
+    log: NamedTempFile,
 }
+
+/// The offset of the address range that this process tries next. No range is used twice, because
+/// the killed agents of an earlier test may still hold their ports.
+static NEXT: AtomicU32 = AtomicU32::new(0);
 
 impl World {
     pub(crate) fn new() -> Self {
         let begin = std::process::id();
-        let free = |n: u32| {
-            let [.., a, b] = (begin + n).to_be_bytes();
+        let free = |_| {
+            let [.., a, b] = (begin + NEXT.fetch_add(1, Ordering::Relaxed)).to_be_bytes();
             // Keep the second octet below the range that other test suites use.
             let net = [20 + a % 70, b];
             let last = SocketAddr::from(([127, net[0], net[1], 254], 8399));
@@ -65,8 +71,14 @@ impl World {
             format!("-data-dir={}", data.display()),
         ];
         flags.extend(more.iter().map(|flag| (*flag).to_owned()));
-        let child = spawn(&flags);
-        Agent { addr, flags, child }
+        let log = NamedTempFile::new().unwrap();
+        let child = spawn(&flags, &log);
+        Agent {
+            addr,
+            flags,
+            child,
+            log,
+        }
     }
 
     /// Starts a single-server cluster and waits until it is ready.
@@ -87,16 +99,26 @@ impl World {
     }
 }
 
-fn spawn(flags: &[String]) -> Child {
+fn spawn(flags: &[String], log: &NamedTempFile) -> Child {
     Command::new(env!("CARGO_BIN_EXE_quorate-for-browser"))
         .args(flags)
         .env_clear()
         .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
+        .stdout(log.as_file().try_clone().unwrap())
+        .stderr(log.as_file().try_clone().unwrap())
         .kill_on_drop(true)
         .spawn()
         .unwrap()
+}
+
+impl Drop for Agent {
+    #[expect(clippy::print_stdout, reason = "the log explains a failed test")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+            println!("--- {:?}\n{log}", self.flags);
+        }
+    }
 }
 
 impl Agent {
@@ -115,7 +137,7 @@ impl Agent {
 
     /// Starts the same command line again.
     pub(crate) fn restart(&mut self) {
-        self.child = spawn(&self.flags);
+        self.child = spawn(&self.flags, &self.log);
     }
 
     pub(crate) async fn ready(&self) {
