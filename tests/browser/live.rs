@@ -1,11 +1,12 @@
 //! The page updates itself when the state of an agent changes.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::chromium::Browser;
-use crate::made_up::{Made, ready, why};
+use crate::made_up::{Made, ready, waiting, why};
 use crate::timing::record_time;
 use crate::world::World;
 
@@ -30,9 +31,11 @@ async fn waiting_server_shows_reason_and_becomes_ready_without_reload() {
     tab.open(&first.page("")).await;
     tab.shows("What to do").await;
     let shown_ms = tab.run("performance.now()").await.as_f64().unwrap();
-    println!("why it waits was shown after {shown_ms:.0} ms");
     // Without a leader, the agent holds some requests for 7 s. The page must not wait for them.
-    assert!(shown_ms < 5_000.0, "{shown_ms}");
+    record_time(
+        Duration::from_secs_f64(shown_ms / 1_000.0),
+        Duration::from_secs(5),
+    );
     let (_, body) = first.ask("GET /v1/agent/why", b"").await;
     let why: Value = serde_json::from_slice(&body).unwrap();
     for name in ["Code", "Line", "Advice"] {
@@ -64,7 +67,7 @@ async fn waiting_server_shows_reason_and_becomes_ready_without_reload() {
 }
 
 #[tokio::test]
-async fn failing_source_shows_error_and_countdown() {
+async fn failing_source_shows_its_error_and_next_attempt() {
     let (world, browser) = (World::new(), Browser::start());
     let [key, other] = ["MTIzNDU2Nzg5MDEyMzQ1Ng==", "NjU0MzIxMDk4NzY1NDMyMQ=="];
     let _other = world.agent(
@@ -102,20 +105,34 @@ async fn failing_source_shows_error_and_countdown() {
     let why: Value = serde_json::from_slice(&body).unwrap();
     tab.shows(why["Sources"][0]["Error"].as_str().unwrap())
         .await;
-    // Records the last elapsed time that was shown for each attempt, in seconds.
-    tab.run(
-        "window.last = {}; new MutationObserver(() => {
-            const told = document.body.innerText.match(/attempt (\\d+); next attempt (?:in (\\d+) s|now)/);
-            if (told) { const own = (last[told[1]] ??= []); own.push(Number(told[2] ?? 0)); }
-        }).observe(document.body, { childList: true, characterData: true, subtree: true }); 1",
-    )
-    .await;
-    // Wait for a retry whose backoff lasted several seconds.
-    let last = tab
-        .until("(() => { const all = Object.values(last); const ended = all.slice(0, -1).filter((own) => Math.max(...own) > 2); return ended[0]; })()")
+    tab.shows("; next attempt in ").await;
+}
+
+#[tokio::test]
+async fn next_attempt_is_counted_down_between_answers() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    let tab = browser.tab().await;
+    let stopped_clock =
+        json!({"source": "window.seconds = 1; performance.now = () => seconds * 1000"});
+    tab.call("Page.addScriptToEvaluateOnNewDocument", stopped_clock)
         .await;
-    let last = last.as_array().unwrap();
-    assert!(last.last().unwrap().as_u64().unwrap() <= 1, "{last:?}");
+    // Only the first request is answered, because each answer starts the countdown again.
+    let has_answered = AtomicBool::new(false);
+    tab.make_up(move |asked| {
+        let answer = (asked.path == "agent/why").then(|| Made::new(&waiting("web")))?;
+        if has_answered.swap(true, Ordering::Relaxed) {
+            return Some(answer.after(Duration::from_hours(1)));
+        }
+        Some(answer)
+    })
+    .await;
+    tab.open(&agent.page("")).await;
+    tab.shows("next attempt in 20 s").await;
+    tab.run("seconds += 7").await;
+    tab.shows("next attempt in 13 s").await;
+    tab.run("seconds += 13").await;
+    tab.shows("next attempt now").await;
 }
 
 #[tokio::test]

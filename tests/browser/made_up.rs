@@ -148,7 +148,7 @@ pub(crate) fn cluster(asked: &Asked, word: &str) -> Option<Made> {
 }
 
 /// The `agent/why` report of an agent that is not ready, with `word` wherever it can appear.
-fn waiting(word: &str) -> Value {
+pub(crate) fn waiting(word: &str) -> Value {
     json!({
         "Code": "waiting-for-servers", "Line": word, "Meaning": "fewer servers are here",
         "Advice": "Start them.", "Missing": [word], "SinceSeconds": 1.0, "Ready": false,
