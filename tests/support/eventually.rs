@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 /// The pause between attempts grows, so that a long wait leaves the CPU to the agents.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// Benchmarks, which are optimised builds, measure their waits and need short pauses throughout.
-const PAUSE_MAX: Duration = Duration::from_millis(if cfg!(debug_assertions) { 250 } else { 20 });
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Polls until `ask` returns a value. On timeout, panics with the description `what`.
 ///
@@ -27,13 +26,16 @@ pub(crate) async fn within<T, F>(limit: Duration, what: &str, mut ask: impl FnMu
 where
     F: Future<Output = Option<T>>,
 {
+    // Benchmarks, which are optimised builds, and `just timings` measure their waits.
+    let is_measured = !cfg!(debug_assertions) || std::env::var_os("QUORATE_TIMINGS").is_some();
+    let pause_max = if is_measured { PAUSE_MIN } else { PAUSE_MAX };
     let found = tokio::time::timeout(limit, async {
         let began = Instant::now();
         loop {
             if let Some(found) = ask().await {
                 return found;
             }
-            tokio::time::sleep((began.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            tokio::time::sleep((began.elapsed() / 10).clamp(PAUSE_MIN, pause_max)).await;
         }
     });
     found
