@@ -13,11 +13,7 @@
 mod agents;
 mod arrows;
 mod codes;
-mod model;
 mod nasty;
 mod readme;
 mod released;
 mod support;
-
-/// For the product's code that `model::restore` includes.
-use quorate::types;

@@ -188,10 +188,12 @@ fn documented_limits_are_up_to_date() {
 }
 
 #[test]
+#[ignore = "takes minutes and 4 GB of memory: just model"]
 fn large_models_hold() {
     // `QUORATE_MODEL` is either `large`, for all runs, or the name of one run.
-    let asked = std::env::var("QUORATE_MODEL").unwrap_or_default();
+    let asked = std::env::var("QUORATE_MODEL").unwrap_or_else(|_| "large".to_owned());
     let is_asked = |run: &&(&str, Setup)| asked == "large" || asked == run.0;
     let runs: Vec<_> = LARGE.iter().filter(is_asked).copied().collect();
+    assert!(!runs.is_empty(), "no large run is called {asked}");
     are_on_the_page(&counted(&runs));
 }
