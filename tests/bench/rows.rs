@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, stream};
 
-use crate::support::{Agent, OURS, World};
+use crate::support::{Agent, World, our_program};
 
 /// The polling interval: 1% of the shortest target time.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
@@ -67,7 +67,7 @@ impl Wish {
             path,
             flags: QUIET.map(String::from).into_iter().chain(flag).collect(),
         };
-        let ours = option("--program").unwrap_or_else(|| OURS.to_owned());
+        let ours = option("--program").unwrap_or_else(|| our_program().to_owned());
         let mut programs = vec![program("Quorate", ours, None)];
         programs.extend(option("--beside").map(|path| program("beside", path, option("--with"))));
         Self {

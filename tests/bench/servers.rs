@@ -37,7 +37,7 @@ pub(crate) fn is_secure() -> bool {
 fn secure_settings(world: &World) -> String {
     let dir = world.path("");
     let run = |words: &str| {
-        let mut command = std::process::Command::new(support::OURS);
+        let mut command = std::process::Command::new(support::our_program());
         let output = command.args(words.split(' ')).current_dir(&dir).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };

@@ -1,6 +1,6 @@
 //! Upgrades a cluster of version 0.2 that has `acl.enabled`. Version 0.1 refused that setting.
 
-use crate::support::{Agent, OURS, World, eventually};
+use crate::support::{Agent, World, eventually, our_program};
 
 #[tokio::test]
 #[ignore = "takes the program of version 0.2: just upgrade 286fcc0e"]
@@ -22,7 +22,7 @@ async fn upgrade_keeps_ignoring_tokens_and_default_deny_rejects_old_servers() {
     for at in 0..servers.len() {
         servers[at].signal("TERM").await;
         servers[at].ended().await;
-        servers[at].restart_as(OURS);
+        servers[at].restart_as(our_program());
         for server in &servers {
             server.write("k?token=never-created", "2").await;
         }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::secured;
-use crate::support::{Agent, OURS, World, eventually, quorate, record_time, throughout};
+use crate::support::{Agent, World, eventually, our_program, quorate, record_time, throughout};
 
 /// The result of writing while agents were restarted.
 #[derive(Debug, Default)]
@@ -197,10 +197,10 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     };
     let holder = holder.as_deref();
     // The way back is open while one server has not been upgraded.
-    restarted_under_writes(&mut agents, 2, OURS, "begun", holder).await;
+    restarted_under_writes(&mut agents, 2, our_program(), "begun", holder).await;
     restarted_under_writes(&mut agents, 2, &released, "undone", holder).await;
-    let upgrade = restarted_under_writes(&mut agents, 4, OURS, "upgrade", holder).await;
-    let plain = restarted_under_writes(&mut agents, 4, OURS, "again", holder).await;
+    let upgrade = restarted_under_writes(&mut agents, 4, our_program(), "upgrade", holder).await;
+    let plain = restarted_under_writes(&mut agents, 4, our_program(), "again", holder).await;
     record_time(upgrade, plain + Duration::from_millis(500));
     assert!(own.starts_with(&cluster_version(&agents[0]).await));
     eventually("all say that they are new", || async {
@@ -279,7 +279,7 @@ async fn released_server_is_refused_by_name_and_changes_nothing_for_the_others()
     assert_eq!(output.code, Some(0), "{output:?}");
 
     old.kill().await;
-    old.restart_as(OURS);
+    old.restart_as(our_program());
     configuration_with(&leader, "n2").await;
 }
 

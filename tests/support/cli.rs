@@ -20,7 +20,7 @@ pub(crate) async fn quorate(args: &[&str], http_addr: Option<String>) -> Output 
 
 /// Runs `quorate` with only these environment variables.
 pub(crate) async fn quorate_with(args: &[&str], env: Vec<(String, String)>) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(super::our_program());
     command
         .args(args)
         .env_clear()

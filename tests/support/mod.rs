@@ -28,7 +28,7 @@ mod timing;
 mod world;
 mod writer;
 
-pub(crate) use agent::{Agent, OURS, from_to, time_of_day};
+pub(crate) use agent::{Agent, from_to, our_program, time_of_day};
 pub(crate) use cli::{Output, quorate, quorate_with};
 pub(crate) use clock::Clock;
 pub(crate) use cluster::{

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use tempfile::TempDir;
 
-use super::{Agent, FaultyDisk, Gate, OURS, SOON};
+use super::{Agent, FaultyDisk, Gate, SOON, our_program};
 
 /// A test's own part of 127.0.0.0/8 and of the file system.
 ///
@@ -47,7 +47,7 @@ fn take_pair() -> Option<([u8; 2], UdpSocket)> {
 
 impl World {
     pub(crate) fn new() -> Self {
-        Self::of(OURS)
+        Self::of(our_program())
     }
 
     /// A world whose agents run another program with the same flags.

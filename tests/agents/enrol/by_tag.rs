@@ -8,7 +8,7 @@ use crate::agents::cloud::aws::{IN_AWS, env as metadata_variable};
 use crate::support::ec2::{Instance, StandIn};
 use crate::support::imds::Imds;
 use crate::support::manual::Shell;
-use crate::support::{OURS, SOON};
+use crate::support::{SOON, our_program};
 
 /// The number of the client's machine. The other machines are servers.
 const CLIENT: u8 = 4;
@@ -55,7 +55,7 @@ impl Account {
         let sts = serve(axum::Router::new().fallback(|| async { IDENTITY })).await;
         let first = world.addr(1);
         let shell = Shell {
-            program: OURS.into(),
+            program: our_program().into(),
             dir: world.path(""),
             env: env("QUORATE_HTTP_ADDR", &format!("{first}:8500")),
             replacements: vec![

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use super::secret::{Deployment, FILE, init, page};
 use super::*;
-use crate::support::OURS;
 use crate::support::manual::{Shell, Step, steps};
+use crate::support::our_program;
 
 /// A command of a page, and the lines that the page shows as its output.
 pub(super) struct Example {
@@ -178,7 +178,7 @@ async fn getting_started_prints_what_it_shows() {
     let world = World::new();
     let [a, b, c, _] = world.addr(1).octets();
     let mut shell = Shell {
-        program: OURS.into(),
+        program: our_program().into(),
         dir: world.path(""),
         env: Vec::new(),
         replacements: vec![
@@ -225,7 +225,7 @@ async fn page_links_two_datacenters() {
     };
     let servers: Vec<Agent> = (1..).zip(files).map(server).collect();
     let mut shell = Shell {
-        program: OURS.into(),
+        program: our_program().into(),
         dir: world.path(""),
         env: env("QUORATE_HTTP_ADDR", &format!("{}:8500", world.addr(1))),
         replacements: Vec::new(),
@@ -249,7 +249,7 @@ async fn installation_prints_what_it_shows() {
     std::fs::create_dir_all(world.path(".config/fish/completions")).unwrap();
     let home = world.path("").display().to_string();
     let mut shell = Shell {
-        program: OURS.into(),
+        program: our_program().into(),
         dir: world.path(""),
         env: env("HOME", &home),
         replacements: vec![("sudo -u consul ", String::new()), ("/etc/consul.d", home)],
@@ -273,7 +273,7 @@ async fn cut_over_from_consul_shows_no_difference() {
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
     let mut shell = Shell {
-        program: OURS.into(),
+        program: our_program().into(),
         dir: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/agents/from_consul").into(),
         env: env("QUORATE_HTTP_ADDR", &format!("{}:8500", server.addr())),
         replacements: Vec::new(),
@@ -290,7 +290,7 @@ async fn cut_over_from_consul_shows_no_difference() {
 #[tokio::test]
 async fn output_that_a_command_does_not_print_is_noticed() {
     let mut shell = Shell {
-        program: OURS.into(),
+        program: our_program().into(),
         dir: std::env::temp_dir(),
         env: Vec::new(),
         replacements: Vec::new(),

@@ -6,7 +6,7 @@ use super::platforms::Issuer;
 use super::*;
 use crate::agents::serving::dns;
 use crate::support::manual::{Shell, Step, steps};
-use crate::support::{Clock, OURS, SOON};
+use crate::support::{Clock, SOON, our_program};
 
 pub(crate) const FILE: &str = "/etc/consul.d/cluster.secret";
 
@@ -30,7 +30,7 @@ impl Deployment {
         let world = World::new();
         let [a, b, c, _] = world.addr(1).octets();
         let shell = Shell {
-            program: OURS.into(),
+            program: our_program().into(),
             dir: world.path(""),
             env: env("QUORATE_HTTP_ADDR", &format!("{}:8500", world.addr(1))),
             replacements: vec![

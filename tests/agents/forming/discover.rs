@@ -146,7 +146,7 @@ async fn lookup_ends_at_its_timeout() {
 #[tokio::test]
 async fn one_string_that_hangs_or_is_denied_delays_no_other() {
     let lists = Lists::start().await;
-    let mut child = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let mut child = Command::new(crate::support::our_program())
         .args(["discover", &lists.string("slow"), "provider=nobody"])
         .args([lists.string("denied"), lists.string("two")])
         .env_clear()

@@ -1,5 +1,5 @@
 //! Programs that write or read in a loop, against secured servers with 1.5 GB of memory and no settings for
-//! limits. `QUORATE_RUNAWAY_SECONDS` shortens each loop, and `QUORATE_PROGRAM` names another build.
+//! limits. `QUORATE_RUNAWAY_SECONDS` shortens each loop.
 //! Name a release build, because a debug build takes very long to reach the quota.
 
 use std::cell::Cell;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::agents::acl::commands::sign;
 use crate::agents::serving::dns;
-use crate::support::{Agent, OURS, World, eventually, quorate, ready};
+use crate::support::{Agent, World, eventually, our_program, quorate, ready};
 
 const KINDS: &str = "keys transactions sessions services queries tokens";
 const CONNECTIONS: usize = 8;
@@ -24,7 +24,6 @@ const RULES: &str = r#"key_prefix "app/" { policy = "write" } node "external" { 
 
 struct Cluster {
     world: World,
-    program: String,
     file: String,
     root: String,
 }
@@ -37,7 +36,7 @@ impl Cluster {
             "-bootstrap-expect=3".into(),
             format!("-secret-file={}", self.file),
         ]);
-        let words = ["prlimit", "--data=1500000000", &self.program].map(str::to_owned);
+        let words = ["prlimit", "--data=1500000000", our_program()].map(str::to_owned);
         Agent::launch(words.into(), self.world.addr(n), flags, Vec::new())
     }
 
@@ -52,7 +51,7 @@ impl Cluster {
         ]
         .map(str::to_owned);
         let flags = [self.world.flags(n), flags.into()].concat();
-        let words = ["prlimit", &format!("--data={}", mib << 20), &self.program].map(str::to_owned);
+        let words = ["prlimit", &format!("--data={}", mib << 20), our_program()].map(str::to_owned);
         let client = Agent::launch(words.into(), self.world.addr(n), flags, Vec::new());
         eventually("the new machine is in DNS", || resolves(&client, n)).await;
         client
@@ -248,21 +247,14 @@ async fn stand_by(cluster: &Cluster, at: &Agent, until: Instant) {
 #[tokio::test]
 #[ignore = "runs eight loops of two minutes"]
 async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
-    let variable = |name| std::env::var(name).ok();
-    let seconds = variable("QUORATE_RUNAWAY_SECONDS").map_or(120, |text| text.parse().unwrap());
-    let program = variable("QUORATE_PROGRAM").unwrap_or_else(|| OURS.to_owned());
-    // The clients run that build too, because the loops' requests pass through one of them.
-    let world = World::of(&program);
+    let seconds =
+        std::env::var("QUORATE_RUNAWAY_SECONDS").map_or(120, |text| text.parse().unwrap());
+    let world = World::new();
     let file = world.path("cluster.secret").display().to_string();
     quorate(&["secure-join", "init", &file], None).await;
     let root = quorate(&["secure-join", "show", "management-token", &file], None).await;
     let root = root.stdout.trim().to_owned();
-    let cluster = Cluster {
-        world,
-        program,
-        file,
-        root,
-    };
+    let cluster = Cluster { world, file, root };
     let mut servers: Vec<Agent> = (1..=3).map(|n| cluster.server(n)).collect();
     join_all(servers.iter().map(ready)).await;
     let bystander = cluster.client(10, 512, &servers[0]).await;

@@ -35,7 +35,7 @@ async fn run(agent: &Agent, line: &str) -> Result<String, String> {
 
 /// Runs `lock` on a shell that spawns a child process. Returns once the child is running.
 async fn hold(agent: &Agent, limit: &str) -> Child {
-    let mut holder = Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let mut holder = Command::new(crate::support::our_program())
         .args(["lock", limit, "-pass-stdin", "job", "(printf x; cat); true"])
         .env("QUORATE_HTTP_ADDR", agent.url(""))
         .env_remove("SHELL")
@@ -191,7 +191,7 @@ async fn debug_saves_an_archive_without_secrets_and_overwrites_nothing() {
 async fn agent_called_as_consul_logs_the_lines_that_harnesses_wait_for() {
     let world = World::new();
     let (program, addr) = (world.path("consul"), world.addr(1));
-    std::os::unix::fs::symlink(crate::support::OURS, &program).unwrap();
+    std::os::unix::fs::symlink(crate::support::our_program(), &program).unwrap();
     let flags = format!("agent -dev -bind={addr} -client={addr}");
     let flags = flags.split(' ').map(str::to_owned).collect();
     let agent = Agent::start_program(program.to_str().unwrap(), addr, flags);

@@ -15,7 +15,7 @@ struct Watch {
 
 impl Watch {
     fn start(agent: &Agent, args: &[&str]) -> Self {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_quorate"))
+        let mut child = Command::new(crate::support::our_program())
             .args(args)
             .env_clear()
             .env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.addr()))
@@ -171,7 +171,7 @@ async fn watch_in_a_terminal_is_one_table_and_ends_by_ctrl_c() {
 /// terminal and forwards its stdin as keystrokes. Without `exec`, Ctrl-C would also hit the shell,
 /// whose exit code would hide the command's.
 fn in_terminal(agent: &Agent, args: &str) -> Child {
-    let program = env!("CARGO_BIN_EXE_quorate");
+    let program = crate::support::our_program();
     let command = format!("stty rows 24 cols 66; exec {program} {args}");
     let started = Command::new("script")
         .args(["-q", "-e", "-f", "-c", &command, "/dev/null"])

@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::{Agent, OURS, STEADY, World, eventually};
+use crate::support::{Agent, STEADY, World, eventually, our_program};
 
 /// Files made by `quorate tls`, in their own directory.
 pub(super) struct Pki {
@@ -32,7 +32,7 @@ impl Pki {
 
     /// Runs `quorate tls` in the directory.
     fn run(&self, words: &[&str]) -> Output {
-        let mut command = Command::new(OURS);
+        let mut command = Command::new(our_program());
         command.current_dir(&self.dir).env_clear().arg("tls");
         command.args(words).output().unwrap()
     }

@@ -4,7 +4,7 @@ mod api;
 
 use std::net::Ipv4Addr;
 use std::process::Stdio;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
@@ -13,8 +13,12 @@ use tokio::sync::watch;
 
 use super::{PATIENCE, eventually};
 
-/// The program to test.
-pub(crate) const OURS: &str = env!("CARGO_BIN_EXE_quorate");
+/// The program to test: the absolute path in `QUORATE_PROGRAM`, or else the one built with the tests.
+pub(crate) fn our_program() -> &'static str {
+    static NAMED: LazyLock<Option<String>> =
+        LazyLock::new(|| std::env::var("QUORATE_PROGRAM").ok());
+    NAMED.as_deref().unwrap_or(env!("CARGO_BIN_EXE_quorate"))
+}
 
 /// A running agent. Dropping it kills the process.
 #[derive(Debug)]
@@ -31,7 +35,7 @@ pub(crate) struct Agent {
 
 impl Agent {
     pub(crate) fn start(addr: Ipv4Addr, flags: Vec<String>) -> Self {
-        Self::start_program(OURS, addr, flags)
+        Self::start_program(our_program(), addr, flags)
     }
 
     /// Starts another program with the same flags, such as Consul for a comparison.
@@ -45,13 +49,13 @@ impl Agent {
         flags: Vec<String>,
         env: Vec<(String, String)>,
     ) -> Self {
-        Self::launch(vec![OURS.to_owned()], addr, flags, env)
+        Self::launch(vec![our_program().to_owned()], addr, flags, env)
     }
 
     /// Starts an agent through a wrapper that execs it, such as `ip netns exec NAME`.
     pub(crate) fn start_through(through: Vec<String>, addr: Ipv4Addr, flags: Vec<String>) -> Self {
         let mut words = through;
-        words.push(OURS.to_owned());
+        words.push(our_program().to_owned());
         Self::launch(words, addr, flags, Vec::new())
     }
 

@@ -51,7 +51,7 @@ impl Account {
         let mut shell = Command::new("/bin/sh");
         shell
             .args(["-ec", &format!("quorate() {{ \"$0\" \"$@\"; }}\n{line}")])
-            .arg(crate::support::OURS)
+            .arg(crate::support::our_program())
             .current_dir(self.world.path(""))
             .env_clear();
         shell.envs(self.variables()).envs([
