@@ -7,11 +7,11 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::mpsc::error::{SendError, TrySendError};
 use tokio::sync::{Notify, broadcast, mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -84,6 +84,8 @@ impl Abandoned {
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
     requests: mpsc::Sender<Outgoing>,
+    /// Why the task has ended. It may fail to connect even before the first request is queued.
+    failure: Arc<OnceLock<RpcError>>,
     frames_received: Arc<AtomicU64>,
     pub(super) abandoned: Arc<Abandoned>,
     /// Whether outgoing TLS was off when the connection was opened.
@@ -98,10 +100,12 @@ impl Connection {
         let frames_received = Arc::clone(&dialler.frames_received);
         let abandoned = Arc::clone(&dialler.abandoned);
         let is_plain = !dialler.identity.tls().dials_tls();
-        tokio::spawn(dialler.run(requests, failed));
+        let failure = Arc::default();
+        tokio::spawn(dialler.run(requests, failed, Arc::clone(&failure)));
         Self {
             is_plain,
             requests: sender,
+            failure,
             frames_received,
             abandoned,
         }
@@ -127,12 +131,17 @@ impl Connection {
         self.frames_received.load(Ordering::Relaxed)
     }
 
-    /// Queues a request; waits while the queue is full. False if the connection is closed.
-    pub(super) async fn send(&self, request: Outgoing) -> bool {
-        match self.requests.try_send(request) {
+    /// Queues a request; waits while the queue is full. If the connection has failed, the request
+    /// gets the same error as those that were queued.
+    pub(super) async fn send(&self, request: Outgoing) {
+        let queued = match self.requests.try_send(request) {
+            Ok(()) => Ok(()),
             // Boxed, because a blocking query would keep room for this wait for minutes.
-            Err(TrySendError::Full(request)) => Box::pin(self.requests.send(request)).await.is_ok(),
-            sent => sent.is_ok(),
+            Err(TrySendError::Full(request)) => Box::pin(self.requests.send(request)).await,
+            Err(TrySendError::Closed(request)) => Err(SendError(request)),
+        };
+        if let (Err(SendError(request)), Some(error)) = (queued, self.failure.get()) {
+            drop(request.reply.send(Err(error.clone())));
         }
     }
 }
@@ -153,12 +162,14 @@ impl Dialler {
         self,
         mut requests: mpsc::Receiver<Outgoing>,
         failed: broadcast::Receiver<SocketAddr>,
+        failure: Arc<OnceLock<RpcError>>,
     ) {
         let error = tokio::select! {
             biased;
             error = self.serve(&mut requests) => error,
             error = self.has_failed(failed) => error,
         };
+        let error = failure.get_or_init(|| error);
         requests.close();
         while let Some(request) = requests.recv().await {
             // Delivering the error fails only if the caller has cancelled its request.

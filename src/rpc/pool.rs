@@ -166,11 +166,8 @@ impl Pool {
             ticket: Some(ticket),
         };
         let exchange = async {
-            if connection.send(request).await {
-                answer.await.ok()
-            } else {
-                None
-            }
+            connection.send(request).await;
+            answer.await.ok()
         };
         let answered = timeout_at(until.at, exchange).await;
         if let Ok(Some(answer)) = answered {

@@ -1,6 +1,7 @@
 //! Peers that are unreachable, shut down, or stop responding.
 
 use super::*;
+use crate::rpc::outbound::{Connection, Dialler, Outgoing, Ticket};
 
 #[tokio::test]
 async fn disconnect_during_request_is_unknown_outcome() {
@@ -36,6 +37,33 @@ async fn closed_port_fails_as_not_sent() {
     let error = pool.call(addr, bytes("x"), LONG).await.unwrap_err();
     assert!(matches!(error, RpcError::Unreachable { .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::NotSent);
+}
+
+#[tokio::test]
+async fn request_that_comes_after_a_failed_connect_gets_its_error() {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(loopback()).unwrap();
+    let dialler = Dialler {
+        addr: socket.local_addr().unwrap(),
+        host: Arc::new(Real),
+        identity: agent(2, None).0,
+        limits: Limits::default(),
+        frames_received: Arc::default(),
+        abandoned: Arc::default(),
+    };
+    let connection = Connection::open(dialler, tokio::sync::broadcast::channel(1).1);
+    for is_late in [false, true] {
+        assert_eq!(connection.is_closed(), is_late);
+        let (reply, answer) = oneshot::channel();
+        let request = Outgoing {
+            payload: bytes("x"),
+            ticket: Ticket::new(),
+            reply,
+        };
+        connection.send(request).await;
+        let error = answer.await.unwrap().unwrap_err();
+        assert!(matches!(error, RpcError::Unreachable { .. }), "{error}");
+    }
 }
 
 #[tokio::test]
