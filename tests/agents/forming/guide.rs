@@ -64,8 +64,19 @@ async fn one_join_makes_three_servers_one_cluster() {
     for server in &servers {
         assert_eq!(proposals(&server.log_text()), 1, "{}", server.log_text());
     }
-    let leads = |s: &&Agent| s.log_text().contains("cluster leadership acquired");
-    assert_eq!(servers.iter().filter(leads).count(), 1);
+    // A busy machine can cause further elections, so several servers may have led by now.
+    eventually(
+        "all follow one server, which has logged that it leads",
+        || async {
+            let mut leaders =
+                futures_util::future::join_all(servers.iter().map(Agent::leader)).await;
+            leaders.dedup();
+            let is_leader = |server: &&Agent| leaders == [format!("{}:8300", server.addr())];
+            let log = servers.iter().find(is_leader)?.log_text();
+            log.contains("cluster leadership acquired").then_some(())
+        },
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -163,13 +163,13 @@ async fn copy_of_leader_does_not_replace_it() {
 #[ignore = "takes over ten seconds: just long"]
 async fn server_replaced_by_its_copy_stays_out() {
     let world = World::new();
-    let servers = world.servers(3, &[]);
+    let servers = world.servers(3, &[STEADY]);
     for server in &servers {
         server.led().await;
     }
     servers[0].write("before", "1").await;
     servers[0].signal("STOP").await;
-    let copy = start_copy(&world, 9, "n1", &[2, 3], &["-server"]);
+    let copy = start_copy(&world, 9, "n1", &[2, 3], &["-server", STEADY]);
     copy.sees(3).await;
     copy.write("through-the-copy", "2").await;
     let (leader, term) = (copy.led().await, copy.stat("raft", "term").await);
