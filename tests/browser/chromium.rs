@@ -62,12 +62,20 @@ impl Browser {
             "-c",
             "exec \"$0\" \"$@\" 3<&0 4>&1 </dev/null >/dev/null 2>&1",
         ]);
-        words.arg(program()).args(FLAGS).args(flags);
-        words.arg(format!("--user-data-dir={}", profile.path().display()));
-        // As root, Chromium starts only with this flag.
         if std::fs::metadata("/proc/self").unwrap().uid() == 0 {
-            words.arg("--no-sandbox");
+            // As root, Chromium starts only without its sandbox. It would also raise the priority of
+            // its threads, and take the CPU from the agents.
+            words.args([
+                "setpriv",
+                "--bounding-set=-sys_nice",
+                "--inh-caps=-sys_nice",
+            ]);
+            words.arg(program()).arg("--no-sandbox");
+        } else {
+            words.arg(program());
         }
+        words.args(FLAGS).args(flags);
+        words.arg(format!("--user-data-dir={}", profile.path().display()));
         let piped = words.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = piped.kill_on_drop(true).spawn().unwrap();
         let wire = Arc::new(Wire {

@@ -133,22 +133,19 @@ async fn large_key_list_is_capped_and_searched_without_values() {
     );
 }
 
-/// Mocks a changing cluster: node versions and states differ in every response, and the agent's
-/// reason code changes too.
-fn changing(asked: &Asked, answers: &AtomicUsize, faster: u32) -> Option<Made> {
+/// Mocks a changing cluster: node versions and states differ in every list of members.
+///
+/// The agent's reason code changes with every fourth list. A new code makes the page replace its
+/// pending requests, so if the code changed by the clock, a slow machine would never show a list.
+fn changing(asked: &Asked, lists: &AtomicUsize, faster: u32) -> Option<Made> {
     match asked.path.as_str() {
         "agent/why" => {
             let mut told = ready();
-            let code = if answers.fetch_add(1, Ordering::Relaxed).is_multiple_of(2) {
-                "ready"
-            } else {
-                "formed"
-            };
-            told["Code"] = code.into();
+            told["Code"] = ["ready", "formed"][lists.load(Ordering::Relaxed) / 4 % 2].into();
             Some(why(asked, &told, crate::made_up::HOLD / faster))
         }
         "agent/members" => {
-            let now = answers.load(Ordering::Relaxed);
+            let now = lists.fetch_add(1, Ordering::Relaxed);
             let all = (1..=200).map(|n| {
                 let mut one = member(
                     n,
@@ -170,10 +167,9 @@ async fn updates_keep_focus_and_position() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
-    faster(&tab, 20).await;
-    let answers = Arc::new(AtomicUsize::default());
-    tab.make_up(move |asked| changing(asked, &answers, 20))
-        .await;
+    faster(&tab, 100).await;
+    let lists = Arc::new(AtomicUsize::default());
+    tab.make_up(move |asked| changing(asked, &lists, 100)).await;
     tab.open(&agent.page("dc1/nodes")).await;
     tab.until("document.querySelectorAll('tbody tr').length > 199")
         .await;
@@ -223,8 +219,8 @@ async fn memory_is_stable_over_an_hour() {
     let agent = world.alone().await;
     let tab = browser.tab().await;
     faster(&tab, FASTER).await;
-    let answers = Arc::new(AtomicUsize::default());
-    tab.make_up(move |asked| changing(asked, &answers, FASTER))
+    let lists = Arc::new(AtomicUsize::default());
+    tab.make_up(move |asked| changing(asked, &lists, FASTER))
         .await;
     tab.open(&agent.page("dc1/nodes")).await;
     tab.until("document.querySelectorAll('tbody tr').length > 199")
