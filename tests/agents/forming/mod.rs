@@ -1,6 +1,7 @@
 //! Finding peers, joining them, and forming exactly one cluster.
 
 mod auto;
+#[cfg(feature = "aws")]
 mod chaos;
 mod clients;
 mod clusters;

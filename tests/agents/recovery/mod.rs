@@ -1,6 +1,5 @@
 //! Lost servers, failed disks and new addresses, and the ways back from them.
 
-#[cfg(feature = "aws")]
 pub(super) mod backups;
 mod damaged_snapshots;
 mod failing_disk;

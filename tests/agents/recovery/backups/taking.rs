@@ -1,8 +1,10 @@
 //! When the servers take backups, which ones they keep, and what they warn of.
 
 use super::*;
+#[cfg(feature = "aws")]
 use crate::agents::cloud::aws::{IN_AWS, env};
 use crate::support::Clock;
+#[cfg(feature = "aws")]
 use crate::support::imds::Imds;
 
 #[tokio::test]
@@ -178,6 +180,7 @@ async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting
     explains(&new, &["backup-restored", "restored the backup of 20"]).await;
 }
 
+#[cfg(feature = "aws")]
 #[tokio::test]
 async fn leader_takes_a_backup_when_another_server_gets_a_notice() {
     let mut site = Site::new();
@@ -193,6 +196,7 @@ async fn leader_takes_a_backup_when_another_server_gets_a_notice() {
     verified(&leader, "", index.parse().unwrap()).await;
 }
 
+#[cfg(feature = "aws")]
 #[tokio::test]
 #[ignore = "waits for two of the backups that are 5 s apart"]
 async fn leader_without_a_successor_takes_backups_in_its_last_seconds() {
@@ -225,6 +229,7 @@ async fn unchanged_state_is_stored_again_after_a_day() {
     .await;
 }
 
+#[cfg(feature = "aws")]
 #[tokio::test]
 async fn store_gets_the_keys_of_the_provider_in_retry_join() {
     use tokio::io::{AsyncBufReadExt as _, BufReader};
