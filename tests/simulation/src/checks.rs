@@ -65,6 +65,7 @@ counted! {
         DeadNodeIsFoundInTime,
         CriticalNodeHasNoSession,
         DepartedNodeIsRemoved,
+        LeaverWaitsForItsRemoval,
         // Access.
         NoAccessWithoutRight,
         RefusalIsForbidden,

@@ -28,15 +28,15 @@ use crate::types::{MemberStatus, RaftId, Reason, chain, short_list};
 /// How often a leaving server asks whether it has been removed from raft.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a leaving server waits to be removed from raft (as in Consul).
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a leaving server waits to be removed from raft. Voters that exit before their removal
+/// can take the quorum with them, so the wait gets most of the 15 s that a leave has after a signal.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// If a leaving leader fails to transfer leadership, it retries after this delay. The delay is
 /// short because retries are cheap, and a stalled voter recovers within seconds or not at all.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// How long the only voter waits for another server to catch up. Together with `REMOVAL_TIMEOUT`,
-/// it fits into the 15 s that a leave may take after a signal.
+/// How long the only voter waits for another server to catch up.
 const RELIEF_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the last voter stays after it has removed the others, so that they learn of that.
@@ -189,7 +189,7 @@ impl Parts {
         }
     }
 
-    /// Waits briefly for the leader to remove this server from raft, so that this server no longer
+    /// Waits for the leader to remove this server from raft, so that this server no longer
     /// counts towards the quorum. Returns `true` if this server was removed, or no server stays.
     ///
     /// Raft does not notify a removed server, so this function polls the leader.

@@ -3,6 +3,7 @@
 
 use super::{FAMILY, Season};
 use crate::checks::Check;
+use crate::computer::Computer;
 use crate::coverage::counted;
 use crate::disk::HEALTHY_MS;
 use crate::operator::{self, Run as _, VOTERS_MS};
@@ -11,6 +12,8 @@ use crate::operator::{self, Run as _, VOTERS_MS};
 const WRITE_MS: u64 = 10_000;
 /// How long a hung disk stays so, in milliseconds.
 const OUTAGE_MS: u64 = 15_000;
+/// A shorter hang, which a leaving server must outlast, in milliseconds.
+const STALL_MS: u64 = 7_000;
 
 counted! {
     /// A sequence of events among the servers.
@@ -47,6 +50,8 @@ counted! {
         LetThingsExpire,
         /// A program writes new keys in a loop, while the leader is killed.
         RunAway,
+        /// A server leaves while the disks of all servers hang.
+        LeaveOnHungDisks,
     }
 }
 
@@ -107,6 +112,7 @@ impl Season {
             Operation::RunAway => self.run_away(),
             Operation::HangLeaderDisk => self.hang_leader_disk(),
             Operation::RestartWithLeave => self.restart_with_leave(&servers),
+            Operation::LeaveOnHungDisks => self.leave_on_hung_disks(&servers),
             Operation::ReplaceServers => servers.iter().take(3).try_for_each(|old| {
                 self.replace(*old);
                 self.expect_write(WRITE_MS, "a server was terminated")?;
@@ -187,18 +193,36 @@ impl Season {
         Some(())
     }
 
+    fn leave_on_hung_disks(&mut self, servers: &[usize]) -> Option<()> {
+        let (leaver, until) = (self.world.choose(servers)?, self.world.now + STALL_MS);
+        for at in servers {
+            self.world.computers[*at].disk.hang(until);
+        }
+        self.restart_with_leave(&[leaver])
+    }
+
     fn restart_with_leave(&mut self, servers: &[usize]) -> Option<()> {
         for at in servers {
+            let id = self.world.computers[*at].agent()?.raft_id?;
             self.world.computers[*at].leave();
-            self.expect(30_000, "a leave: no end", |it| {
-                !it.computers[*at].is_running()
+            self.expect(30_000, "a leave: no end", |world| {
+                !world.computers[*at].is_running()
             })?;
+            let is_removed = self
+                .world
+                .members(FAMILY)
+                .filter_map(Computer::raft_status)
+                .any(|status| status.is_leader() && status.peer(id).is_none());
+            Check::LeaverWaitsForItsRemoval.that(is_removed, || {
+                let name = &self.world.computers[*at].role.name;
+                format!("{name} has exited, and no leader has removed it")
+            });
             self.world.computers[*at].is_terminated = false;
             self.expect_write(WRITE_MS, "a server left")?;
             self.world.computers[*at].kill();
             self.world.start(*at);
-            self.expect(VOTERS_MS, "a restart: not ready", |it| {
-                it.computers[*at].is_ready()
+            self.expect(VOTERS_MS, "a restart: not ready", |world| {
+                world.computers[*at].is_ready()
             })?;
         }
         Some(())
