@@ -93,15 +93,15 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Spawns the connection's task, which connects in the background. It ends when `failed` names
-    /// its address.
-    pub(super) fn open(dialler: Dialler, failed: broadcast::Receiver<SocketAddr>) -> Self {
+    /// Spawns the connection's task, which connects in the background. It ends when `failed_peers`
+    /// names its address.
+    pub(super) fn open(dialler: Dialler, failed_peers: broadcast::Receiver<SocketAddr>) -> Self {
         let (sender, requests) = mpsc::channel(dialler.limits.queued);
         let frames_received = Arc::clone(&dialler.frames_received);
         let abandoned = Arc::clone(&dialler.abandoned);
         let is_plain = !dialler.identity.tls().dials_tls();
         let failure = Arc::default();
-        tokio::spawn(dialler.run(requests, failed, Arc::clone(&failure)));
+        tokio::spawn(dialler.run(requests, failed_peers, Arc::clone(&failure)));
         Self {
             is_plain,
             requests: sender,
@@ -161,13 +161,13 @@ impl Dialler {
     async fn run(
         self,
         mut requests: mpsc::Receiver<Outgoing>,
-        failed: broadcast::Receiver<SocketAddr>,
+        failed_peers: broadcast::Receiver<SocketAddr>,
         failure: Arc<OnceLock<RpcError>>,
     ) {
         let error = tokio::select! {
             biased;
             error = self.serve(&mut requests) => error,
-            error = self.has_failed(failed) => error,
+            error = self.has_failed(failed_peers) => error,
         };
         let error = failure.get_or_init(|| error);
         requests.close();
@@ -190,9 +190,9 @@ impl Dialler {
     }
 
     /// Returns once the peer has failed, with the error for the requests that were not sent.
-    async fn has_failed(&self, mut failed: broadcast::Receiver<SocketAddr>) -> RpcError {
+    async fn has_failed(&self, mut failed_peers: broadcast::Receiver<SocketAddr>) -> RpcError {
         loop {
-            match failed.recv().await {
+            match failed_peers.recv().await {
                 Ok(addr) if addr == self.addr => {
                     let source = Arc::new(io::ErrorKind::HostUnreachable.into());
                     return RpcError::Unreachable { addr, source };
