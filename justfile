@@ -203,9 +203,9 @@ timings FILTER="":
 cure *ARGS:
     cargo bench {{small}} --bench cure -- {{ARGS}}
 
-# Run the model checker with the larger bounds too: 13 million states, 3 minutes on one core after the build, 4 GB.
-model:
-    QUORATE_MODEL=large cargo test --release {{small}} --test model -- --include-ignored
+# Run the model checker with the larger bounds too: 13 million states, 3 minutes on one core after the build, 4 GB: just model [RUN]
+model RUN="large":
+    QUORATE_MODEL={{quote(RUN)}} cargo test --release {{small}} --test model -- --include-ignored
 
 # Parse random bytes as config strings (`query`), enrolment requests (`enrolment`) or Consul's records (`consul_snapshot`); needs a nightly toolchain and `cargo install cargo-fuzz`: just fuzz 300
 fuzz SECONDS="60" TARGET="query":
