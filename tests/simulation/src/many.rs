@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
@@ -20,17 +19,33 @@ pub const COUNT: &str = "count: ";
 /// See [`COUNT`].
 pub const TIME: &str = "ms: ";
 
-/// Each kind of run: its name, its flag, and how many seeds it takes to get one such run.
-const KINDS: [(&str, &str, u64); 9] = [
-    ("seasons", "--season", 1),
-    ("cold starts", "--cold", 1),
-    ("starts with failing lookups", "--discovery", 15),
-    ("successions", "--succession", 10),
-    ("runs in a cloud", "--cloud", 20),
-    ("losses of all servers", "--disaster", 10),
-    ("years in a scaling group", "--rehearsal", 20),
-    ("runs with three datacenters", "--wan", 24),
-    ("runs with twenty datacenters", "--datacenters", 200),
+/// A kind of run.
+struct Kind {
+    name: &'static str,
+    flag: &'static str,
+    /// How many seeds it takes to get one such run.
+    seeds_per_run: u64,
+}
+
+const fn kind(name: &'static str, flag: &'static str, seeds_per_run: u64) -> Kind {
+    Kind {
+        name,
+        flag,
+        seeds_per_run,
+    }
+}
+
+/// The short runs come last, so that no core idles while another finishes a long one.
+const KINDS: [Kind; 9] = [
+    kind("seasons", "--season", 1),
+    kind("runs with twenty datacenters", "--datacenters", 200),
+    kind("runs with three datacenters", "--wan", 24),
+    kind("years in a scaling group", "--rehearsal", 20),
+    kind("runs in a cloud", "--cloud", 20),
+    kind("losses of all servers", "--disaster", 10),
+    kind("successions", "--succession", 10),
+    kind("starts with failing lookups", "--discovery", 15),
+    kind("cold starts", "--cold", 1),
 ];
 
 #[derive(Debug, Default)]
@@ -38,35 +53,43 @@ struct Totals {
     counts: BTreeMap<String, u64>,
     /// The longest of each time.
     times: BTreeMap<String, u64>,
+    /// By the name of the kind.
+    results: BTreeMap<&'static str, Results>,
+}
+
+#[derive(Debug, Default)]
+struct Results {
+    held: u64,
     broken: u64,
 }
 
 /// Runs all kinds. Returns whether all passed, and reached everything that is counted.
 pub fn run(count: u64, first: u64) -> bool {
-    let totals = Mutex::new(Totals::default());
-    for (name, flag, share) in KINDS {
-        let (began, count) = (Instant::now(), count.div_ceil(share));
-        let (next, before) = (AtomicU64::new(first), totals.lock().unwrap().broken);
-        let work = || {
-            let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-            for seed in seeds.take_while(|seed| *seed < first + count) {
-                run_child(flag, seed, &totals);
+    let (totals, began) = (Mutex::new(Totals::default()), Instant::now());
+    let runs_of = |kind: &Kind| count.div_ceil(kind.seeds_per_run);
+    let runs = KINDS
+        .iter()
+        .flat_map(|kind| (first..first + runs_of(kind)).map(move |seed| (kind, seed)));
+    let queue = Mutex::new(runs);
+    let next = || queue.lock().unwrap().next();
+    let work = || {
+        while let Some((kind, seed)) = next() {
+            let has_held = run_child(kind.flag, seed, &totals);
+            let mut totals = totals.lock().unwrap();
+            let Results { held, broken } = totals.results.entry(kind.name).or_default();
+            *held += u64::from(has_held);
+            *broken += u64::from(!has_held);
+            if *held + *broken == runs_of(kind) {
+                let (name, seconds) = (kind.name, began.elapsed().as_secs());
+                println!("{held} {name} held, {broken} did not, after {seconds} s");
             }
-        };
-        thread::scope(|scope| {
-            for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
-                scope.spawn(work);
-            }
-        });
-        let (broken, took) = (
-            totals.lock().unwrap().broken - before,
-            began.elapsed().as_secs(),
-        );
-        println!(
-            "{} {name} held, {broken} did not, in {took} s",
-            count - broken
-        );
-    }
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
     let totals = totals.into_inner().unwrap();
     for (name, ms) in &totals.times {
         println!("{name}: at most {ms} ms");
@@ -78,10 +101,11 @@ pub fn run(count: u64, first: u64) -> bool {
     for name in &missing {
         println!("never reached: {name}");
     }
-    totals.broken == 0 && missing.is_empty()
+    totals.results.values().all(|results| results.broken == 0) && missing.is_empty()
 }
 
-fn run_child(flag: &str, seed: u64, totals: &Mutex<Totals>) {
+/// Runs one seed, and adds its figures to the totals. Returns whether it passed.
+fn run_child(flag: &str, seed: u64, totals: &Mutex<Totals>) -> bool {
     let mut child = Command::new(std::env::current_exe().unwrap());
     let output = child
         .args([COUNTS_FLAG, flag, &seed.to_string()])
@@ -96,7 +120,6 @@ fn run_child(flag: &str, seed: u64, totals: &Mutex<Totals>) {
         .filter(|line| totals.take(line).is_none())
         .collect();
     if !output.status.success() {
-        totals.broken += 1;
         println!(
             "{}{}",
             String::from_utf8_lossy(&output.stderr),
@@ -108,6 +131,7 @@ fn run_child(flag: &str, seed: u64, totals: &Mutex<Totals>) {
         );
         println!("    its story: just {recipe} {seed}");
     }
+    output.status.success()
 }
 
 impl Totals {
