@@ -10,11 +10,10 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/plugins");
 
 /// Runs a command with the `PATH` on which the plug-ins find Python and jq.
 async fn run(words: &[&str]) -> Output {
-    let output = quorate_with(
-        words,
-        vec![("PATH".to_owned(), std::env::var("PATH").unwrap())],
-    )
-    .await;
+    // The system's Python comes first. On a busy machine, a wrapper such as pyenv's takes longer
+    // to start than a plug-in may take to describe itself.
+    let path = format!("/usr/bin:{}", std::env::var("PATH").unwrap());
+    let output = quorate_with(words, vec![("PATH".to_owned(), path)]).await;
     assert!(!format!("{output:?}").contains("hush"), "{output:?}");
     output
 }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::dns;
-use crate::support::{Agent, World, eventually, ready};
+use crate::support::{Agent, PATIENCE, World, eventually, ready};
 
 /// Starts a server, and a small client of it.
 async fn start(world: &World) -> (Agent, Agent) {
@@ -23,7 +23,8 @@ async fn start(world: &World) -> (Agent, Agent) {
 
 async fn put(agent: &Agent, path: &str, body: Value) {
     let request = agent.http().put(agent.url(path)).body(body.to_string());
-    let response = request.send().await.unwrap();
+    // The last of many parallel requests waits until the agent has stored the megabytes of all.
+    let response = request.timeout(5 * PATIENCE).send().await.unwrap();
     let status = response.status();
     assert_eq!(status, 200, "{:?}", response.text().await);
 }
