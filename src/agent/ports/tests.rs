@@ -42,6 +42,15 @@ fn select(selection: &Selection, min_index: Option<u64>) -> Select {
     }
 }
 
+/// A read that looks at the state in its first poll. Unless it is stale, a read may first wait for
+/// the leader's lease, and so miss the state before the test's next write.
+fn blocking(selection: &Selection, min_index: u64) -> Select {
+    Select {
+        consistency: Consistency::Stale,
+        ..select(selection, Some(min_index))
+    }
+}
+
 /// Registers the service `web` with a check on the node `a`.
 fn web(port: u16, tag: &str, status: Health) -> Command {
     let web = Service {
@@ -176,7 +185,7 @@ async fn blocking_reads_wake_only_for_data_that_they_show() {
             .await
             .unwrap()
             .index;
-        let mut waiting = source.select(&caller, select(&selection, Some(index)));
+        let mut waiting = source.select(&caller, blocking(&selection, index));
         assert!(poll!(&mut waiting).is_pending(), "{selection:?}");
         node.apply(invisible.clone()).await.unwrap();
         assert!(
@@ -201,12 +210,14 @@ async fn equal_blocking_reads_of_different_callers_share_one_computation() {
     let tree = query::tree("k/".into());
     let key = query::key("k/new".into());
     for (selection, value) in [(key.into_selection(), "1"), (tree.into_selection(), "2")] {
-        let read = |caller, min_index| source.select(caller, select(&selection, min_index));
-        let index = read(&callers[0], None).await.unwrap().index;
-        let [mut one, mut other] = callers.each_ref().map(|caller| read(caller, Some(index)));
+        let read = || source.select(&callers[0], select(&selection, None));
+        let index = read().await.unwrap().index;
+        let [mut one, mut other] = callers
+            .each_ref()
+            .map(|caller| source.select(caller, blocking(&selection, index)));
         assert!(poll!(&mut one).is_pending() && poll!(&mut other).is_pending());
-        // The leader admits reads in order, so after this one both are blocking.
-        read(&callers[0], None).await.unwrap();
+        // A worker computes the tree, and has done so once this read returns.
+        read().await.unwrap();
         let (one, other, _) = tokio::join!(one, other, node.apply(set("k/new", value, None)));
         let [one, other] = [one, other].map(|found| found.unwrap().data.unwrap());
         assert!(Arc::ptr_eq(&one, &other), "{selection:?}");
