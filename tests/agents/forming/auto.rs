@@ -2,6 +2,9 @@
 //!
 //! The agents run in this process, because each needs firmware strings and a metadata service of
 //! its own. No request for a cloud reaches a socket.
+//!
+//! The tests have as many threads as three small servers would. On a busy machine, a single thread
+//! gets too little CPU time for the heartbeats of all three.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -90,6 +93,10 @@ async fn forms(join: &str, machine: impl Fn(&World, u8) -> Io) {
         agents.push(server(&world, n, join, io).await);
     }
     eventually("all three have the same leader", || async {
+        // These agents have no log, so their reasons are all that a failure can show.
+        for (n, agent) in (1..).zip(&agents) {
+            println!("n{n}: {}", agent.node().why().line());
+        }
         let first = agents[0].leader().await?;
         (agents[1].leader().await? == first && agents[2].leader().await? == first).then_some(())
     })
@@ -105,7 +112,7 @@ fn each(count: u8, entry: impl Fn(u8) -> Value) -> Value {
 }
 
 #[cfg(feature = "aws")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 6)]
 async fn auto_scaling_group_of_aws_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let items = [1, 2, 3].map(|n| {
@@ -139,7 +146,7 @@ async fn auto_scaling_group_of_aws_forms_a_cluster() {
 }
 
 #[cfg(feature = "azure")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 6)]
 async fn scale_set_of_azure_forms_a_cluster() {
     let compute = "/subscriptions/s/resourceGroups/g/providers/Microsoft.Compute";
     let id = |n: u8| format!("{compute}/virtualMachineScaleSets/web/virtualMachines/{n}");
@@ -173,7 +180,7 @@ async fn scale_set_of_azure_forms_a_cluster() {
 }
 
 #[cfg(feature = "gce")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 6)]
 async fn managed_instance_group_of_google_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let groups = json!({
@@ -213,7 +220,7 @@ async fn managed_instance_group_of_google_forms_a_cluster() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 6)]
 async fn stateful_set_of_kubernetes_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let (pod, service) = (format!("web-{own}"), "web.shop.svc.cluster.local");
@@ -229,7 +236,7 @@ async fn stateful_set_of_kubernetes_forms_a_cluster() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 6)]
 async fn autoscale_pool_of_digitalocean_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let members = each(3, |n| json!({"droplet_id": n}));
@@ -260,7 +267,7 @@ async fn autoscale_pool_of_digitalocean_forms_a_cluster() {
 }
 
 /// Hetzner Cloud has no groups of machines, so the string needs a label.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 6)]
 async fn labelled_servers_of_hetzner_form_a_cluster() {
     forms(
         "provider=auto tag_key=role tag_value=server",
