@@ -64,6 +64,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{FromArgMatches, Subcommand};
+use futures_util::future::LocalBoxFuture;
 
 /// The summary at the top of `quorate -help`.
 const ABOUT: &str = "Joins machines into one cluster, and serves its nodes, services and keys";
@@ -219,10 +220,19 @@ enum Command {
 }
 
 /// Runs a command. The first argument is the name of the program.
-pub async fn run(args: Vec<OsString>, mut world: World) -> ExitCode {
-    let code = run_to_code(args, &mut world).await;
-    let is_printed = world.out.finish();
-    ExitCode::from(if is_printed { code } else { code.max(FAILED) })
+pub async fn run(args: Vec<OsString>, world: World) -> ExitCode {
+    run_boxed(args, world).await
+}
+
+/// An async function is compiled in each program that awaits it, with all that it awaits. Behind this
+/// box, the commands are compiled only here.
+#[inline(never)]
+fn run_boxed(args: Vec<OsString>, mut world: World) -> LocalBoxFuture<'static, ExitCode> {
+    Box::pin(async move {
+        let code = run_to_code(args, &mut world).await;
+        let is_printed = world.out.finish();
+        ExitCode::from(if is_printed { code } else { code.max(FAILED) })
+    })
 }
 
 /// Like [`run`], with the exit code as a number.
