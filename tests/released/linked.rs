@@ -64,13 +64,13 @@ impl Stored {
     }
 
     /// Starts a server to restore a backup into. The limits belong to a cluster and are in no backup.
-    fn empty_server(&mut self) -> Agent {
+    fn empty_server(&mut self, flags: &[&str]) -> Agent {
         self.listings
             .as_object_mut()
             .unwrap()
             .remove("operator/limits");
         let default = format!("-hcl=acl {{ tokens {{ default = {:?} }} }}", self.root);
-        self.server(9, "new", &["-bootstrap", &default])
+        self.server(9, "new", &[flags, &[&default]].concat())
     }
 
     /// Starts the three servers and the client of the primary datacenter.
@@ -132,6 +132,11 @@ async fn data_directories_of_version_0_5_open_whole() {
     open_data_directories("9c2223c1").await;
 }
 
+#[tokio::test]
+async fn data_directories_of_version_0_6_open_whole() {
+    open_data_directories("624c95ee").await;
+}
+
 #[expect(clippy::cognitive_complexity, reason = "assertions count as branches")]
 async fn open_data_directories(commit: &str) {
     let stored = Stored::unpack(commit).await;
@@ -182,17 +187,31 @@ async fn backup_of_version_0_5_restores_whole() {
     restore_saved_snapshot("9c2223c1").await;
 }
 
+#[tokio::test]
+async fn backup_of_version_0_6_restores_whole() {
+    restore_saved_snapshot("624c95ee").await;
+}
+
 async fn restore_saved_snapshot(commit: &str) {
     let mut stored = Stored::unpack(commit).await;
-    let server = stored.empty_server();
+    let server = stored.empty_server(&["-bootstrap"]);
     restore_backup(&stored.world, &server).await;
     stored.assert_serves(&server, false).await;
 }
 
 #[tokio::test]
 async fn encrypted_backup_of_version_0_5_restores_whole() {
-    let mut stored = Stored::unpack("9c2223c1").await;
-    let server = stored.empty_server();
+    restore_from_store("9c2223c1").await;
+}
+
+#[tokio::test]
+async fn encrypted_backup_of_version_0_6_restores_whole() {
+    restore_from_store("624c95ee").await;
+}
+
+async fn restore_from_store(commit: &str) {
+    let mut stored = Stored::unpack(commit).await;
+    let server = stored.empty_server(&["-bootstrap"]);
     server.write("before", "x").await;
     let secret = format!(
         "-secret-file={}",
@@ -206,4 +225,47 @@ async fn encrypted_backup_of_version_0_5_restores_whole() {
     .await;
     assert_eq!(output.code, Some(0), "{output:?}");
     stored.assert_serves(&server, false).await;
+}
+
+#[tokio::test]
+async fn store_of_version_0_5_restores_at_bootstrap() {
+    restore_at_bootstrap("9c2223c1").await;
+}
+
+#[tokio::test]
+async fn store_of_version_0_6_restores_at_bootstrap() {
+    restore_at_bootstrap("624c95ee").await;
+}
+
+/// The stored cluster ran without a cloud, so an operator has to confirm that it is lost.
+async fn restore_at_bootstrap(commit: &str) {
+    let mut stored = Stored::unpack(commit).await;
+    let bucket = stored.world.path("bucket");
+    let mut folders = bucket.join("dc1").read_dir().unwrap();
+    let lost = folders.next().unwrap().unwrap().file_name();
+    let block = format!(
+        r#"-hcl=backup {{ url = "file://{}" restore_at_bootstrap = true }}"#,
+        bucket.display()
+    );
+    let server = stored.empty_server(&["-bootstrap-expect=1", &block]);
+    server.logged("restore-waiting").await;
+    let replace = format!("/v1/operator/raft/replace-cluster?id={}", lost.display());
+    let (status, body) = server.put(&replace, "").await;
+    assert_eq!(status, 200, "{body}");
+    server.logged("restored the backup").await;
+    drop_modify_indexes(&mut stored.keys);
+    drop_modify_indexes(&mut stored.listings);
+    stored.assert_serves(&server, false).await;
+}
+
+/// A successor raises these indexes, so that they stay valid as fencing tokens.
+fn drop_modify_indexes(recorded: &mut Value) {
+    match recorded {
+        Value::Object(fields) => {
+            fields.remove("ModifyIndex");
+            fields.values_mut().for_each(drop_modify_indexes);
+        }
+        Value::Array(items) => items.iter_mut().for_each(drop_modify_indexes),
+        _ => {}
+    }
 }
