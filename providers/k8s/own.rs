@@ -1,12 +1,19 @@
 //! The place of this pod, and the states of other pods. Kubernetes announces the end of a pod only
 //! by SIGTERM.
+//!
+//! A pod's scope is `CLUSTER/NAMESPACE/NAME`, because the same manifest gives pods the same names in
+//! every Kubernetes cluster. Versions before 0.7 wrote only the last two parts. They refuse a scope
+//! with three, so they never take such a pod for gone.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use data_encoding::HEXLOWER;
+use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::credentials::Login;
 use super::login::{self, ACCOUNT};
 use crate::common::cloud::{one_by_one, parts_of};
 use crate::{
@@ -17,6 +24,8 @@ use crate::{
 const GET_POD: &str = "get the pod";
 const ZONE: &str = "topology.kubernetes.io/zone";
 const REGION: &str = "topology.kubernetes.io/region";
+/// The length of a cluster's fingerprint in hex digits. Chosen: 64 bits do not collide by accident.
+const FINGERPRINT_DIGITS: usize = 16;
 
 /// A pod or a node.
 #[derive(Deserialize)]
@@ -50,6 +59,7 @@ impl Machines for Pods {
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
             let mut login = login::find(lookup).await?;
+            let cluster = fingerprint(lookup, &login).await;
             let (rest, default) = login::open(lookup, &mut login).await?;
             let variable = |name| lookup.io.environment().value(name);
             let file = Path::new(ACCOUNT).join("namespace");
@@ -64,8 +74,9 @@ impl Machines for Pods {
                 Kind::Denied => error.with("pod", &name),
                 _ => error.with("pod", &name).with("hint", hint),
             })?;
+            let prefix = cluster.map(|cluster| cluster + "/").unwrap_or_default();
             place.machine = MachineId {
-                scope: format!("{namespace}/{name}"),
+                scope: format!("{prefix}{namespace}/{name}"),
                 id: pod.metadata.uid,
             };
             let mut labels = pod.metadata.labels;
@@ -83,13 +94,14 @@ impl Machines for Pods {
     fn states<'a>(
         &'a self,
         lookup: Lookup<'a>,
-        _own: &'a MachineId,
+        own: &'a MachineId,
         machines: &'a [MachineId],
     ) -> BoxFuture<'a, Result<Vec<MachineAnswer>, ResolveError>> {
         Box::pin(async move {
             let mut login = login::find(lookup).await?;
             let (rest, _) = login::open(lookup, &mut login).await?;
-            one_by_one(machines.iter().map(|it| state(&rest, it)).collect()).await
+            let requests = machines.iter().map(|pod| state(&rest, own, pod));
+            one_by_one(requests.collect()).await
         })
     }
 }
@@ -102,9 +114,38 @@ fn path(namespace: &str, name: &str) -> String {
     )
 }
 
-async fn state(rest: &Rest<'_>, machine: &MachineId) -> MachineAnswer {
-    parts_of(rest.lookup(), machine, |it| it.len() == 2)?;
-    let (namespace, name) = machine.scope.split_once('/').unwrap_or_default();
+/// Identifies the Kubernetes cluster by its CA, which a pod can read without any permission. The
+/// service account's file comes first, because it is the same in all pods, however they log in.
+async fn fingerprint(lookup: Lookup<'_>, login: &Login) -> Option<String> {
+    let mounted = login::read_text(lookup, &Path::new(ACCOUNT).join("ca.crt")).await;
+    let mounted = mounted.as_ref().ok().map(String::as_bytes);
+    let pem = mounted.or(login.roots_pem.as_deref())?;
+    let mut hex = HEXLOWER.encode(digest(&SHA256, pem.trim_ascii()).as_ref());
+    hex.truncate(FINGERPRINT_DIGITS);
+    Some(hex)
+}
+
+fn cluster_of(pod: &MachineId) -> Option<&str> {
+    pod.scope.rsplit('/').nth(2)
+}
+
+/// Only a pod's own cluster can say that it is gone. Other pods are looked up too, because one that
+/// was recorded by an earlier version, or under an earlier CA, may still run here.
+async fn state(rest: &Rest<'_>, own: &MachineId, machine: &MachineId) -> MachineAnswer {
+    let state = state_in_this_cluster(rest, machine).await?;
+    if state == MachineState::Exists || cluster_of(machine) == cluster_of(own) {
+        return Ok(state);
+    }
+    let error = rest.lookup().error(Kind::Absent, GET_POD);
+    Err(error
+        .with("pod", &machine.scope)
+        .with("cause", "it may be in another Kubernetes cluster"))
+}
+
+async fn state_in_this_cluster(rest: &Rest<'_>, machine: &MachineId) -> MachineAnswer {
+    let mut parts = parts_of(rest.lookup(), machine, |parts| matches!(parts.len(), 2 | 3))?;
+    let name = parts.pop().unwrap_or_default();
+    let namespace = parts.pop().unwrap_or_default();
     let call = rest.get(GET_POD, &path(namespace, name));
     let reply = call.exchange().await?;
     // A proxy in front of the API may answer 404 too, but not with this reason.

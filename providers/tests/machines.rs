@@ -340,6 +340,42 @@ async fn pod_takes_its_zone_from_its_node_and_is_known_by_its_uid() {
     assert_eq!(states(&k8s, &asked).await, expected);
 }
 
+/// The Kubernetes cluster with this CA, as its pod `shop/own` sees it.
+async fn kubernetes(ca: &str) -> OwnCloud {
+    let pages = vec![
+        ("shop/pods/own", 200, r#"{"metadata": {"uid": "a"}}"#),
+        ("shop/pods/deleted", 404, r#"{"reason": "NotFound"}"#),
+    ];
+    let path = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
+    let files = crate::FakeFiles::default().with(path, ca);
+    let variables = Environment::fixed([("POD_NAME", "own"), ("POD_NAMESPACE", "shop")]);
+    let io = Io::new(variables, FakeDns::default());
+    let io = io.with_http(Vendor(pages)).with_files(files);
+    let query = Query::parse("provider=k8s endpoint=http://api.example").unwrap();
+    OwnCloud::find(&io, Some("k8s"), &[query]).await.unwrap()
+}
+
+#[tokio::test]
+async fn pod_is_gone_only_in_its_own_kubernetes_cluster() {
+    let here = kubernetes("abc\n").await;
+    let own = place(&here).await.0.machine.scope;
+    let foreign = place(&kubernetes("other").await).await.0.machine.scope;
+    let unknown = Err(Kind::Absent);
+    // The last scope is that of version 0.6.
+    for (scope, if_missing) in [(&*own, ABSENT), (&foreign, unknown), ("shop/own", unknown)] {
+        let asked = [
+            format!("{own} a"),
+            format!("{scope} a"),
+            format!("{scope} older"),
+            format!("{} b", scope.replace("own", "deleted")),
+        ];
+        let found = states(&here, &asked.each_ref().map(String::as_str)).await;
+        assert_eq!(found, [EXISTS, EXISTS, if_missing, if_missing], "{scope}");
+    }
+    // Backup stores keep the scope, so later versions must compute the same.
+    assert_eq!(own, "ba7816bf8f01cfea/shop/own");
+}
+
 #[tokio::test]
 async fn machine_outside_a_cloud_sends_no_request() {
     let io = Io::new(Environment::fixed([]), FakeDns::default());

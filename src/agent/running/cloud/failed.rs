@@ -113,7 +113,7 @@ impl Sweeper<'_> {
     async fn ask(&mut self, cloud: &OwnCloud) -> Vec<NodeId> {
         let (state, own) = (self.raft.shared_state(), self.parts.machine.id());
         let due = self.inquiry.due(self.began.elapsed()).into_iter();
-        let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name())?)));
+        let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name(), &own)?)));
         let (nodes, mut machines): (Vec<_>, Vec<_>) = claims
             .take(cloud.machines().batch_max().saturating_sub(1))
             .unzip();
@@ -242,15 +242,25 @@ fn is_critical(state: &State, node: NodeId) -> bool {
 }
 
 /// The machine in `cloud` that a failed member has reported as its own.
-fn claim(state: &State, node: NodeId, cloud: &str) -> Option<MachineId> {
+fn claim(state: &State, node: NodeId, cloud: &str, own: &MachineId) -> Option<MachineId> {
     let meta = |name| state.node_meta(node, name);
     if meta(META_CLOUD)? != cloud || !is_critical(state, node) {
         return None;
     }
     Some(MachineId {
-        scope: meta(META_SCOPE).unwrap_or_default().to_owned(),
+        scope: full_scope(cloud, meta(META_SCOPE).unwrap_or_default(), &own.scope),
         id: meta(META_INSTANCE)?.to_owned(),
     })
+}
+
+/// Pods before version 0.7 do not name their Kubernetes cluster, so they would never be removed.
+/// They count as being in this server's: at worst, a node that is down has to join again.
+fn full_scope(cloud: &str, scope: &str, own_scope: &str) -> String {
+    let lacks_cluster = cloud == "k8s" && scope.split('/').count() == 2;
+    match own_scope.rsplit('/').nth(2) {
+        Some(cluster) if lacks_cluster => format!("{cluster}/{scope}"),
+        _ => scope.to_owned(),
+    }
 }
 
 /// What an answer means, given the answer about this server's `own` machine in the same round.
@@ -263,5 +273,20 @@ pub(in crate::agent::running) fn report(answer: &MachineAnswer, own: &MachineAns
         },
         (Ok(MachineState::Absent { lag }), Ok(MachineState::Exists)) => Report::Gone { lag: *lag },
         _ => Report::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn pod_of_an_earlier_version_counts_as_in_the_leaders_kubernetes_cluster() {
+        for (cloud, scope, own, expected) in [
+            ("k8s", "shop/web", "c1/shop/s1", "c1/shop/web"),
+            ("k8s", "c2/shop/web", "c1/shop/s1", "c2/shop/web"),
+            ("k8s", "shop/web", "shop/s1", "shop/web"),
+            ("gce", "zone/web", "shop/zone/s1", "zone/web"),
+        ] {
+            assert_eq!(super::full_scope(cloud, scope, own), expected);
+        }
     }
 }
