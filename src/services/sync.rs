@@ -133,6 +133,11 @@ impl Services {
         self.read(|table| table.refused.clone()).map_or(Ok(()), Err)
     }
 
+    /// The address of another node that keeps this one out of the catalog, because it has its name.
+    pub(crate) fn name_holder(&self) -> Option<String> {
+        self.read(|table| table.name_holder.clone())
+    }
+
     /// Asks the sync task to write pending changes to the catalog, and waits for the result.
     async fn request_round(&self) -> Result<(), String> {
         let mut progress = self.0.progress.subscribe();
@@ -311,8 +316,10 @@ impl Services {
             Err(why) if ErrorKind::of_message(&why).is_refusal() => None,
             found => found?.1,
         };
-        if let Some(holder) = found.as_ref().filter(|it| is_of_live_other(it, id)) {
-            let address = &holder.node.info.address;
+        let holder = found.as_ref().filter(|entry| is_of_live_other(entry, id));
+        let holder = holder.map(|entry| &entry.node.info.address);
+        self.change(|table, _| table.name_holder = holder.cloned());
+        if let Some(address) = holder {
             return Err(format!(
                 "the catalog still lists another node with this name as alive, at {address}"
             ));

@@ -149,6 +149,8 @@ pub(super) struct Table {
     pub(super) denied: super::denied::Denials,
     /// Like `denied`, for writes that were rejected for another reason, such as the quota.
     pub(super) refused_otherwise: Vec<String>,
+    /// The address of another node that has this node's name in the catalog, and counts as alive.
+    pub(super) name_holder: Option<String>,
     pub(super) tokens: AgentTokens,
     /// `None` if ACLs are switched off.
     pub(super) alias_rights: Option<super::alias::AliasRights>,
@@ -174,6 +176,7 @@ impl Table {
             checks_version: 0,
             refused: None,
             refused_otherwise: Vec::new(),
+            name_holder: None,
             denied: Vec::new(),
             tokens: AgentTokens::default(),
             alias_rights: None,

@@ -19,6 +19,9 @@ pub(crate) const CLOUD_NOTICE: &str = "_cloud_notice";
 pub(crate) const STANDBY: &str = "standby";
 /// The type of that check in the last seconds before a final end. Locks pass on during that time.
 pub(crate) const ENDING: &str = "ending";
+/// Id of the check by which the leader takes a node that gossip does not know out of DNS. A critical
+/// `serfHealth` would also end the node's sessions.
+pub(crate) const NOT_A_MEMBER: &str = "_not_a_member";
 pub(crate) const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// An instance of a service on a node.

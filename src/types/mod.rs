@@ -33,7 +33,9 @@ mod switch;
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
 pub(crate) use aws::aws_domain;
-pub(crate) use catalog::{CLOUD_NOTICE, ENDING, NODE_MAINTENANCE, SERVICE_MAINTENANCE, STANDBY};
+pub(crate) use catalog::{
+    CLOUD_NOTICE, ENDING, NODE_MAINTENANCE, NOT_A_MEMBER, SERVICE_MAINTENANCE, STANDBY,
+};
 pub use catalog::{Check, Health, HealthError, Locality, Service, ServiceAddress, Weights};
 pub use coordinate::{Coordinate, Real};
 pub(crate) use error_chain::chain;

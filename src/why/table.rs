@@ -48,6 +48,7 @@ const CHECKS: &[Check] = &[
     // Catching up.
     check("commits",        Scope::Led,        replication::commits),
     check("large-packets",  Scope::Led,        replication::large_packets),
+    check("node-name",      Scope::Led,        replication::node_name),
     check("catch-up",       Scope::Led,        replication::catch_up),
     // Refusals that are too few to be the reason.
     check("other-agents",   Scope::Running,    credentials::other_agents),

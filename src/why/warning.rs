@@ -57,6 +57,7 @@ codes! {
     StateFilledBy, "state-filled-by";
     QuotaAboveMemory, "quota-above-memory";
     QuotaLowered, "quota-lowered";
+    NodeNameHeld, "node-name-held";
     SyncRefused, "sync-refused";
     RequestsRefused, "requests-refused";
     CacheStale, "cache-stale";

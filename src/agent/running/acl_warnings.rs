@@ -94,6 +94,7 @@ pub(crate) async fn run(parts: Arc<Parts>) {
         let advice = "Remove that cause on a server. This agent tries again by itself.";
         let refused = parts.services.refused().map(|it| Warning::new(it, advice));
         warnings.set(WarningCode::SyncRefused, refused);
+        warnings.set(WarningCode::NodeNameHeld, name_held(&parts));
         warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
         warnings.set(
             WarningCode::DnsRateLimited,
@@ -116,6 +117,22 @@ pub(crate) async fn run(parts: Arc<Parts>) {
         }
         compare_policies(&parts).await;
     }
+}
+
+fn name_held(parts: &Parts) -> Option<Warning> {
+    let address = parts.services.name_holder()?;
+    let name = parts.gossip.own().name;
+    Some(Warning::new(
+        format!(
+            "waiting for the name {name}, which the catalog lists for an earlier node at {address}"
+        ),
+        format!(
+            "The leader removes that node within seconds, unless it has sessions with a TTL. Then it \
+             waits until they end, or until the cloud confirms that the machine is gone. If you know \
+             that it is gone, send `PUT /v1/catalog/deregister` with the body \
+             `{{\"Node\": \"{name}\"}}`, which also releases its locks."
+        ),
+    ))
 }
 
 /// Warns about servers with another default policy, and stops a server that would open its cluster.

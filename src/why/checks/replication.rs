@@ -45,6 +45,16 @@ pub(in crate::why) fn large_packets(facts: &Facts, signs: &Signs) -> Outcome {
     Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
 }
 
+/// No earlier node keeps this agent out of the catalog.
+pub(in crate::why) fn node_name(facts: &Facts, signs: &Signs) -> Outcome {
+    let code = WarningCode::NodeNameHeld;
+    let Some(warning) = signs.warnings.get(&code).filter(|_| !facts.is_current) else {
+        return Outcome::Passed;
+    };
+    let said = Said::new(Reason::Formed, warning.line.clone());
+    Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
+}
+
 /// The agent has applied what was committed, and its node is in the catalog.
 pub(in crate::why) fn catch_up(facts: &Facts, _: &Signs) -> Outcome {
     let behind = facts.cluster.filter(|_| !facts.is_current);

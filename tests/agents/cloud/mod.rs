@@ -4,6 +4,7 @@
 pub(super) mod aws;
 mod plugins;
 mod protocol;
+mod restored;
 
 use std::collections::BTreeSet;
 

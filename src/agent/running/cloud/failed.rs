@@ -1,8 +1,10 @@
 //! On the leader, removes the failed clients whose machines are gone, and those whose
-//! `advertise_reconnect_timeout` has passed. Servers are left to autopilot.
+//! `advertise_reconnect_timeout` has passed. Servers are left to autopilot. The cloud is also asked
+//! about the nodes that are no members, as after a restore, and stay only for their sessions.
 //!
 //! What a member says about itself is read from its own catalog entry, and affects only that member.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -16,7 +18,7 @@ use crate::gossip::Roster;
 use crate::host::every;
 use crate::raft::{Freshness, Raft};
 use crate::state::{Command, SERF_HEALTH, State};
-use crate::types::{Health, MemberStatus, NodeId, duration};
+use crate::types::{Health, MemberStatus, NOT_A_MEMBER, NodeId, duration};
 use crate::why::{Warning, WarningCode};
 
 const TICK: Duration = Duration::from_secs(1);
@@ -40,6 +42,8 @@ struct Sweeper<'a> {
     inquiry: Inquiry,
     /// The member that the present warning is about. A round without it does not clear that.
     doubted: Option<NodeId>,
+    /// The state in which the last nodes that are no members were found.
+    seen: Arc<State>,
 }
 
 /// Runs on every server, so that a new leader knows since when a member is failed.
@@ -52,6 +56,7 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
         began: Instant::now(),
         inquiry: Inquiry::default(),
         doubted: None,
+        seen: Arc::default(),
     };
     let (mut tick, mut seen) = (every(TICK), Roster::default());
     loop {
@@ -68,6 +73,9 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
                 );
             }
         }
+        if cloud.is_some() {
+            sweeper.note_non_members(&roster);
+        }
         seen = roster;
         let leads = parts.raft_view.borrow().is_leader && raft.contact().leader.is_some();
         if leads && sweeper.inquiry.failed(now).next().is_some() {
@@ -79,13 +87,27 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
 }
 
 impl Sweeper<'_> {
+    /// Counts a node as failed while the catalog marks it as no member.
+    fn note_non_members(&mut self, roster: &Roster) {
+        let state = self.raft.shared_state();
+        let before = std::mem::replace(&mut self.seen, Arc::clone(&state));
+        for name in state.nodes_changed_since(&before) {
+            let nodes = before.node_id(name).into_iter().chain(state.node_id(name));
+            for node in nodes.filter(|node| roster.get(*node).is_none()) {
+                // Only gossip knows a node's real generation.
+                let generation = is_critical(&state, node, NOT_A_MEMBER).then_some(0);
+                self.inquiry.note(self.began.elapsed(), node, generation);
+            }
+        }
+    }
+
     async fn sweep(&mut self, cloud: Option<&OwnCloud>) {
         let state = self.raft.shared_state();
         let is_overdue = |(node, failed_for): &(NodeId, Duration)| {
             let timeout = state
                 .node_meta(*node, META_RECONNECT)
                 .and_then(duration::parse);
-            timeout.is_some_and(|it| *failed_for >= it) && is_critical(&state, *node)
+            timeout.is_some_and(|it| *failed_for >= it) && is_critical(&state, *node, SERF_HEALTH)
         };
         let overdue = self.inquiry.failed(self.began.elapsed()).filter(is_overdue);
         let overdue: Vec<_> = overdue.map(|(node, _)| node).collect();
@@ -156,7 +178,9 @@ impl Sweeper<'_> {
                     .then_some(node),
             );
             self.doubted.take_if(|it| *it == node);
-            unknown = unknown.or_else(|| (report == Report::Unknown).then_some((node, answer)));
+            // A node that is no member goes by itself when its sessions end.
+            let needs_operator = report == Report::Unknown && self.parts.gossip.knows(node);
+            unknown = unknown.or_else(|| needs_operator.then_some((node, answer)));
         }
         if self
             .inquiry
@@ -210,7 +234,7 @@ impl Sweeper<'_> {
         let state = raft.shared_state();
         let Some(member) = state
             .name_of_node(node)
-            .filter(|_| is_down && is_critical(&state, node))
+            .filter(|_| is_down && was_found_down(&state, node))
         else {
             return Ok(());
         };
@@ -236,15 +260,19 @@ impl Sweeper<'_> {
 }
 
 /// Whether the leader's own checks have found the member down (ADR 36).
-fn is_critical(state: &State, node: NodeId) -> bool {
+fn was_found_down(state: &State, node: NodeId) -> bool {
+    is_critical(state, node, SERF_HEALTH) || is_critical(state, node, NOT_A_MEMBER)
+}
+
+fn is_critical(state: &State, node: NodeId, check: &str) -> bool {
     let name = state.name_of_node(node);
-    name.is_some_and(|it| state.health(&it, SERF_HEALTH) == Some(Health::Critical))
+    name.is_some_and(|it| state.health(&it, check) == Some(Health::Critical))
 }
 
 /// The machine in `cloud` that a failed member has reported as its own.
 fn claim(state: &State, node: NodeId, cloud: &str, own: &MachineId) -> Option<MachineId> {
     let meta = |name| state.node_meta(node, name);
-    if meta(META_CLOUD)? != cloud || !is_critical(state, node) {
+    if meta(META_CLOUD)? != cloud || !was_found_down(state, node) {
         return None;
     }
     Some(MachineId {

@@ -1,4 +1,6 @@
 //! Removes nodes from the catalog once they are no longer members of the cluster.
+//!
+//! A node that has to stay for its sessions gets a critical check instead, so that it leaves DNS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,8 +10,10 @@ use tracing::{info, warn};
 
 use crate::gossip::members::alive;
 use crate::raft::Raft;
-use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State};
-use crate::types::{Member, MemberStatus, NodeId};
+use crate::state::{
+    Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb,
+};
+use crate::types::{CLOUD_NOTICE, Check, Health, Member, MemberStatus, NOT_A_MEMBER, NodeId};
 
 /// A node is removed from the catalog once it has been missing from the gossip member list for
 /// this long. The delay gives a newly started leader ample time to learn of all members.
@@ -19,11 +23,64 @@ const STALE_AFTER: Duration = Duration::from_secs(15);
 /// every write fails until the leader steps down.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// What the leader does to a node of the catalog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Action {
+    /// Removes the node, and logs this reason.
+    Remove(&'static str),
+    /// Adds the check [`NOT_A_MEMBER`].
+    Mark,
+    /// Removes that check.
+    Unmark,
+}
+
+impl Action {
+    fn log(self, node: &NodeRecord) {
+        let (message, reason) = match self {
+            Self::Remove(reason) => ("deregistering member", Some(reason)),
+            Self::Mark => ("node is not a member, marking it critical", None),
+            Self::Unmark => ("node is a member again", None),
+        };
+        info!(target: "agent.server", member = %node.name, reason, "{message}");
+    }
+
+    /// Checks change in a transaction, because a registration would bring back a node that was
+    /// removed meanwhile.
+    fn command(self, node: &NodeRecord) -> Command {
+        let operation = |verb, check| TxnOp::Check {
+            verb,
+            node: node.name.to_string(),
+            check,
+            index: 0,
+        };
+        let with_id = |id: &str| Check {
+            id: id.to_owned(),
+            ..Check::default()
+        };
+        match self {
+            Self::Remove(_) => Command::DeregisterNode { id: node.id },
+            Self::Mark => {
+                let mark = Check {
+                    name: "Cluster Membership".to_owned(),
+                    status: Health::Critical,
+                    output: "Agent is not a member; the node stays for the TTL of its sessions"
+                        .to_owned(),
+                    ..with_id(NOT_A_MEMBER)
+                };
+                // The notice would keep a new server with this name from voting.
+                let drop_notice = operation(TxnVerb::Delete, with_id(CLOUD_NOTICE));
+                Command::Txn(vec![operation(TxnVerb::Set, mark), drop_notice])
+            }
+            Self::Unmark => Command::Txn(vec![operation(TxnVerb::Delete, with_id(NOT_A_MEMBER))]),
+        }
+    }
+}
+
 /// Tracks how long each catalog node has been missing from the member list.
 #[derive(Debug, Default)]
 pub(crate) struct StaleNodes {
     since: BTreeMap<NodeId, Instant>,
-    /// When the last removal failed.
+    /// When the last write failed.
     failed_at: Option<Instant>,
 }
 
@@ -34,7 +91,7 @@ impl StaleNodes {
     ///
     /// Looks only at the nodes with these `names`, which must include those that are
     /// [`Self::missing`]. `members` are those with the name or id of such a node. `is_known` tells
-    /// hidden members from unknown nodes. No node is removed unless `is_gone`.
+    /// hidden members from unknown nodes. No node is removed or marked unless `is_gone`.
     ///
     /// Returns `false` if the same names have to be swept again.
     pub(crate) async fn sweep(
@@ -70,24 +127,25 @@ impl StaleNodes {
             let is_alive = |id| status(id) == Some(MemberStatus::Alive);
             let successor = state.enrolled_id(node.name.as_str()).filter(|it| *it != id);
             let has_returned = is_alive(id) && successor.is_some_and(is_alive);
-            let reason = match status(id) {
-                _ if has_returned => "replaced",
-                Some(MemberStatus::Left) => "left",
+            let is_marked = state.health(node.name.as_str(), NOT_A_MEMBER).is_some();
+            let action = match status(id) {
+                _ if has_returned => Action::Remove("replaced"),
+                Some(MemberStatus::Left) => Action::Remove("left"),
                 Some(MemberStatus::Failed) | None if taken_over.contains(&id) && is_known(id) => {
-                    "replaced"
+                    Action::Remove("replaced")
                 }
-                None if self.is_stale(state, node) => "reaped",
+                None if self.is_stale(state, node) => Action::Remove("reaped"),
+                None if !is_marked && self.missing_for(id) >= STALE_AFTER => Action::Mark,
+                Some(MemberStatus::Alive) if is_marked => Action::Unmark,
                 _ => continue,
             };
-            if !has_returned && !is_gone(id) {
+            if !is_alive(id) && !is_gone(id) {
                 continue;
             }
-            info!(target: "agent.server", member = %node.name, reason,
-                "deregistering member");
-            let command = Command::DeregisterNode { id };
-            if let Err(error) = raft.write(command).await {
+            action.log(node);
+            if let Err(error) = raft.write(action.command(node)).await {
                 warn!(target: "agent.server", member = %node.name, error = %error,
-                    "cannot deregister member, will retry");
+                    "cannot update member in the catalog, will retry");
                 self.failed_at = Some(Instant::now());
                 return false;
             }
@@ -114,8 +172,14 @@ impl StaleNodes {
 
     /// Whether the node has been missing from the member list long enough to be removed.
     fn is_stale(&self, state: &State, node: &NodeRecord) -> bool {
-        let missing = self.since.get(&node.id).map(Instant::elapsed);
-        missing.is_some_and(|time| time >= STALE_AFTER && time >= longest_ttl(state, node))
+        let missing = self.missing_for(node.id);
+        missing >= STALE_AFTER && missing >= longest_ttl(state, node)
+    }
+
+    fn missing_for(&self, node: NodeId) -> Duration {
+        self.since
+            .get(&node)
+            .map_or(Duration::ZERO, Instant::elapsed)
     }
 }
 
@@ -270,9 +334,8 @@ mod tests {
         assert_eq!(catalog(&leading), ["s1"]);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn unknown_node_stays_for_the_ttl_of_its_session() {
-        let (raft, _follower) = two().await;
+    /// Gives the stale node a session, and returns its TTL.
+    async fn begin_session(raft: &Raft) -> Duration {
         let ttl = STALE_AFTER * 3;
         let session = Session {
             id: SessionId::new(1),
@@ -286,6 +349,31 @@ mod tests {
             service_checks: Vec::new(),
         };
         raft.write(Command::BeginSession(session)).await.unwrap();
+        ttl
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unknown_node_with_a_session_is_critical_until_it_is_a_member() {
+        let (raft, _follower) = two().await;
+        begin_session(&raft).await;
+        let mut stale = StaleNodes::default();
+        let mark = || raft.state().health("s7", NOT_A_MEMBER);
+        stale.sweep_gone(&raft, &[]).await;
+        assert_eq!(mark(), None);
+        tokio::time::sleep(STALE_AFTER).await;
+        for (is_gone, expected) in [(false, None), (true, Some(Health::Critical))] {
+            stale.sweep_all(&raft, &[], false, is_gone).await;
+            assert_eq!(mark(), expected);
+        }
+        let returned = [server(STALE_NODE, "s7", MemberStatus::Alive)];
+        stale.sweep_all(&raft, &returned, true, false).await;
+        assert_eq!((mark(), catalog(&raft)), (None, vec!["s7".to_owned()]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unknown_node_stays_for_the_ttl_of_its_session() {
+        let (raft, _follower) = two().await;
+        let ttl = begin_session(&raft).await;
         let mut stale = StaleNodes::default();
         for (wait, left) in [(0.0, 2), (0.9, 1), (0.2, 0)] {
             tokio::time::sleep(ttl.mul_f64(wait)).await;
