@@ -16,6 +16,9 @@ const DIGEST_PREFIX: &str = "sha256:";
 pub(crate) struct Secret(Arc<str>);
 
 impl Secret {
+    /// No digest sorts before this text.
+    pub(crate) const LOWEST_DIGEST: &str = DIGEST_PREFIX;
+
     pub(crate) fn expose(&self) -> &str {
         &self.0
     }

@@ -76,6 +76,7 @@ codes! {
     DatacenterLookupFailed, "datacenter-lookup-failed";
     NotEnrolled, "not-enrolled";
     EnrolmentRefused, "enrolment-refused";
+    OtherSecretFile, "other-secret-file";
     NodesLackCa, "nodes-lack-ca";
     ManyEnrolled, "many-enrolled-nodes";
     SecureJoinDiffers, "secure-join-differs";

@@ -243,6 +243,13 @@ impl Acls {
         plain.or_else(|| self.by_stored_secret(Secret::digest_of(secret).expose()))
     }
 
+    /// The management tokens of secret files. Only these are stored as digests.
+    pub(crate) fn tokens_of_secret_files(&self) -> impl Iterator<Item = &Object> {
+        let first = Alias(key(Kind::Token, Secret::LOWEST_DIGEST));
+        let objects = self.aliases.range(first..).map(|(_, object)| &**object);
+        objects.take_while(|object| object.token().is_some_and(|token| token.secret.is_digest()))
+    }
+
     fn by_stored_secret(&self, secret: &str) -> Option<&Object> {
         self.by_alias(&Alias((Kind::Token, secret.to_owned())))
     }

@@ -326,6 +326,75 @@ async fn server_with_another_secret_file_is_told_to_compare_the_files() {
     }
 }
 
+/// Restarts a server with a copy of this secret file, and returns the file's management token.
+async fn restart_with_file(world: &World, server: &mut Agent, path: &str) -> String {
+    server.kill().await;
+    std::fs::copy(path, world.path("cluster.secret")).unwrap();
+    server.restart();
+    let shown = quorate(&["secure-join", "show", "management-token", path], None).await;
+    shown.stdout.trim().to_owned()
+}
+
+/// Waits until the server has stored this token, and returns its accessor id.
+async fn accessor_of(server: &Agent, token: &str) -> String {
+    eventually("the token is stored", || async {
+        let (_, body) = server
+            .try_get(&format!("/v1/acl/token/self?token={token}"))
+            .await?;
+        let stored: Value = serde_json::from_str(&body).ok()?;
+        Some(stored["AccessorID"].as_str()?.to_owned())
+    })
+    .await
+}
+
+async fn why_when(server: &Agent, token: &str, holds: impl Fn(&str) -> bool + Sync) -> String {
+    eventually("the server's warnings change", || async {
+        let (_, why) = server
+            .try_get(&format!("/v1/agent/why?token={token}"))
+            .await?;
+        holds(&why).then_some(why)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn unrelated_secret_file_is_reported_until_its_token_is_deleted() {
+    let world = World::new();
+    let (first, _) = init(&world, "first.secret").await;
+    let (second, _) = init(&world, "second.secret").await;
+    std::fs::copy(&first, world.path("cluster.secret")).unwrap();
+    let file = format!("-secret-file={}", world.path("cluster.secret").display());
+    let mut server = world.agent(1, &["-server", "-bootstrap", &file]);
+    says(&server, "ready", "").await;
+    let root = restart_with_file(&world, &mut server, &first).await;
+    let first_id = accessor_of(&server, &root).await;
+
+    let second_root = restart_with_file(&world, &mut server, &second).await;
+    let second_id = accessor_of(&server, &second_root).await;
+    let why = why_when(&server, &root, |why| why.contains(&first_id)).await;
+    assert!(
+        why.contains("other-secret-file") && why.contains("put the earlier one back"),
+        "{why}"
+    );
+
+    // A file that descends from the first is related, although it has another token.
+    for step in ["add", "switch"] {
+        let output = quorate(
+            &["secure-join", "rotate", step, &first],
+            Some(server.url("")),
+        )
+        .await;
+        assert_eq!(output.code, Some(0), "{output:?}");
+    }
+    restart_with_file(&world, &mut server, &first).await;
+    let why = why_when(&server, &root, |why| why.contains(&second_id)).await;
+    assert!(!why.contains(&first_id), "{why}");
+    let delete = format!("acl token delete -token={root} -accessor-id={second_id}");
+    let output = quorate(&delete.split(' ').collect::<Vec<_>>(), Some(server.url(""))).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    why_when(&server, &root, |why| !why.contains("other-secret-file")).await;
+}
+
 #[tokio::test]
 async fn unusable_secret_keeps_a_server_from_starting() {
     let world = World::new();

@@ -23,6 +23,9 @@ pub(super) async fn run(inputs: &Inputs) {
     loop {
         tick.tick().await;
         let (own, members) = (inputs.gossip.own(), inputs.gossip.roster());
+        let other_file = other_secret_file(inputs);
+        // Its advice is for a planned change of the CA.
+        let lacking = lacking_ca(inputs).filter(|_| other_file.is_none());
         for (code, warning) in [
             (
                 WarningCode::SameAddress,
@@ -39,7 +42,8 @@ pub(super) async fn run(inputs: &Inputs) {
             (WarningCode::Unencrypted, unencrypted(inputs, &own)),
             (WarningCode::CertificateExpiring, expiring(inputs, &own)),
             (WarningCode::CaExpiring, ca_expiring(inputs)),
-            (WarningCode::NodesLackCa, lacking_ca(inputs)),
+            (WarningCode::OtherSecretFile, other_file),
+            (WarningCode::NodesLackCa, lacking),
             (
                 WarningCode::ManyEnrolled,
                 inputs.issuer.as_ref().and_then(|it| it.crowding()),
@@ -222,6 +226,34 @@ fn unencrypted(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
             format!(
                 "Once all servers have certificates, set `verify_outgoing` on {name} and reload."
             ),
+        )
+    })
+}
+
+/// Every secret file leaves its management token in the data, and a rotated file remembers its earlier
+/// tokens. So any further one is that of an unrelated file. It is not deleted, because that file may
+/// be the right one.
+fn other_secret_file(inputs: &Inputs) -> Option<Warning> {
+    let file = inputs.tls.secret()?;
+    let state = inputs.raft.as_ref()?.shared_state();
+    let acls = state.acls();
+    let known: Vec<_> = file
+        .backup_secrets()
+        .filter_map(|secret| Some(&acls.by_secret(secret.expose())?.id))
+        .collect();
+    let accessors = acls.tokens_of_secret_files().map(|token| &token.id);
+    let others = short_list(accessors.filter(|accessor| !known.contains(accessor)));
+    (!others.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "this cluster's data was used with an unrelated secret file, whose management token \
+                 still works; its accessor id is {others}"
+            ),
+            "If the file was replaced by mistake, put the earlier one back on all servers, and restart \
+             them. Clients that enrolled under the other file cannot reach the servers, and its backups \
+             need that file. If the present file is the right one, run `quorate acl token delete \
+             -accessor-id=ID`, and enrol such clients again. All other tokens and the gossip key stay \
+             valid when a file is replaced; `quorate keyring` changes that key.",
         )
     })
 }
