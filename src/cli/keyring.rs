@@ -11,6 +11,11 @@ use crate::http::{Client, ClientError, KeyringJson};
 
 const PATH: &str = "/v1/operator/keyring";
 
+/// Backups hold no keyring, and a restore at bootstrap has no operator who could change the key again.
+const REMOVAL_NOTE: &str = "Note: new servers that restore a backup start with the gossip key of their \
+    secret file or `encrypt` setting. If that is the removed key, it then comes back. To prevent that, \
+    rotate the secret file with `quorate secure-join rotate`, or change `encrypt`.";
+
 /// List and rotate the gossip encryption keys
 ///
 /// To rotate: install a key from `quorate keygen`, use it, then remove the old one. A change is made
@@ -94,6 +99,9 @@ impl Keyring {
         } else {
             self.print(&client, world).await
         };
+        if done.is_ok() && self.remove.is_some() {
+            world.out.problem(REMOVAL_NOTE);
+        }
         done.map_err(Failure::context("error"))
     }
 

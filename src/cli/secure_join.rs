@@ -39,7 +39,8 @@ pub(super) enum Cluster {
     Status(AgentOptions),
     /// Shut a node out: servers refuse its certificate; its token and services are deleted
     ///
-    /// The node still knows the gossip key. Cut the machine off, then rotate that key.
+    /// The node still knows the gossip key. Cut the machine off, then rotate that key. If the
+    /// servers have a secret file, rotate the file, or a restore on new servers brings the key back.
     #[command(after_help = "Example:\n  quorate secure-join revoke web-1")]
     Revoke {
         /// Let another machine enrol with this name, while this machine stays revoked
