@@ -53,6 +53,10 @@ counted! {
 #[derive(Debug, Clone)]
 pub struct Disk(Arc<Mutex<Inner>>);
 
+/// What was durable on a disk at one moment, as in the snapshot of a virtual machine.
+#[derive(Debug)]
+pub struct DiskSnapshot(Tree);
+
 #[derive(Debug)]
 struct Inner {
     tree: Tree,
@@ -97,8 +101,20 @@ impl Disk {
     /// Another disk with the same durable content.
     pub fn copy(&self, rng: StdRng) -> Self {
         let copy = Self::new(rng);
-        copy.inner().tree = self.inner().tree.durable_copy();
+        copy.revert_to(&self.snapshot());
         copy
+    }
+
+    /// Copies the durable content, whether or not a process runs.
+    pub fn snapshot(&self) -> DiskSnapshot {
+        DiskSnapshot(self.inner().tree.durable_copy())
+    }
+
+    /// Replaces the content with a snapshot of this disk or of another. No process may run.
+    pub fn revert_to(&self, snapshot: &DiskSnapshot) {
+        let mut inner = self.inner();
+        inner.tree = snapshot.0.durable_copy();
+        inner.changes += 1;
     }
 
     /// The process has exited. The next one sees its unsynced writes, but a power cut may still
