@@ -8,7 +8,7 @@ use crate::types::RaftId;
 /// How long a server is expected to run. A later variant means longer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Outlook {
-    /// The server has announced its stop, or is not alive in gossip.
+    /// The server stops or leaves, or is not alive in gossip.
     Stops,
     /// The server's machine has a notice of its cloud.
     Drains,
@@ -22,14 +22,14 @@ pub(crate) struct Candidate {
     pub(crate) outlook: Outlook,
 }
 
-/// Of the voters that answer, the one that runs longest, and then has the longest log. `None` leaves
-/// the choice to raft, because all voters stay or none answers.
-pub(crate) fn next_leader(voters: &[Candidate]) -> Option<RaftId> {
-    if voters.iter().all(|voter| voter.outlook == Outlook::Stays) {
-        return None;
-    }
-    let answering = voters.iter().filter(|voter| voter.peer.is_answering);
-    let best = answering.max_by_key(|voter| {
+/// The voter that takes over from a leader with the outlook `own`: of those that answer and outlast
+/// it, the one that runs longest, and then has the longest log. Without one the leader keeps its role,
+/// because servers that end together would only pass it around.
+pub(crate) fn next_leader(own: Outlook, voters: &[Candidate]) -> Option<RaftId> {
+    let fit = voters
+        .iter()
+        .filter(|voter| voter.peer.is_answering && voter.outlook > own);
+    let best = fit.max_by_key(|voter| {
         (
             voter.outlook,
             voter.peer.matched,

@@ -62,7 +62,13 @@ impl Raft {
     /// See [`TransferError`].
     pub async fn step_down(&self, to: Option<RaftId>) -> Result<bool, TransferError> {
         self.transfer_leader(to).await?;
-        Ok(self.await_pending_writes(PENDING_WRITES_TIMEOUT).await)
+        Ok(self.settle_writes().await)
+    }
+
+    /// Waits briefly until the next leader has committed or discarded this node's pending writes.
+    /// Returns whether it has.
+    pub(crate) async fn settle_writes(&self) -> bool {
+        self.await_pending_writes(PENDING_WRITES_TIMEOUT).await
     }
 
     /// Waits until every entry now in the log has been applied or truncated. Returns `false` on

@@ -17,7 +17,7 @@ use crate::host::lock;
 use crate::peers::{Probe, Question, Table, WriteTimeouts};
 use crate::rpc::Pool;
 use crate::state::RemovalEntry;
-use crate::types::{Member, NodeId, RaftId};
+use crate::types::{Member, NodeId, RaftId, Reason};
 use crate::why::Told;
 pub(crate) use prober::{Prober, loses_large};
 
@@ -111,6 +111,15 @@ impl Peers {
         if self.batches.send((probes, done)).await.is_ok() {
             let _finished_or_stopping = finished.await;
         }
+    }
+
+    /// Whether a server answers now, and is neither stopping nor leaving. Gossip tells that too late,
+    /// and not at all to an agent that has left.
+    pub(crate) async fn stays(&self, to: RaftId, addr: SocketAddr) -> bool {
+        let question = Question::Reason;
+        self.probe(vec![Probe { to, addr, question }]).await;
+        let said = self.table(|table, _| table.reason(to));
+        said.is_ok_and(|said| !matches!(said.reason, Reason::Leaving | Reason::Removed))
     }
 
     /// Returns whether server `to` has responded since the time `since`, probing it if necessary. A

@@ -110,10 +110,17 @@ fn next_leader_answers_and_runs_longest_even_with_a_shorter_log() {
         candidate(4, Outlook::Drains, 30),
         candidate(5, Outlook::Stops, 40),
     ];
-    assert_eq!(next_leader(&best_first[..2]), None, "any of them will do");
-    for (at, number) in (2..=5).enumerate() {
-        assert_eq!(next_leader(&best_first), Some(RaftId::new(number)));
+    assert_eq!(
+        next_leader(Outlook::Drains, &best_first),
+        Some(RaftId::new(2))
+    );
+    assert_eq!(next_leader(Outlook::Drains, &best_first[2..]), None);
+    for (at, number) in (2..=4).enumerate() {
+        assert_eq!(
+            next_leader(Outlook::Stops, &best_first),
+            Some(RaftId::new(number))
+        );
         best_first[at].peer.is_answering = false;
     }
-    assert_eq!(next_leader(&best_first), None);
+    assert_eq!(next_leader(Outlook::Stops, &best_first), None);
 }

@@ -13,7 +13,7 @@ use super::{Parts, trouble};
 use crate::autopilot::{Candidate, Outlook};
 use crate::cloud::{Announced, Ending, Stage};
 use crate::host::lock;
-use crate::raft::Raft;
+use crate::raft::{Raft, TransferError};
 use crate::telemetry::rfc3339;
 use crate::types::duration::millis;
 use crate::types::{ENDING, FleetInterval, STANDBY, chain};
@@ -221,13 +221,10 @@ impl Notices<'_> {
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
     async fn withdraw(&self, leaves: bool) -> bool {
         let parts = self.parts;
-        // Servers that all drain would otherwise pass the leadership around.
-        let can_take_over =
-            |voter: &Candidate| voter.outlook == Outlook::Stays && voter.peer.is_answering;
         if let Some(raft) = &parts.raft
             && raft.status().is_leader()
-            && parts.other_voters(raft).iter().any(can_take_over)
-            && let Err(error) = parts.pass_leadership(raft).await
+            && let Err(error) = parts.pass_leadership(raft, Outlook::Drains).await
+            && !matches!(error, TransferError::NoTarget)
         {
             warn!(target: "agent.server", error = %chain(&error), "cannot hand leadership over");
             if !leaves {

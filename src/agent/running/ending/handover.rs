@@ -36,12 +36,30 @@ impl Parts {
     }
 
     /// Transfers leadership, and waits briefly for the outcome of the last writes.
-    pub(crate) async fn pass_leadership(&self, raft: &Raft) -> Result<(), TransferError> {
-        let chosen = next_leader(&self.other_voters(raft));
-        let is_settled = match raft.step_down(chosen).await {
-            // Raft notices a silent voter or a hanging disk sooner than autopilot does.
-            Err(TransferError::NoTarget) if chosen.is_some() => raft.step_down(None).await?,
-            result => result?,
+    ///
+    /// # Errors
+    /// `NoTarget` if no voter that answers outlasts this server, whose outlook is `own`.
+    pub(crate) async fn pass_leadership(
+        &self,
+        raft: &Raft,
+        own: Outlook,
+    ) -> Result<(), TransferError> {
+        let mut voters = self.other_voters(raft);
+        let is_settled = loop {
+            let chosen = next_leader(own, &voters);
+            let at = voters
+                .iter()
+                .position(|voter| Some(voter.peer.raft_id) == chosen);
+            let peer = voters.remove(at.ok_or(TransferError::NoTarget)?).peer;
+            if !self.peers.stays(peer.raft_id, peer.addr).await {
+                continue;
+            }
+            match raft.transfer_leader(chosen).await {
+                Ok(()) | Err(TransferError::TookOver { .. }) => break raft.settle_writes().await,
+                // Raft notices a silent voter or a hanging disk sooner than autopilot does.
+                Err(TransferError::NoTarget) => {}
+                Err(error) => return Err(error),
+            }
         };
         info!(target: "agent.server", "leadership handed over");
         if !is_settled {

@@ -16,7 +16,7 @@ use crate::agent::common::End;
 use crate::agent::running::Parts;
 use crate::agent::server::leader::{peers, servers};
 use crate::api::ApiCaller;
-use crate::autopilot::{Server, breaks_quorum};
+use crate::autopilot::{Outlook, Server, breaks_quorum};
 use crate::datadir::DataDir;
 use crate::host::lock;
 use crate::http::NodeError;
@@ -163,7 +163,7 @@ impl Parts {
             Some(_) => {}
             None => self.why.note_step("handing leadership over".to_owned()),
         }
-        match self.pass_leadership(raft).await {
+        match self.pass_leadership(raft, Outlook::Stops).await {
             Ok(()) => {
                 *failed = None;
                 self.why.note_step("leadership handed over".to_owned());

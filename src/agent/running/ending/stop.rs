@@ -8,16 +8,16 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 
 use crate::agent::running::Parts;
-use crate::autopilot::voters_to_keep;
+use crate::autopilot::{Outlook, voters_to_keep};
 use crate::bucket::BucketError;
 use crate::gossip::members::alive_servers;
 use crate::protocol::{call, upgrade};
-use crate::raft::Raft;
+use crate::raft::{Raft, TransferError};
 use crate::serve::backups::upload::Upload;
 
 /// How long the leader may take to move the votes.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a server goes on asking. Servers that stop together hand leadership to each other.
+/// How long a server goes on asking. The leader may be stopping too, and hand its role over.
 const ASKING_TIME: Duration = Duration::from_secs(2);
 const ASKING_PAUSE: Duration = Duration::from_millis(100);
 const BACKUP_PAUSE: Duration = Duration::from_secs(1);
@@ -25,13 +25,13 @@ const BACKUP_PAUSE: Duration = Duration::from_secs(1);
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Parts {
-    /// Hands leadership over, if this server leads and another one is alive.
+    /// Hands leadership over, if this server leads and another voter stays.
     pub(crate) async fn step_down(&self) {
         let Some(raft) = &self.raft else { return };
-        if !raft.status().is_leader() || alive_servers(&self.gossip.servers()).count() < 2 {
-            return;
-        }
-        if let Err(error) = self.pass_leadership(raft).await {
+        if raft.status().is_leader()
+            && let Err(error) = self.pass_leadership(raft, Outlook::Stops).await
+            && !matches!(error, TransferError::NoTarget)
+        {
             warn!(target: "agent.server", error = %error, "cannot hand leadership over");
         }
     }
