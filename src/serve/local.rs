@@ -294,7 +294,7 @@ impl Local {
             Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),
-            Request::RaftConfiguration { stale } => self.configuration(*stale),
+            Request::RaftConfiguration { stale } => self.configuration(caller, *stale),
             Request::RemovePeer(peer) => Box::pin(self.remove(peer, None)).await,
             Request::RemoveServer { peer, through } => {
                 Box::pin(self.remove(peer, Some(through.clone()))).await
@@ -547,9 +547,11 @@ impl Local {
         }
     }
 
-    fn configuration(&self, stale: bool) -> Response {
+    fn configuration(&self, caller: &ApiCaller, stale: bool) -> Response {
         let status = self.raft.status();
-        if !stale && !status.is_leader() {
+        // A leaving server exits once it is not listed, so it must not see an uncommitted removal.
+        let may_answer = status.is_leader() && (status.is_membership_settled || !caller.is_server);
+        if !stale && !may_answer {
             return Response::NotLeader;
         }
         Response::RaftConfiguration(describe(&status))

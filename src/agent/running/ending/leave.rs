@@ -5,10 +5,13 @@
 //! caller of `leave` receives the list of all steps.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
@@ -21,12 +24,16 @@ use crate::datadir::DataDir;
 use crate::host::lock;
 use crate::http::NodeError;
 use crate::peers::{Probe, Question};
-use crate::protocol::call;
+use crate::protocol::{call, upgrade};
 use crate::raft::Raft;
 use crate::types::{MemberStatus, RaftId, Reason, chain, short_list};
 
 /// How often a leaving server asks whether it has been removed from raft.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a leaving server waits for one answer. It allows for a busy leader, and leaves time to ask
+/// again.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a leaving server waits to be removed from raft. Voters that exit before their removal
 /// can take the quorum with them, so the wait gets most of the 15 s that a leave has after a signal.
@@ -190,9 +197,7 @@ impl Parts {
     }
 
     /// Waits for the leader to remove this server from raft, so that this server no longer
-    /// counts towards the quorum. Returns `true` if this server was removed, or no server stays.
-    ///
-    /// Raft does not notify a removed server, so this function polls the leader.
+    /// counts towards the quorum. Returns `true` if the removal is committed, or no server stays.
     async fn wait_until_removed(
         &self,
         mut failed: NotHandedOver,
@@ -206,7 +211,11 @@ impl Parts {
             raft.status().voters().all(|voter| voter.id == own)
                 && !self.others(raft, silent).iter().any(stays)
         };
-        if raft.status().peer(own).is_none() {
+        let is_removed = || {
+            let status = raft.status();
+            status.peer(own).is_none() && status.is_membership_settled
+        };
+        if is_removed() {
             return true;
         }
         if is_last() {
@@ -216,7 +225,7 @@ impl Parts {
         self.why
             .note_step("waiting to be removed as voter".to_owned());
         let gone = async {
-            while !is_last() && self.is_in_configuration(own).await {
+            while !is_last() && !is_removed() {
                 // This server may have become the leader meanwhile, if the previous leader is
                 // leaving too.
                 self.hand_over(raft, &mut failed).await;
@@ -226,6 +235,7 @@ impl Parts {
         let is_out = tokio::select! {
             biased;
             gone = timeout(REMOVAL_TIMEOUT, gone) => gone.is_ok(),
+            Some(()) = self.confirm_removal(raft) => true,
             () = self.find_leavers(raft, &leaving) => false,
         };
         if is_last() || !is_out && self.do_all_leave(raft, &lock(&leaving)) {
@@ -287,16 +297,43 @@ impl Parts {
         self.others(raft, leaving).is_empty() && status.voters().all(|voter| leaves(voter.id))
     }
 
-    async fn is_in_configuration(&self, own: RaftId) -> bool {
-        let server = ApiCaller {
-            is_server: true,
+    /// Waits until a leader confirms this server's removal. Asks all other servers, because raft may
+    /// tell a removed server neither of its removal nor of the next leader. `None` if there is no other.
+    async fn confirm_removal(&self, raft: &Raft) -> Option<()> {
+        let status = raft.status();
+        let own = status.id;
+        let in_raft = status.peers.iter().filter(|entry| entry.id != own);
+        let mut addresses: BTreeSet<_> = in_raft.map(|entry| entry.peer.rpc_addr).collect();
+        let in_gossip = self.others(raft, &BTreeSet::new());
+        addresses.extend(in_gossip.iter().map(|server| server.addr));
+        let ask = |addr| async move {
+            while !self.leads_without(addr, own).await {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let mut asked: FuturesUnordered<_> = addresses.into_iter().map(ask).collect();
+        asked.next().await
+    }
+
+    /// Whether the server at `addr` leads a configuration without `own`. A leader shows another server
+    /// its configuration only once that is committed.
+    async fn leads_without(&self, addr: SocketAddr, own: RaftId) -> bool {
+        let caller = ApiCaller {
+            // Earlier versions cannot decode a request that names its caller.
+            is_server: !upgrade::server_lacks(upgrade::V0_3, addr, &self.gossip.servers()),
             ..ApiCaller::default()
         };
-        let now = self
-            .router
-            .ask_for(server, call::raft_configuration(false))
-            .await;
-        now.map_or(true, |now| now.peers.iter().any(|peer| peer.raft_id == own))
+        let asked = call::raft_configuration(false).send_for(
+            &caller,
+            self.router.pool(),
+            addr,
+            ANSWER_TIMEOUT,
+        );
+        asked.await.is_ok_and(|found| {
+            // A leader that has lost its quorum names none, and its configuration may be outdated.
+            found.peers.iter().any(|peer| peer.is_leader)
+                && found.peers.iter().all(|peer| peer.raft_id != own)
+        })
     }
 }
 

@@ -1,8 +1,12 @@
 //! Servers that leave: after a signal, several at once, and if the quorum would be lost.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 
-use crate::support::{Agent, SOON, World, eventually, leader_and_others, vote};
+use crate::support::{
+    Agent, FaultyDisk, SOON, STEADY, World, eventually, leader_and_others, make_leader, ready, vote,
+};
 
 #[tokio::test]
 async fn leave_on_signal_removes_voter() {
@@ -53,6 +57,31 @@ async fn simultaneous_leaves_keep_cluster_writable() {
 async fn leader_that_leaves_with_others_hands_over_to_one_that_stays() {
     leave_at_once(3, 2, true).await;
     leave_at_once(5, 3, true).await;
+}
+
+#[tokio::test]
+async fn leave_succeeds_only_once_the_removal_is_committed() {
+    let world = World::new();
+    let disk = FaultyDisk::new(&world);
+    let join = format!("-retry-join={}", world.addr(1));
+    let flags = ["-server", "-bootstrap-expect=3", STEADY, &join];
+    let servers = [1, 2, 3].map(|number| world.agent_on(&disk, number, &flags));
+    for server in &servers {
+        ready(server).await;
+    }
+    let [leader, _, leaver] = &servers;
+    make_leader(leader).await;
+    // The removal needs both servers that stay.
+    disk.delay_syncs(Duration::from_secs(2), "data-2/raft");
+    let (status, body) = leaver.put("/v1/agent/leave", "").await;
+    assert_eq!(status, 200, "{body}");
+    let committed: u64 = leader.stat("raft", "commit_index").await.parse().unwrap();
+    let configuration = leader.get_json("/v1/operator/raft/configuration").await;
+    assert_eq!(configuration["Servers"].as_array().unwrap().len(), 2);
+    assert!(
+        committed >= configuration["Index"].as_u64().unwrap(),
+        "{committed}: {configuration}"
+    );
 }
 
 #[tokio::test]
@@ -116,7 +145,7 @@ async fn leave_does_not_count_hung_voter() {
 #[tokio::test]
 async fn quick_rolling_restart_with_leave_keeps_a_leader() {
     let world = World::new();
-    // No server that returns is promoted in the usual way.
+    // No server that returns with an empty disk is promoted in the usual way.
     let never = "-hcl=autopilot { server_stabilization_time = \"1h\" }";
     let mut servers = world.servers(3, &[never]);
     vote(&servers.iter().collect::<Vec<_>>()).await;
@@ -125,6 +154,7 @@ async fn quick_rolling_restart_with_leave_keeps_a_leader() {
         assert_eq!(status, 200, "{said}");
         assert_eq!(server.ended().await, Some(0));
         if at < 2 {
+            world.wipe(server.addr().octets()[3]);
             server.restart();
             server.write("back", "1").await;
             server.holds("back").await;
