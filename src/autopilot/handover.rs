@@ -19,14 +19,20 @@ pub(crate) fn voters_to_keep(bootstrap_expect: Option<usize>) -> usize {
 }
 
 impl View {
-    /// The next step, if a voter is among the `stopping` servers. A learner that takes a vote over
-    /// does not wait for `server_stabilization_time`, because the voter may not have that long.
+    /// The next step, if a voter is among the `stopping` servers or the leader has no vote. A learner
+    /// that takes a vote over does not wait for `server_stabilization_time`, because the voter may not
+    /// have that long.
     pub(crate) fn handover(&self, stopping: &BTreeSet<RaftId>, zones: &Zones) -> Option<Handover> {
         let voters = || self.peers.iter().filter(|peer| peer.is_voter);
         let stops = |peer: &&Peer| stopping.contains(&peer.raft_id);
         let stays = |peer: &&Peer| {
             !stops(peer) && self.is_healthy(peer) && !self.removed.contains(&peer.raft_id)
         };
+        // A server can be elected before its demotion is committed.
+        let own = self.peers.iter().find(|peer| peer.raft_id == self.own);
+        if own.filter(stays).is_some_and(|own| !own.is_voter) {
+            return Some(Handover::Promote(self.own));
+        }
         voters().find(stops)?;
         let min_quorum = usize::try_from(self.config.min_quorum).unwrap_or(usize::MAX);
         let enough = voters_to_keep(self.expected).max(min_quorum);

@@ -184,7 +184,8 @@ fn leads(node: &ServerMetrics) -> bool {
 }
 
 /// Returns this node's place in the order in which voters start elections, or `None` if it is not a
-/// voter.
+/// voter. A node whose loss of the vote is not committed comes last. It may be the only one with that
+/// entry, and then refuses all other candidates.
 ///
 /// `has_leader` is true if this node has heard from a leader since startup. That leader is left out
 /// of the order, because the election is meant to replace it.
@@ -195,7 +196,9 @@ fn election_slot(node: &ServerMetrics, has_leader: bool) -> Option<ElectionSlot>
         .current_leader
         .filter(|leader| has_leader && *leader != node.id);
     let voters: BTreeSet<RaftId> = membership.voter_ids().collect();
-    let mut line = voters.iter().filter(|voter| Some(**voter) != leader);
+    let committed: BTreeSet<RaftId> = node.committed_membership_config.voter_ids().collect();
+    let all = voters.iter().chain(committed.difference(&voters));
+    let mut line = all.filter(|voter| Some(**voter) != leader);
     let turn = line.position(|voter| *voter == node.id)?;
     Some(ElectionSlot {
         turn: u32::try_from(turn).ok()?,

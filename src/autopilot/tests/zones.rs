@@ -125,3 +125,8 @@ fn voter_that_stops_gives_up_its_vote_once_enough_others_vote() {
     }
     assert_eq!(settled("----", [&[4], &[2]], 3), "---.");
 }
+
+#[test]
+fn leader_is_never_a_spare() {
+    assert_eq!(settled("aABC", [&[], &[]], 3), "AaBC");
+}
