@@ -251,6 +251,9 @@ impl RaftConfig {
             // A restarted leader would otherwise start an election without a pre-vote, which can
             // disturb the election of its successor.
             enable_leader_restore: Some(false),
+            // A follower whose disk was reverted gets its entries again. `Inbox` keeps it from
+            // electing a leader that lacks them (ADR 63).
+            allow_log_reversion: Some(true),
             // The module `compaction` triggers snapshots and purges.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,

@@ -166,7 +166,7 @@ impl Pace {
         sleep_until(timer.expires_at(self.timers, election_slot.turn)).await;
         if self.inbox.last_contact() == timer.heard {
             let now = Instant::now();
-            if self.inbox.disks.delays_election() {
+            if self.inbox.disks.delays_election() || self.inbox.lacks_committed_entries() {
                 // The voters' intervals are multiples of each other. Without jitter, two voters
                 // that have split one vote would try again at the same moment, and split it again.
                 timer.voted = Some(now + self.timers.vote().mul_f64(rand::random_range(0.0..0.5)));

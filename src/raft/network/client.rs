@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use super::super::config::{Timers, VOTE_DEADLINE};
 use super::super::disks::{DiskTimes, Disks};
 use super::super::snapshot::SnapshotStore;
-use super::super::type_config::{Peer, Snapshot, SnapshotData, TypeConfig, Vote};
+use super::super::type_config::{LogId, Peer, Snapshot, SnapshotData, TypeConfig, Vote};
 use super::address_book::AddressBook;
 use super::link::Link;
 use super::message::{AppendReply, Envelope, Reply, Request, decode, encode};
@@ -206,11 +206,20 @@ impl Client {
             Reply::Append(AppendReply::Success) => Ok(Ok(last)),
             Reply::Append(AppendReply::PartialSuccess(accepted)) => Ok(Ok(accepted)),
             Reply::Append(AppendReply::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote))),
-            Reply::Append(AppendReply::Conflict) => Ok(Err(AppendError::Conflict {
-                log_id: previous.ok_or_else(unexpected)?,
-                hint: None,
-            })),
+            Reply::Append(AppendReply::Conflict) => {
+                let log_id = previous.ok_or_else(unexpected)?;
+                self.warn_if_reverted(log_id);
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+            }
             _ => Err(unexpected()),
+        }
+    }
+
+    fn warn_if_reverted(&self, missing: LogId) {
+        if Some(missing) <= self.shared.quorum.acknowledged_by(self.target) {
+            tracing::warn!(target: "agent.server.raft", node = %self.peer.name, addr = %self.peer.rpc_addr,
+                "server has lost log entries that it had acknowledged, as after a revert of its disk; \
+                 sending them again");
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use openraft::alias::InstantOf;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::type_config::TypeConfigExt as _;
 use tokio::sync::{oneshot, watch};
@@ -35,6 +36,8 @@ pub(in crate::raft) struct Inbox {
     assembly: Arc<Mutex<Assembly>>,
     last_contact: Mutex<Option<Instant>>,
     last_quorum_contact: Mutex<Option<Instant>>,
+    /// The last entry that a leader has reported as committed since this node started.
+    leader_commit: Mutex<Option<LogId>>,
     /// Whether the most recent leader reported that it cannot reach a quorum.
     leader_lacks_quorum: AtomicBool,
     /// The earliest time at which this node may vote after a restart.
@@ -69,6 +72,7 @@ impl Inbox {
             assembly: Arc::default(),
             last_contact: Mutex::new(None),
             last_quorum_contact: Mutex::new(None),
+            leader_commit: Mutex::new(None),
             leader_lacks_quorum: AtomicBool::new(false),
         }
     }
@@ -101,6 +105,26 @@ impl Inbox {
     /// Whether the most recent leader reported that it cannot reach a quorum.
     pub(in crate::raft) fn leader_lacks_quorum(&self) -> bool {
         self.leader_lacks_quorum.load(Ordering::Relaxed)
+    }
+
+    /// The last entry that a leader has reported as committed since this node started.
+    pub(in crate::raft) fn leader_commit(&self) -> Option<LogId> {
+        *lock(&self.leader_commit)
+    }
+
+    /// Whether this node's log ends before [`Self::leader_commit`]. If its disk was reverted, it may
+    /// have acknowledged the missing entries, so its log is no measure for a candidate.
+    pub(in crate::raft) fn lacks_committed_entries(&self) -> bool {
+        self.raft.data_metrics().borrow_watched().last_log < self.leader_commit()
+    }
+
+    /// Whether a candidate lacks committed entries, and openraft cannot tell that from this node's log.
+    fn would_lose_entries(&self, candidacy: Candidacy) -> bool {
+        candidacy.last_log_id < self.leader_commit() && self.lacks_committed_entries()
+    }
+
+    fn refusal(&self) -> Reply {
+        Reply::Vote(VoteResponse::new(Vote::new(0, self.own), None, false))
     }
 
     /// The leader of a term after `term`, if a slow disk keeps openraft from following it. This
@@ -157,6 +181,9 @@ impl Inbox {
 
     async fn handle_vote(&self, candidacy: Candidacy) -> Result<Reply, HandleError> {
         self.await_vote(candidacy).await;
+        if self.would_lose_entries(candidacy) {
+            return Ok(self.refusal());
+        }
         let own = if candidacy.leadership_transfer {
             self.raft
                 .with_raft_state(|state| *state.vote_ref())
@@ -173,10 +200,12 @@ impl Inbox {
 
     async fn handle_pre_vote(&self, candidacy: Candidacy) -> Result<Reply, HandleError> {
         if self.disks.delays_election() {
-            let refusal = VoteResponse::new(Vote::new(0, self.own), None, false);
-            return Ok(Reply::Vote(refusal));
+            return Ok(self.refusal());
         }
         self.await_vote(candidacy).await;
+        if self.would_lose_entries(candidacy) {
+            return Ok(self.refusal());
+        }
         let answer = self.raft.pre_vote(candidacy.into_request(None)).await;
         answer
             .map(Reply::Vote)
@@ -210,6 +239,7 @@ impl Inbox {
             return Err(HandleError::DiskHung);
         }
         let last = rpc.last_log_id();
+        let commit = rpc.leader_commit;
         let heartbeat = rpc.entries.is_empty();
         let accepted = self.accepted(rpc.vote, rpc.prev_log_id, TypeConfig::now());
         let answer = tokio::select! {
@@ -220,6 +250,7 @@ impl Inbox {
             Some(()) = accepted, if heartbeat => AppendReply::Success,
         };
         if !matches!(answer, AppendReply::HigherVote(_)) {
+            self.record_leader_commit(commit);
             self.heard_leader();
             self.leader_lacks_quorum
                 .store(lacks_quorum, Ordering::Relaxed);
@@ -252,6 +283,11 @@ impl Inbox {
         let is_renewed = renewed.await.ok()?;
         let synced = self.raft.watch_log_progress().get()?;
         (is_renewed && synced.vote == vote && synced.last_log_id >= prev).then_some(())
+    }
+
+    fn record_leader_commit(&self, commit: Option<LogId>) {
+        let mut known = lock(&self.leader_commit);
+        *known = commit.max(*known);
     }
 
     fn record_newest(&self, vote: Vote, lacks_quorum: bool) {

@@ -14,6 +14,8 @@ use tokio::time::Instant;
 use super::super::config::Timers;
 use super::super::lease;
 use super::super::status::Metrics;
+use super::super::type_config::LogId;
+use crate::types::RaftId;
 
 /// Tracks whether this node, as leader, still hears from a quorum. The tracker is created before
 /// openraft starts, so openraft's metrics are supplied later through `set_metrics`.
@@ -33,6 +35,12 @@ impl Quorum {
     /// Sets the metrics to read. Only the first call has an effect.
     pub(in crate::raft) fn set_metrics(&self, metrics: Metrics) {
         let _first = self.metrics.set(metrics);
+    }
+
+    /// The last entry that a peer has acknowledged to this leader.
+    pub(super) fn acknowledged_by(&self, peer: RaftId) -> Option<LogId> {
+        let metrics = self.metrics.get()?.borrow_watched();
+        *metrics.replication.as_ref()?.get(&peer)?
     }
 
     /// Whether this leader has lost contact with its quorum. `began` is when it became leader.

@@ -8,6 +8,7 @@ mod large;
 mod offline;
 mod peers;
 mod reading;
+mod returning;
 mod shutdown;
 mod slow_disks;
 mod snapshots;

@@ -9,6 +9,7 @@ pub(super) mod lost_quorum;
 pub(super) mod moved;
 mod peers_json;
 pub(super) mod replacement;
+mod reverted;
 mod slow_disks;
 mod snapshots;
 mod storage;

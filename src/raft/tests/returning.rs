@@ -1,0 +1,89 @@
+//! Nodes that return with an older log, or with a configuration that nobody else has.
+
+use tokio::time::timeout;
+
+use super::*;
+use crate::host::Store as _;
+use crate::raft::log::tests::Journal;
+
+/// Starts three nodes, and commits the key `late` on the first two. Then stops the second, and returns
+/// its storage as it was before that write. The leader cannot reach the third.
+async fn revert_second(cluster: &Cluster) -> (Vec<Raft>, Storage) {
+    let journal = Arc::<Journal>::default();
+    let storage = Storage::Store(Arc::<Journal>::clone(&journal));
+    let nodes = vec![
+        cluster.start(id(1)).await,
+        cluster.start_on(id(2), storage).await,
+        cluster.start(id(3)).await,
+    ];
+    let ids = [1, 2, 3].map(id);
+    nodes[0].initialize(voters(&ids)).await.unwrap();
+    put(&leader(&nodes).await, "early").await;
+    for node in &nodes {
+        shows(node, "early").await;
+    }
+    let copy = Journal::default();
+    for piece in journal.journal().unwrap() {
+        copy.append(piece).unwrap();
+    }
+    cluster.net.cut(id(1), id(3));
+    put(&nodes[0], "late").await;
+    cluster.stop(nodes[1].clone()).await;
+    (nodes, Storage::Store(Arc::new(copy)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn reverted_follower_catches_up_under_the_same_leader() {
+    let cluster = Cluster::in_memory();
+    let (nodes, storage) = revert_second(&cluster).await;
+    let term = nodes[0].status().term;
+    let reverted = cluster.start_on(id(2), storage).await;
+    shows(&reverted, "late").await;
+    put(&nodes[0], "after").await;
+    assert_eq!(nodes[0].status().term, term);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reverted_follower_elects_nobody_who_lacks_what_it_has_forgotten() {
+    let cluster = Cluster::in_memory();
+    let (mut nodes, storage) = revert_second(&cluster).await;
+    // The leader gets no answer, so it sends no entries.
+    cluster.net.cut(id(2), id(1));
+    nodes[1] = cluster.start_on(id(2), storage).await;
+    until(&nodes[1], "a heartbeat", |status| {
+        status.last_contact.is_some()
+    })
+    .await;
+    cluster.net.isolate(id(1), &[id(2), id(3)]);
+    assert_eq!(get(&nodes[1], "late"), None);
+
+    let elected = timeout(DEADLINE / 2, leader(&nodes[1..])).await;
+    assert!(elected.is_err(), "{elected:?} leads without the write");
+    cluster.net.heal();
+    for node in &nodes {
+        shows(node, "late").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_node_that_has_its_demotion_or_removal_stands_for_election() {
+    for is_removed in [false, true] {
+        let cluster = Cluster::in_memory();
+        let nodes = cluster.bootstrap(&[1, 2, 3, 4].map(id)).await;
+        put(&nodes[0], "before").await;
+        for node in &nodes {
+            shows(node, "before").await;
+        }
+        cluster.net.isolate(id(1), &[id(2), id(3)]);
+        let change = async {
+            if is_removed {
+                nodes[0].remove(id(4)).await
+            } else {
+                nodes[0].demote(id(4)).await
+            }
+        };
+        assert!(change.await.is_err());
+        cluster.stop(nodes[0].clone()).await;
+        leader(&nodes[1..]).await;
+    }
+}
