@@ -1,4 +1,5 @@
-//! Moves votes away from servers that are about to stop, so that their end costs no quorum.
+//! Moves votes away from servers that are about to stop, so that their end costs no quorum, and
+//! gives them back after a restart.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ pub(crate) enum Handover {
 
 /// How many voters have to remain when a voter that is about to stop gives up its vote.
 pub(crate) fn voters_to_keep(bootstrap_expect: Option<usize>) -> usize {
-    bootstrap_expect.unwrap_or(TOLERANT)
+    bootstrap_expect.unwrap_or(0).max(TOLERANT)
 }
 
 impl View {
@@ -56,6 +57,18 @@ impl View {
         };
         let voter = voters().filter(stops).find(is_dispensable)?;
         Some(Handover::Demote(voter.raft_id))
+    }
+
+    /// The former voters that have caught up, and need not wait for `server_stabilization_time`.
+    pub(crate) fn returned(&self, has_been_voter: impl Fn(RaftId) -> bool) -> Vec<Peer> {
+        let waits = |peer: &&Peer| !peer.is_voter && !self.stable.contains(&peer.raft_id);
+        let is_back = |peer: &&Peer| has_been_voter(peer.raft_id) && self.is_healthy(peer);
+        self.peers
+            .iter()
+            .filter(waits)
+            .filter(is_back)
+            .cloned()
+            .collect()
     }
 
     /// Makes the `stopping` servers unfit for a promotion. While one of them votes, no other voter

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::plan::{TOLERANT, is_dead};
-use super::{Duty, Peer, View};
+use super::{Duty, Peer, View, voters_to_keep};
 use crate::types::RaftId;
 
 /// Where the servers are.
@@ -35,7 +35,8 @@ impl Zones {
         let needed = best.filter(|&(beside, _)| {
             let improves = !counts.contains(&None) && beside < most - 1;
             // The promotion comes first in an exchange, and one exchange ends before the next.
-            counts.len() < self.wanted(view) + usize::from(improves)
+            counts.len()
+                < self.wanted(view.config.min_quorum, view.expected) + usize::from(improves)
         });
         let stable = Vec::from_iter(needed.map(|(.., raft_id)| raft_id));
         View {
@@ -51,7 +52,9 @@ impl Zones {
         let voters = || view.peers.iter().filter(|it| it.is_voter);
         let is_settled =
             |it: &Peer| view.stable.contains(&it.raft_id) && self.of.contains_key(&it.raft_id);
-        if voters().count() <= self.wanted(view) || !voters().all(is_settled) {
+        if voters().count() <= self.wanted(view.config.min_quorum, view.expected)
+            || !voters().all(is_settled)
+        {
             return None;
         }
         let others = voters().filter(|it| it.raft_id != view.own);
@@ -67,13 +70,24 @@ impl Zones {
         counted.find(|(_, count)| voters.len() >= TOLERANT && count * 2 > voters.len())
     }
 
+    /// Whether one more healthy server would get a vote beside these `voters`, whatever its zone.
+    pub(crate) fn has_free_vote(
+        &self,
+        voters: &[RaftId],
+        min_quorum: u64,
+        expected: Option<usize>,
+    ) -> bool {
+        !voters.iter().any(|voter| self.of.contains_key(voter))
+            || voters.len() < self.wanted(min_quorum, expected)
+    }
+
     /// How many servers should vote: one for each zone, rounded down to an odd number, and never
     /// fewer than the operator has asked for.
-    fn wanted(&self, view: &View) -> usize {
+    fn wanted(&self, min_quorum: u64, expected: Option<usize>) -> usize {
         let zones = self.of.values().collect::<BTreeSet<_>>().len();
-        let least = usize::try_from(view.config.min_quorum).unwrap_or(usize::MAX);
+        let least = usize::try_from(min_quorum).unwrap_or(usize::MAX);
         let odd = zones.saturating_sub(1) | 1;
-        odd.max(least).max(view.expected.unwrap_or(0)).max(TOLERANT)
+        odd.max(least).max(voters_to_keep(expected))
     }
 
     /// How many live voters the server's zone has; `None` if it has no zone.

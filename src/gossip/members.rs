@@ -34,3 +34,44 @@ pub(crate) fn holder<'a>(
     let claiming = members.iter().filter(|member| has_raft_id(member, id));
     claiming.max_by_key(|member| claim(member.status, &member.says.name, listed))
 }
+
+/// The highest `bootstrap_expect` among the live servers. That of a dead one would keep it a voter.
+pub(crate) fn expected(members: &[Member]) -> Option<usize> {
+    let expecting = alive_servers(members).filter_map(|(_, role)| role.expect);
+    expecting
+        .max()
+        .and_then(|expect| usize::try_from(expect).ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::http::fake::{member, server};
+    use crate::types::Role;
+
+    #[test]
+    fn expected_servers_is_maximum_among_the_live() {
+        let expecting = |n: u8, expect: Option<u32>| {
+            let mut member = server(n, &format!("s{n}"), MemberStatus::Alive);
+            if let Role::Server(role) = &mut Arc::make_mut(&mut member.says).role {
+                role.expect = expect;
+            }
+            member
+        };
+        let client = member(50, "web1", MemberStatus::Alive, Role::Client);
+        assert_eq!(expected(&[client.clone(), expecting(1, None)]), None);
+        let mut all = [
+            expecting(1, Some(3)),
+            expecting(2, Some(5)),
+            expecting(3, None),
+            client,
+        ];
+        assert_eq!(expected(&all), Some(5));
+        for status in [MemberStatus::Failed, MemberStatus::Left] {
+            all[1].status = status;
+            assert_eq!(expected(&all), Some(3));
+        }
+    }
+}

@@ -32,7 +32,7 @@ use super::type_config::{Peer, Proposal, TypeConfig, Written, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
 use super::{RaftConfig, ServerState, age, lease};
-use crate::host::{Host as _, Real, Storage, SyncTimes, Volume};
+use crate::host::{Host as _, Real, Storage, SyncTimes, Volume, lock};
 use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
 
@@ -391,6 +391,17 @@ impl Raft {
     /// Watches the index of the last entry applied to [`Self::state`]; 0 before the first.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.inner.published.applied()
+    }
+
+    /// Whether a server votes or has voted, as far back as the snapshot that this node started from.
+    pub(crate) fn has_been_voter(&self, id: RaftId) -> bool {
+        lock(&self.inner.published.past_voters).contains(&id)
+    }
+
+    /// The highest index that another server, as leader, has reported as committed. Unlike
+    /// [`Status::commit`], it may lie beyond this node's log.
+    pub(crate) fn leader_commit(&self) -> Option<u64> {
+        self.inner.inbox.leader_commit().map(|entry| entry.index())
     }
 
     /// This node's current raft status.

@@ -5,9 +5,10 @@
 //! state therefore contains every acknowledged write. The leader relies on this when it serves
 //! reads under its lease.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::mem::take;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt};
@@ -22,8 +23,10 @@ use super::type_config::{
     Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, Written,
 };
 use super::watchers::{Watch, Watchers};
+use crate::host::lock;
 use crate::state::parts::Growth;
 use crate::state::{Applied, Changes, Query, State};
+use crate::types::RaftId;
 
 /// Maximum number of entries to apply before making the new state visible and responding to the
 /// writers. Without a limit, the first write in a large batch would have to wait for the whole
@@ -42,6 +45,8 @@ pub(super) struct Published {
     watchers: Arc<Watchers>,
     lock_delays: LockDelays,
     pub(super) log_sizes: LogSizes,
+    /// The voters of all configurations that this process has applied.
+    pub(super) past_voters: Mutex<BTreeSet<RaftId>>,
 }
 
 impl Published {
@@ -112,6 +117,7 @@ impl Machine {
             watchers: Arc::default(),
             lock_delays: LockDelays::default(),
             log_sizes: LogSizes::default(),
+            past_voters: Mutex::default(),
         });
         let (running, ended) = mpsc::channel(1);
         let machine = Self {
@@ -124,6 +130,11 @@ impl Machine {
             _running: running,
         };
         (machine, published, ended)
+    }
+
+    fn set_membership(&mut self, membership: StoredMembership) {
+        lock(&self.published.past_voters).extend(membership.voter_ids());
+        self.membership = membership;
     }
 
     /// Applies an entry. The result is meaningful only if `is_awaited`.
@@ -163,7 +174,7 @@ impl Machine {
                 applied
             }
             EntryPayload::Membership(membership) => {
-                self.membership = StoredMembership::new(Some(entry.log_id), membership);
+                self.set_membership(StoredMembership::new(Some(entry.log_id), membership));
                 Applied::Done
             }
         }
@@ -232,7 +243,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         save(&self.snapshots, meta.clone(), state.clone()).await?;
         let old = std::mem::replace(&mut self.state, state);
         self.applied = meta.last_log_id;
-        self.membership = meta.last_membership.clone();
+        self.set_membership(meta.last_membership.clone());
         self.published.publish(self.state.clone(), self.applied);
         self.published.watchers.wake_all();
         // Freeing a large state takes long enough to delay heartbeats.

@@ -7,11 +7,12 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
+use crate::gossip::members::has_raft_id;
 use crate::host::lock;
 use crate::raft::Raft;
-use crate::types::{CLOUD_NOTICE, ENDING, RaftId};
+use crate::types::{CLOUD_NOTICE, ENDING, Member, RaftId};
 
-/// How long a server counts as stopping. By then it is unhealthy, or has restarted.
+/// How long a server counts as stopping, unless it restarts. By then it is unhealthy.
 const STOP_TIME: Duration = Duration::from_secs(5);
 
 /// The servers that drain because of a notice of their cloud, according to the catalog.
@@ -33,16 +34,24 @@ pub(super) fn is_ending(raft: &Raft) -> bool {
 /// Passes announcements from the server port to autopilot.
 #[derive(Debug, Default)]
 pub(crate) struct StoppingServers {
-    announced: Mutex<BTreeMap<RaftId, Instant>>,
+    announced: Mutex<BTreeMap<RaftId, Stop>>,
     waiting: Mutex<Vec<oneshot::Sender<()>>>,
     wake: Notify,
 }
 
+#[derive(Debug)]
+struct Stop {
+    at: Instant,
+    /// The generation of the process that stops.
+    generation: u64,
+}
+
 impl StoppingServers {
     /// Returns once autopilot has had the chance to move the server's vote.
-    pub(crate) async fn announce(&self, server: RaftId) {
+    pub(crate) async fn announce(&self, server: RaftId, generation: u64) {
         let (waiter, round) = oneshot::channel();
-        lock(&self.announced).insert(server, Instant::now());
+        let at = Instant::now();
+        lock(&self.announced).insert(server, Stop { at, generation });
         lock(&self.waiting).push(waiter);
         self.wake.notify_one();
         let _ended_or_late = tokio::time::timeout(STOP_TIME, round).await;
@@ -58,9 +67,39 @@ impl StoppingServers {
         std::mem::take(&mut lock(&self.waiting))
     }
 
-    pub(crate) fn ids(&self) -> BTreeSet<RaftId> {
+    /// The servers that have announced a stop, and have no later process among the `members`.
+    pub(crate) fn ids(&self, members: &[Member]) -> BTreeSet<RaftId> {
         let mut announced = lock(&self.announced);
-        announced.retain(|_, at| at.elapsed() < STOP_TIME);
+        announced.retain(|id, stop| {
+            let is_later = |member: &Member| {
+                has_raft_id(member, *id) && member.says.generation > stop.generation
+            };
+            stop.at.elapsed() < STOP_TIME && !members.iter().any(is_later)
+        });
         announced.keys().copied().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::http::fake::server;
+    use crate::types::MemberStatus;
+
+    #[tokio::test(start_paused = true)]
+    async fn restart_ends_a_stop() {
+        let mut members = [server(1, "s1", MemberStatus::Alive)];
+        let id = members[0].says.server().unwrap().raft_id;
+        let stopping = StoppingServers::default();
+        stopping
+            .announce(id, members[0].says.generation)
+            .now_or_never();
+        assert_eq!(stopping.ids(&members), [id].into());
+        Arc::make_mut(&mut members[0].says).generation += 1;
+        assert_eq!(stopping.ids(&members), BTreeSet::new());
     }
 }

@@ -21,7 +21,7 @@ mod warning;
 mod words;
 
 pub(crate) use finding::{Finding, Problem};
-pub(crate) use observed::{LookupNotes, LostCluster, ProbedServer, Signs, Stall};
+pub(crate) use observed::{Awaited, LookupNotes, LostCluster, ProbedServer, Signs, Stall};
 pub use report::{Details, Report};
 pub use table::decide;
 pub(crate) use table::diagnose;

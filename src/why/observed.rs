@@ -22,6 +22,8 @@ pub(crate) struct Signs {
     pub(crate) is_copy: bool,
     /// Whether this server left its cluster in its last run, and has had no leader since.
     pub(crate) has_left: bool,
+    /// Set on a restarted voter until the cluster can count on it again.
+    pub(crate) awaited: Option<Awaited>,
     /// Whether this server's certificate comes from a secret file.
     pub(crate) has_secret_file: bool,
     /// Whether this agent has no gossip key, no certificate and no way to enrol.
@@ -51,6 +53,13 @@ pub(crate) struct Signs {
     pub(crate) enrolment: Option<Reason>,
     /// What the agent's other tasks have observed.
     pub(crate) warnings: BTreeMap<WarningCode, Warning>,
+}
+
+/// What a restarted voter still waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    Entries,
+    Vote,
 }
 
 /// Another server, and the error of the last request to its server port.

@@ -185,7 +185,8 @@ impl Agent {
 
     /// Stops without leaving the cluster: hands leadership over, then closes everything. The other
     /// agents see this one as failed until it is back. A server gives up its vote until then, if
-    /// `bootstrap_expect` others vote. The last servers to stop take a backup, for up to 20 s.
+    /// `bootstrap_expect` others vote, and at least three. The last servers to stop take a backup, for
+    /// up to 20 s.
     ///
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {

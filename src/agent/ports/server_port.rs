@@ -115,7 +115,8 @@ impl ServerPort {
             }
             Request::Stopping(server) => {
                 self.admit_server(caller)?;
-                reply(async move { Ok(self.note_stop(server).await) })
+                let generation = party.generation;
+                reply(async move { Ok(self.note_stop(server, generation).await) })
             }
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             // After a partition heals, TCP may deliver a write that a killed process sent long ago.
@@ -265,13 +266,13 @@ impl ServerPort {
         self.raft.status().leader.is_some() && self.router.local().is_none_or(may_serve)
     }
 
-    async fn note_stop(&self, server: RaftId) -> Response {
+    async fn note_stop(&self, server: RaftId, generation: u64) -> Response {
         match (
             self.raft.read_barrier(Freshness::Quorum).await,
             self.router.local(),
         ) {
             (Ok(()), Some(local)) => {
-                local.stopping_servers.announce(server).await;
+                local.stopping_servers.announce(server, generation).await;
                 Response::Changed
             }
             _ => Response::NotLeader,

@@ -5,6 +5,7 @@
 //! This module also tracks how long the agent has had its current status. The loop doubles as the
 //! liveness check: the agent counts as live as long as the loop keeps running.
 
+mod comeback;
 mod facts;
 pub(crate) mod monitor;
 mod peers;
@@ -229,6 +230,7 @@ impl Why {
 /// Runs until the agent stops.
 pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut gatherer = Gatherer::new(&inputs);
+    let mut comeback = inputs.raft.as_ref().and_then(comeback::Comeback::begin);
     let mut events = Events::new(&inputs);
     let mut tick = every(POLL_INTERVAL_READY);
     loop {
@@ -239,7 +241,10 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
             inputs.why.warnings.set(WarningCode::NotEnrolled, warning);
             enrolment = reason;
         }
-        let signs = signs::gather(&inputs, enrolment);
+        let mut signs = signs::gather(&inputs, enrolment);
+        signs.awaited = comeback
+            .as_mut()
+            .and_then(|comeback| comeback.awaited(&inputs.gossip.servers()));
         let diagnosis = diagnose(&facts, &signs);
         let stall = signs.stall_warning();
         inputs
@@ -249,6 +254,7 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
         publish(&inputs.why.findings, diagnosis.findings);
         let said = diagnosis.said;
         let is_ready = said.reason == Reason::Ready;
+        comeback.take_if(|_| is_ready);
         publisher.publish(said, facts.cluster.is_some(), inputs.host.now_ms());
         tokio::select! {
             () = events.next() => {}

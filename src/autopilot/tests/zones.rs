@@ -112,7 +112,9 @@ fn voter_that_stops_gives_up_its_vote_once_enough_others_vote() {
         ("-----", &[2, 3, 4], 3, "-__--"),
         ("-----", &[2, 3], 5, "-----"),
         ("----__", &[2, 3, 4], 3, "-___--"),
-        ("--", &[2], 1, "-_"),
+        ("--", &[2], 1, "--"),
+        ("---", &[2], 2, "---"),
+        ("----", &[2, 3], 1, "-_--"),
         ("ABCabc", &[2, 3], 3, "AbcaBC"),
         // A leader hands leadership over first.
         ("---_", &[1], 3, "----"),
@@ -129,4 +131,24 @@ fn voter_that_stops_gives_up_its_vote_once_enough_others_vote() {
 #[test]
 fn leader_is_never_a_spare() {
     assert_eq!(settled("aABC", [&[], &[]], 3), "AaBC");
+}
+
+#[test]
+fn only_a_former_voter_that_has_caught_up_and_stays_skips_the_wait() {
+    let mut view = mourning(3, 0, 4);
+    view.stable.clear();
+    view.peers[4].matched = 1;
+    view.disregard(&[RaftId::new(6)].into());
+    assert_eq!(view.returned(|id| id != RaftId::new(7)), [peer(4, false)]);
+}
+
+#[test]
+fn no_vote_is_free_for_a_spare() {
+    let voters = [1, 2, 3].map(RaftId::new);
+    let zones = Zones {
+        of: voters.map(|id| (id, id.to_string())).into(),
+    };
+    assert!(!zones.has_free_vote(&voters, 0, Some(3)));
+    assert!(zones.has_free_vote(&voters, 0, Some(5)));
+    assert!(Zones::default().has_free_vote(&voters, 0, Some(3)));
 }

@@ -2,7 +2,7 @@
 
 use crate::types::{Reason, short_list};
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Problem, Said, Signs, Warning, WarningCode, words};
+use crate::why::{Awaited, Facts, Problem, Said, Signs, Warning, WarningCode, words};
 
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
     the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
@@ -55,10 +55,17 @@ pub(in crate::why) fn node_name(facts: &Facts, signs: &Signs) -> Outcome {
     Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
 }
 
-/// The agent has applied what was committed, and its node is in the catalog.
-pub(in crate::why) fn catch_up(facts: &Facts, _: &Signs) -> Outcome {
-    let behind = facts.cluster.filter(|_| !facts.is_current);
-    behind.map(words::formed).map(Problem::new).into()
+/// The agent has applied what was committed, and its node is in the catalog. A restarted voter also
+/// votes again.
+pub(in crate::why) fn catch_up(facts: &Facts, signs: &Signs) -> Outcome {
+    let behind = facts
+        .cluster
+        .filter(|_| !facts.is_current || signs.awaited.is_some());
+    let describe = |cluster| match signs.awaited {
+        Some(Awaited::Vote) => words::formed(cluster).and("waiting to get its vote back"),
+        _ => words::formed(cluster),
+    };
+    behind.map(describe).map(Problem::new).into()
 }
 
 /// Names the slow disks as the cause of `effect`.

@@ -17,7 +17,7 @@ impl Parts {
         let draining = draining_servers(raft);
         let local = self.router.local();
         let stopping = local
-            .map(|local| local.stopping_servers.ids())
+            .map(|local| local.stopping_servers.ids(&members))
             .unwrap_or_default();
         let candidate = |peer: Peer| {
             let is_alive = alive_servers(&members).any(|(_, role)| role.raft_id == peer.raft_id);

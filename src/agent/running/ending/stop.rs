@@ -55,7 +55,8 @@ impl Parts {
         loop {
             if may_be_spared && raft.status().is_leader() {
                 // New servers get their votes first, so that one of them can lead.
-                let announced = self.router.local()?.stopping_servers.announce(own);
+                let stopping = &self.router.local()?.stopping_servers;
+                let announced = stopping.announce(own, self.gossip.own().generation);
                 drop(timeout(CONFIRM_TIMEOUT, announced).await);
             }
             self.step_down().await;

@@ -23,7 +23,7 @@ use crate::autopilot::{
     Cause, Duty, Handover, Peer as AutopilotPeer, Server, Stability, View, Zones,
 };
 use crate::gossip::Gossip;
-use crate::gossip::members::{alive_servers, holder};
+use crate::gossip::members::{expected, holder};
 use crate::peers::{Probe, Question};
 use crate::protocol::cluster_version::Versions;
 use crate::raft::view::{RaftView, until};
@@ -178,9 +178,9 @@ impl Reconciler {
         // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
         // pending changes.
         for _ in 0..=(self.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
-            let mut stopping = self.stopping_servers.ids();
+            let mut stopping = self.stopping_servers.ids(&self.gossip.servers());
             stopping.extend(draining_servers(&self.raft));
-            let Some(view) = self.view(cluster, &config, stability, &stopping) else {
+            let Some(mut view) = self.view(cluster, &config, stability, &stopping) else {
                 return;
             };
             let zones = zones(&self.raft, &config.redundancy_zone_tag);
@@ -188,6 +188,7 @@ impl Reconciler {
             if self.move_vote(handover, "a voter is about to stop").await {
                 continue;
             }
+            self.admit_returned(&mut view).await;
             let Some(duty) = zones.duty(&view).or_else(|| self.new_node_id(&view)) else {
                 let surplus = zones.surplus(&view).map(Handover::Demote);
                 self.move_vote(surplus, "it is a spare").await;
@@ -204,6 +205,16 @@ impl Reconciler {
                 warn!(target: "agent.server.autopilot", %id, name = self.name_of(id), error = %error,
                     "cannot change the raft configuration, will retry");
                 return;
+            }
+        }
+    }
+
+    /// Counts the former voters that are back as stable. Each is asked first, because it may have just
+    /// given up its vote under the previous leader.
+    async fn admit_returned(&self, view: &mut View) {
+        for peer in view.returned(|id| self.raft.has_been_voter(id)) {
+            if self.peers.stays(peer.raft_id, peer.addr).await {
+                view.stable.push(peer.raft_id);
             }
         }
     }
@@ -434,14 +445,6 @@ pub(crate) fn servers(members: &[Member]) -> Vec<Server> {
     members.iter().filter_map(as_server).collect()
 }
 
-/// The highest `bootstrap_expect` among the live servers. That of a dead one would keep it a voter.
-fn expected(members: &[Member]) -> Option<usize> {
-    let expecting = alive_servers(members).filter_map(|(_, role)| role.expect);
-    expecting
-        .max()
-        .and_then(|expect| usize::try_from(expect).ok())
-}
-
 fn as_server(member: &Member) -> Option<Server> {
     let role = member.says.server()?;
     Some(Server {
@@ -492,36 +495,4 @@ pub(crate) fn peers(status: &Status) -> Vec<AutopilotPeer> {
             last_answer: entry.last_answer,
         })
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-
-    use super::*;
-    use crate::http::fake::{member, server};
-    use crate::types::Role;
-
-    #[test]
-    fn expected_servers_is_maximum_among_the_live() {
-        let expecting = |n: u8, expect: Option<u32>| {
-            let mut member = server(n, &format!("s{n}"), MemberStatus::Alive);
-            if let Role::Server(role) = &mut Arc::make_mut(&mut member.says).role {
-                role.expect = expect;
-            }
-            member
-        };
-        let client = member(50, "web1", MemberStatus::Alive, Role::Client);
-        assert_eq!(expected(&[client.clone(), expecting(1, None)]), None);
-        let mut all = [
-            expecting(1, Some(3)),
-            expecting(2, Some(5)),
-            expecting(3, None),
-            client,
-        ];
-        assert_eq!(expected(&all), Some(5));
-        for status in [MemberStatus::Failed, MemberStatus::Left] {
-            all[1].status = status;
-            assert_eq!(expected(&all), Some(3));
-        }
-    }
 }

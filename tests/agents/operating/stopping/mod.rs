@@ -3,6 +3,7 @@
 mod leaving;
 mod requests;
 mod returning;
+mod votes;
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
