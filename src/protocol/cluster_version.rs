@@ -2,7 +2,8 @@
 //!
 //! Every server applies every log entry, and cannot continue past a command that it does not know.
 //! So the leader writes only commands of the cluster version or earlier, and adds no older server.
-//! Once all servers announce a later version, the leader records that version in the log.
+//! Once all servers announce a later version, the leader records that version in the log. It waits
+//! while there are fewer than `bootstrap_expect`, because an old server may be about to return.
 //!
 //! Releases before 0.6 cannot read that record. Until the last of them is upgraded, the version is
 //! inferred from what the servers announce and from what the state already holds.
@@ -10,7 +11,7 @@
 use super::upgrade::{V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, announced, command_since, runs};
 use crate::api::NodeError;
 use crate::gossip::Gossip;
-use crate::gossip::members::has_raft_id;
+use crate::gossip::members::{expected, has_raft_id};
 use crate::raft::{PeerStatus, Raft};
 use crate::state::codec::Section;
 use crate::state::{Command, NodeInfo, State, TxnOp, Version};
@@ -44,6 +45,10 @@ pub(crate) struct Versions {
     cluster: Version,
     recorded: Option<Version>,
     servers: Vec<Server>,
+    /// Whether there are at least `bootstrap_expect` servers.
+    is_complete: bool,
+    /// Whether the state has reached the entry of this configuration, and so every earlier record.
+    is_applied: bool,
 }
 
 #[derive(Debug)]
@@ -56,11 +61,11 @@ struct Server {
 
 impl Versions {
     pub(crate) fn observe(raft: &Raft, gossip: &Gossip) -> Self {
-        Self::new(
-            &gossip.servers(),
-            &raft.status().peers,
-            &raft.shared_state(),
-        )
+        let status = raft.status();
+        Self {
+            is_applied: status.applied >= status.membership_index,
+            ..Self::new(&gossip.servers(), &status.peers, &raft.shared_state())
+        }
     }
 
     fn new(members: &[Member], peers: &[PeerStatus], state: &State) -> Self {
@@ -70,25 +75,39 @@ impl Versions {
         };
         let servers: Vec<Server> = peers.iter().map(server).collect();
         let recorded = state.recorded_version();
-        let inferred = || lowest(&servers).max(state_since(state));
+        let is_complete = servers.len() >= expected(members).unwrap_or(0);
+        // A missing server may run the last release that records no version.
+        let common = if is_complete {
+            lowest(&servers)
+        } else {
+            lowest(&servers).min(V0_5)
+        };
+        let inferred = || common.max(state_since(state));
         Self {
             cluster: recorded.unwrap_or_else(inferred),
             recorded,
             servers,
+            is_complete,
+            is_applied: true,
         }
     }
 
     /// The version that the leader should record now, if any.
     pub(crate) fn to_record(&self) -> Option<Version> {
         let lowest = lowest(&self.servers);
-        (lowest >= V0_6 && Some(lowest) > self.recorded).then_some(lowest)
+        (self.is_complete && lowest >= V0_6 && Some(lowest) > self.recorded).then_some(lowest)
     }
 
     /// The version that a new server needs. It is above the cluster version if all known servers
-    /// are, because the log may then have newer entries than this server has applied.
+    /// are, because the log may then have newer entries than this server has applied. An incomplete
+    /// configuration adds no such entries.
     pub(crate) fn required(&self) -> Version {
         let known = self.servers.iter().filter_map(|server| server.version);
-        known.min().unwrap_or(V0_1).max(self.cluster)
+        let mut oldest = known.min().unwrap_or(V0_1);
+        if !self.is_complete && self.is_applied {
+            oldest = oldest.min(V0_5);
+        }
+        oldest.max(self.cluster)
     }
 
     /// The error for a command that needs a higher cluster version.
@@ -101,6 +120,10 @@ impl Versions {
             )),
         };
         let names: Vec<String> = self.servers.iter().filter_map(describe).collect();
+        if names.is_empty() && !self.is_complete {
+            return ErrorKind::TooOld
+                .error("; start the missing servers first, or lower `bootstrap_expect`");
+        }
         if names.is_empty() {
             return ErrorKind::TooOld.error("; all servers have just been upgraded, so try again");
         }
@@ -229,6 +252,24 @@ pub(super) mod tests {
         assert_eq!(upgraded.to_record(), Some(Version::new(0, 7)));
         assert_eq!(upgraded.required(), Version::new(0, 7));
         assert_eq!(upgraded.cluster, V0_6);
+    }
+
+    #[test]
+    fn last_old_server_can_be_replaced_with_the_old_version() {
+        let members = [1, 2].map(|number| running(number, "0.7.0", MemberStatus::Alive));
+        for (log, old) in [(&[Command::RaiseVersion(V0_6)][..], V0_6), (&[], V0_5)] {
+            let two_of_three = Versions::new(&members, &[peer(1), peer(2)], &after(log));
+            assert_eq!(two_of_three.to_record(), None);
+            assert_eq!(two_of_three.required(), old);
+            assert_eq!(two_of_three.cluster, old);
+            let refusal = two_of_three.refusal(Version::new(0, 7)).to_string();
+            assert!(refusal.contains("bootstrap_expect"), "{refusal}");
+            let lagging = Versions {
+                is_applied: false,
+                ..two_of_three
+            };
+            assert_eq!(lagging.required(), Version::new(0, 7));
+        }
     }
 
     #[test]

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::secured;
-use crate::support::{Agent, World, eventually, our_program, quorate, record_time, throughout};
+use crate::support::{
+    Agent, SOON, World, eventually, our_program, quorate, ready, record_time, throughout, vote,
+};
 
 /// The result of writing while agents were restarted.
 #[derive(Debug, Default)]
@@ -281,6 +283,32 @@ async fn released_server_is_refused_by_name_and_changes_nothing_for_the_others()
     old.kill().await;
     old.restart_as(our_program());
     configuration_with(&leader, "n2").await;
+}
+
+#[tokio::test]
+#[ignore = "takes the released program: just upgrade"]
+async fn last_released_server_can_be_replaced_without_finishing_the_upgrade() {
+    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
+    let world = World::of(&released);
+    let mut servers = world.servers(3, &[SOON]);
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+    servers[2].write("before", "1").await;
+    for server in &mut servers[..2] {
+        server.kill().await;
+        server.restart_as(our_program());
+        ready(server).await;
+        server.sees(3).await;
+    }
+    let version = cluster_version(&servers[0]).await;
+    if ["0.1", "0.2", "0.3", "0.4"].contains(&version.as_str()) {
+        // An upgrade from these is final once their last server is gone.
+        return;
+    }
+    servers[2].kill().await;
+    world.wipe(3);
+    servers[2].restart();
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+    assert_eq!(cluster_version(&servers[0]).await, version);
 }
 
 async fn cluster_version(server: &Agent) -> String {
