@@ -32,6 +32,9 @@ counted! {
         ServersHaveEqualStates,
         VoterIsRemovedForAReason,
         VoterIsPromotedWhenStable,
+        StopKeepsThreeVoters,
+        ReturnedServerVotesWhenReady,
+        RevertedServerCatchesUp,
         // Keys.
         ReadIsLinearizable,
         StaleReadIsRecent,

@@ -126,6 +126,13 @@ impl Computer {
         self.life.is_some()
     }
 
+    /// Whether its agent has finished its stop or its leave.
+    pub fn has_exited(&self) -> bool {
+        self.life
+            .as_ref()
+            .is_some_and(|life| life.process.has_exited())
+    }
+
     /// Whether its process is stopped and can be continued.
     pub fn is_paused(&self) -> bool {
         self.pause.is_some()

@@ -65,6 +65,12 @@ impl Oracle {
         self.wiped.insert(at);
     }
 
+    /// Forgets what a disk held before it was reverted.
+    pub fn reverted(&mut self, at: usize) {
+        self.ledgers.remove(&at);
+        self.terms.remove(&at);
+    }
+
     /// How many clusters this group of agents has bootstrapped. Must be at most one.
     pub fn clusters(&self, family: char) -> usize {
         self.clusters.get(&family).map_or(0, BTreeSet::len)

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -45,6 +46,7 @@ struct Shared {
     config: Mutex<Option<AgentConfig>>,
     hurry: Notify,
     sigterm: Notify,
+    has_exited: AtomicBool,
 }
 
 /// An agent that runs.
@@ -114,6 +116,11 @@ impl Process {
     /// Makes the service manager stop the agent.
     pub fn send_sigterm(&self) {
         self.0.sigterm.notify_one();
+    }
+
+    /// Whether the agent has finished its stop or its leave.
+    pub fn has_exited(&self) -> bool {
+        self.0.has_exited.load(Ordering::Relaxed)
     }
 
     /// A program's pause between two requests.
@@ -236,7 +243,9 @@ impl Service {
                 Ok(agent) => {
                     Check::AgentStarts.count();
                     match self.run(agent, &process).await {
-                        None | Some(End::Left) => return,
+                        None | Some(End::Left) => {
+                            return process.0.has_exited.store(true, Ordering::Relaxed);
+                        }
                         Some(End::Restart) => {
                             restarted_at = Some(Instant::now());
                             continue;

@@ -6,6 +6,7 @@ mod endings;
 mod happen;
 mod kinds;
 mod operations;
+mod restarts;
 mod runaway;
 mod scaling;
 

@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 
 use crate::checks::{Check, Family, HEALING_MS, View};
 use crate::computer::{Computer, Role};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskSnapshot};
 use crate::net::{Net, TICK_MS};
 use crate::oracle::{Oracle, alive};
 use crate::security::{APPLICATION, EXPIRING};
@@ -184,6 +184,17 @@ impl World {
         self.oracle.wiped(at);
         let family = self.computers[at].role.family;
         self.family(family).reasons.name_changed_hands(at);
+        self.family(family).history.lock().registered.remove(&at);
+    }
+
+    /// Switches a computer off, and reverts its disk.
+    pub fn revert(&mut self, at: usize, snapshot: &DiskSnapshot) {
+        self.tell(&format!("{} is reverted", self.computers[at].role.name));
+        let computer = &mut self.computers[at];
+        computer.cut_power(&self.net);
+        computer.disk.revert_to(snapshot);
+        let family = computer.role.family;
+        self.oracle.reverted(at);
         self.family(family).history.lock().registered.remove(&at);
     }
 

@@ -9,7 +9,7 @@ use crate::disk::HEALTHY_MS;
 use crate::operator::{self, Run as _, VOTERS_MS};
 
 /// How soon a write must succeed after a server is gone, in milliseconds.
-const WRITE_MS: u64 = 10_000;
+pub(super) const WRITE_MS: u64 = 10_000;
 /// How long a hung disk stays so, in milliseconds.
 const OUTAGE_MS: u64 = 15_000;
 /// A shorter hang, which a leaving server must outlast, in milliseconds.
@@ -50,8 +50,12 @@ counted! {
         LetThingsExpire,
         /// A program writes new keys in a loop, while the leader is killed.
         RunAway,
-        /// A server leaves while the disks of all servers hang.
+        /// A server leaves while the disks of all other servers hang.
         LeaveOnHungDisks,
+        /// Each server in turn stops and starts again, and there are more than `bootstrap_expect`.
+        RestartServers,
+        /// A follower's disk is reverted to a snapshot.
+        RevertFollower,
     }
 }
 
@@ -113,6 +117,8 @@ impl Season {
             Operation::HangLeaderDisk => self.hang_leader_disk(),
             Operation::RestartWithLeave => self.restart_with_leave(&servers),
             Operation::LeaveOnHungDisks => self.leave_on_hung_disks(&servers),
+            Operation::RestartServers => self.restart_servers(&servers),
+            Operation::RevertFollower => self.revert_follower(&servers),
             Operation::ReplaceServers => servers.iter().take(3).try_for_each(|old| {
                 self.replace(*old);
                 self.expect_write(WRITE_MS, "a server was terminated")?;
@@ -195,7 +201,8 @@ impl Season {
 
     fn leave_on_hung_disks(&mut self, servers: &[usize]) -> Option<()> {
         let (leaver, until) = (self.world.choose(servers)?, self.world.now + STALL_MS);
-        for at in servers {
+        // A leaver records its leave before it exits, so its own hung disk would hide an early exit.
+        for at in servers.iter().filter(|at| **at != leaver) {
             self.world.computers[*at].disk.hang(until);
         }
         self.restart_with_leave(&[leaver])
@@ -212,10 +219,10 @@ impl Season {
                 .world
                 .members(FAMILY)
                 .filter_map(Computer::raft_status)
-                .any(|status| status.is_leader() && status.peer(id).is_none());
+                .any(|status| status.is_membership_settled && status.peer(id).is_none());
             Check::LeaverWaitsForItsRemoval.that(is_removed, || {
                 let name = &self.world.computers[*at].role.name;
-                format!("{name} has exited, and no leader has removed it")
+                format!("{name} has exited, and its removal is not committed")
             });
             self.world.computers[*at].is_terminated = false;
             self.expect_write(WRITE_MS, "a server left")?;
