@@ -8,7 +8,7 @@ use crate::serve::stopping::draining_servers;
 use crate::types::Member;
 use crate::why::Awaited;
 
-/// The progress of a server that was a voter before this start.
+/// The progress of a server that has started with the data of an earlier run.
 #[derive(Debug)]
 pub(super) struct Comeback {
     raft: Raft,
@@ -18,9 +18,9 @@ pub(super) struct Comeback {
 }
 
 impl Comeback {
-    /// Returns `None` for a server that has not been a voter.
+    /// Returns `None` for a new server. Any other may have been a voter: its last snapshot does not tell.
     pub(super) fn begin(raft: &Raft) -> Option<Self> {
-        raft.has_been_voter(raft.status().id).then(|| Self {
+        raft.status().membership_index.is_some().then(|| Self {
             raft: raft.clone(),
             target: None,
         })
