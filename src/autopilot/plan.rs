@@ -101,8 +101,13 @@ fn is_leaving_but_responsive(view: &View, peer: &Peer) -> bool {
 }
 
 fn cause_of_removal(view: &View, peer: &Peer) -> Option<Cause> {
-    match view.server(peer.raft_id).map(|server| server.status) {
+    let status = |id| view.server(id).map(|server| server.status);
+    match status(peer.raft_id) {
         Some(MemberStatus::Left) => return Some(Cause::Left),
+        // A leader that has left gossip will not hear of the end of that leave.
+        Some(MemberStatus::Leaving) if status(view.own) == Some(MemberStatus::Left) => {
+            return Some(Cause::Left);
+        }
         Some(MemberStatus::Alive | MemberStatus::Leaving) => return None,
         Some(MemberStatus::Failed) | None => {}
     }

@@ -61,6 +61,15 @@ fn leaving_leader_removes_other_leavers() {
 }
 
 #[test]
+fn only_a_leader_that_has_left_gossip_removes_a_server_that_is_still_leaving() {
+    let mut view = calm();
+    view.servers[1].status = MemberStatus::Leaving;
+    assert_eq!(view.duty(), None);
+    view.servers[0].status = MemberStatus::Left;
+    assert_eq!(carried_out(view).0, [2]);
+}
+
+#[test]
 fn pending_operator_removal_is_carried_out() {
     for id in [2, 1] {
         let mut view = calm();
