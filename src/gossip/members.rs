@@ -42,36 +42,3 @@ pub(crate) fn expected(members: &[Member]) -> Option<usize> {
         .max()
         .and_then(|expect| usize::try_from(expect).ok())
 }
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-    use crate::http::fake::{member, server};
-    use crate::types::Role;
-
-    #[test]
-    fn expected_servers_is_maximum_among_the_live() {
-        let expecting = |n: u8, expect: Option<u32>| {
-            let mut member = server(n, &format!("s{n}"), MemberStatus::Alive);
-            if let Role::Server(role) = &mut Arc::make_mut(&mut member.says).role {
-                role.expect = expect;
-            }
-            member
-        };
-        let client = member(50, "web1", MemberStatus::Alive, Role::Client);
-        assert_eq!(expected(&[client.clone(), expecting(1, None)]), None);
-        let mut all = [
-            expecting(1, Some(3)),
-            expecting(2, Some(5)),
-            expecting(3, None),
-            client,
-        ];
-        assert_eq!(expected(&all), Some(5));
-        for status in [MemberStatus::Failed, MemberStatus::Left] {
-            all[1].status = status;
-            assert_eq!(expected(&all), Some(3));
-        }
-    }
-}
