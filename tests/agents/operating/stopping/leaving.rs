@@ -69,11 +69,11 @@ async fn leave_succeeds_only_once_the_removal_is_committed() {
     for server in &servers {
         ready(server).await;
     }
-    let [leader, _, leaver] = &servers;
+    let [leader, _, third] = &servers;
     make_leader(leader).await;
     // The removal needs both servers that stay.
     disk.delay_syncs(Duration::from_secs(2), "data-2/raft");
-    let (status, body) = leaver.put("/v1/agent/leave", "").await;
+    let (status, body) = third.put("/v1/agent/leave", "").await;
     assert_eq!(status, 200, "{body}");
     let committed: u64 = leader.stat("raft", "commit_index").await.parse().unwrap();
     let configuration = leader.get_json("/v1/operator/raft/configuration").await;
