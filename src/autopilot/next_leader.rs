@@ -8,7 +8,10 @@ use crate::types::RaftId;
 /// How long a server is expected to run. A later variant means longer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Outlook {
-    /// The server stops or leaves, or is not alive in gossip.
+    /// The server is not alive in gossip. A leader that has left gossip does not learn who leaves
+    /// after it, so if all servers leave, one of those has to remove the others.
+    Gone,
+    /// The server stops or leaves.
     Stops,
     /// The server's machine has a notice of its cloud.
     Drains,

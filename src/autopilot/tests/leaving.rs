@@ -132,4 +132,8 @@ fn next_leader_answers_and_runs_longest_even_with_a_shorter_log() {
         best_first[at].peer.is_answering = false;
     }
     assert_eq!(next_leader(Outlook::Stops, &best_first), None);
+    assert_eq!(
+        next_leader(Outlook::Gone, &best_first),
+        Some(RaftId::new(5))
+    );
 }

@@ -21,7 +21,9 @@ impl Parts {
             .unwrap_or_default();
         let candidate = |peer: Peer| {
             let is_alive = alive_servers(&members).any(|(_, role)| role.raft_id == peer.raft_id);
-            let outlook = if !is_alive || stopping.contains(&peer.raft_id) {
+            let outlook = if !is_alive {
+                Outlook::Gone
+            } else if stopping.contains(&peer.raft_id) {
                 Outlook::Stops
             } else if draining.contains(&peer.raft_id) {
                 Outlook::Drains
@@ -47,17 +49,18 @@ impl Parts {
         let mut voters = self.other_voters(raft);
         let is_settled = loop {
             let chosen = next_leader(own, &voters);
-            let at = voters
-                .iter()
-                .position(|voter| Some(voter.peer.raft_id) == chosen);
-            let peer = voters.remove(at.ok_or(TransferError::NoTarget)?).peer;
-            if !self.peers.stays(peer.raft_id, peer.addr).await {
+            let voter = voters
+                .iter_mut()
+                .find(|voter| Some(voter.peer.raft_id) == chosen);
+            let Candidate { peer, outlook } = voter.ok_or(TransferError::NoTarget)?;
+            if *outlook > Outlook::Stops && !self.peers.stays(peer.raft_id, peer.addr).await {
+                *outlook = Outlook::Stops;
                 continue;
             }
             match raft.transfer_leader(chosen).await {
                 Ok(()) | Err(TransferError::TookOver { .. }) => break raft.settle_writes().await,
                 // Raft notices a silent voter or a hanging disk sooner than autopilot does.
-                Err(TransferError::NoTarget) => {}
+                Err(TransferError::NoTarget) => peer.is_answering = false,
                 Err(error) => return Err(error),
             }
         };

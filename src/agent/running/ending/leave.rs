@@ -69,7 +69,7 @@ impl Parts {
         self.why.leave();
         let mut failed = None;
         if let Some(raft) = &self.raft {
-            self.hand_over(raft, &mut failed).await;
+            self.hand_over(raft, Outlook::Stops, &mut failed).await;
         }
         self.why.note_step("notifying the other members".to_owned());
         self.gossip.leave().await;
@@ -159,7 +159,7 @@ impl Parts {
     /// attempt. A repeated error is logged only once.
     ///
     /// If all other voters are leaving too, this server stays the leader and removes them.
-    async fn hand_over(&self, raft: &Raft, failed: &mut NotHandedOver) {
+    async fn hand_over(&self, raft: &Raft, own: Outlook, failed: &mut NotHandedOver) {
         let (status, others) = (raft.status(), self.others(raft, &BTreeSet::new()));
         let votes = |server: &Server| status.voters().any(|it| it.id == server.raft_id);
         if !status.is_leader() || !others.iter().any(votes) {
@@ -170,7 +170,7 @@ impl Parts {
             Some(_) => {}
             None => self.why.note_step("handing leadership over".to_owned()),
         }
-        match self.pass_leadership(raft, Outlook::Stops).await {
+        match self.pass_leadership(raft, own).await {
             Ok(()) => {
                 *failed = None;
                 self.why.note_step("leadership handed over".to_owned());
@@ -228,7 +228,7 @@ impl Parts {
             while !is_last() && !is_removed() {
                 // This server may have become the leader meanwhile, if the previous leader is
                 // leaving too.
-                self.hand_over(raft, &mut failed).await;
+                self.hand_over(raft, Outlook::Gone, &mut failed).await;
                 sleep(POLL_INTERVAL).await;
             }
         };
