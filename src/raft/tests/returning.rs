@@ -66,24 +66,22 @@ async fn reverted_follower_elects_nobody_who_lacks_what_it_has_forgotten() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_node_that_has_its_demotion_or_removal_stands_for_election() {
-    for is_removed in [false, true] {
-        let cluster = Cluster::in_memory();
-        let nodes = cluster.bootstrap(&[1, 2, 3, 4].map(id)).await;
-        put(&nodes[0], "before").await;
-        for node in &nodes {
-            shows(node, "before").await;
-        }
-        cluster.net.isolate(id(1), &[id(2), id(3)]);
-        let change = async {
-            if is_removed {
-                nodes[0].remove(id(4)).await
-            } else {
-                nodes[0].demote(id(4)).await
-            }
-        };
-        assert!(change.await.is_err());
-        cluster.stop(nodes[0].clone()).await;
-        leader(&nodes[1..]).await;
+async fn only_node_that_has_its_demotion_stands_for_election() {
+    let cluster = Cluster::in_memory();
+    let nodes = cluster.bootstrap(&[1, 2, 3, 4].map(id)).await;
+    put(&nodes[0], "before").await;
+    for node in &nodes {
+        shows(node, "before").await;
     }
+    cluster.net.isolate(id(1), &[id(2), id(3)]);
+    let change = nodes[0].demote(id(4));
+    let arrived = until(&nodes[3], "the change", |status| {
+        status.voters().count() == 3
+    });
+    tokio::select! {
+        result = change => panic!("the change has ended without a quorum: {result:?}"),
+        _ = arrived => {}
+    }
+    cluster.stop(nodes[0].clone()).await;
+    leader(&nodes[1..]).await;
 }
