@@ -7,10 +7,8 @@ small := "--no-default-features"
 default:
     @just --list
 
-# Run formatting, clippy and the unit tests, without the cloud SDKs. For use after every edit: just quick [FILTER]
+# Run the unit tests, without the cloud SDKs. For use after every edit; `just lint` follows before a commit: just quick [FILTER]
 quick *ARGS:
-    cargo fmt --all --check
-    cargo clippy --workspace --all-targets {{small}} -- -D warnings
     cargo test --lib --no-fail-fast {{small}} {{ARGS}}
 
 # Compile everything except the cloud SDKs.
