@@ -17,6 +17,15 @@ pub(crate) struct Replacement {
     pub(crate) is_forced: bool,
 }
 
+/// What follows from a [`Replacement`] that the store has taken.
+#[derive(Debug, Clone)]
+pub(crate) enum Replaced {
+    /// The servers restore the backup at this URL.
+    Restores(String),
+    /// The servers keep their own data. The text is for the operator.
+    Continues(String),
+}
+
 /// What one server tells another about itself and its backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackupView {
@@ -43,6 +52,12 @@ pub(crate) enum Finding {
     Backup,
     /// It knows that there is a backup, but cannot find or use it, and so proposes no cluster.
     OutOfReach,
+}
+
+impl Finding {
+    pub(crate) const fn knows_of_backup(self) -> bool {
+        matches!(self, Self::Backup | Self::OutOfReach)
+    }
 }
 
 /// The scheduled backups. It has no destinations if the leader takes none.

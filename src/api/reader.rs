@@ -171,7 +171,7 @@ impl Reader {
     pub(crate) async fn replace_from_backup(
         &self,
         replacement: crate::api::backups::Replacement,
-    ) -> Result<Option<String>, NodeError> {
+    ) -> Result<Option<crate::api::backups::Replaced>, NodeError> {
         self.source.replace_from_backup(replacement).await
     }
 

@@ -117,7 +117,7 @@ pub(crate) trait Source: Send + Sync + 'static {
     fn replace_from_backup(
         &self,
         _replacement: crate::api::backups::Replacement,
-    ) -> BoxFuture<'_, Result<Option<String>, NodeError>> {
+    ) -> BoxFuture<'_, Result<Option<crate::api::backups::Replaced>, NodeError>> {
         std::future::ready(Ok(None)).boxed()
     }
 

@@ -1,237 +1,517 @@
-//! Decides what a server with `restore_at_bootstrap` does while it has no working cluster (ADR 58).
+//! Decides who may serve, restore and take over a store. `src/docs/backups.md` states the five rules.
 //!
-//! The caller observes, carries out the [`Stage`], and observes again. `tests/model` includes this
-//! file, which is why it imports only ids.
+//! The caller observes, carries out the [`Stage`], and observes again. It never trusts the answer to
+//! a write, only the head that it reads afterwards.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::history::{History, Records, Server};
-use crate::types::{ClusterId, RaftId};
+use super::head::{Fork, Head, Order, Phase};
+use super::observed::{Answer, CloudReport, Leader, Member, Observed, Role, Stored};
+use super::records::{Claim, Name, Server};
+use crate::types::ClusterId;
 
-/// What a server knows at one moment.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Observed {
-    pub(crate) own: Own,
-    pub(crate) history: History,
-    /// The records of the latest clusters and of the own one, or why they cannot be read.
-    pub(crate) records: BTreeMap<ClusterId, Result<Records, String>>,
-    /// Whether the store lets only one claim succeed.
-    pub(crate) is_exclusive: bool,
-    /// The clusters that an operator, or an earlier decision, has declared lost.
-    pub(crate) replaced: BTreeSet<ClusterId>,
-    /// This server's provider strings.
-    pub(crate) sources: Vec<String>,
-    /// Whether `bootstrap_expect` servers run.
-    pub(crate) has_enough_servers: bool,
-    /// The servers whose machines the cloud has confirmed as gone.
-    pub(crate) confirmed: Vec<Server>,
-}
-
-/// The situation of the server that decides.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Own {
-    /// It has no cluster, and knows these servers to have none either.
-    Blank(BTreeSet<RaftId>),
-    Survivor(Survivor),
-}
-
-/// A server that is in a cluster without a leader.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Survivor {
-    pub(crate) cluster: ClusterId,
-    /// The voters in its own log. It has none if the leader had only begun to add it.
-    pub(crate) voters: Vec<Server>,
-    /// The servers that answer, including itself.
-    pub(crate) answering: BTreeSet<RaftId>,
-}
+/// How many earlier moves of disks the head remembers.
+const MOVES_MAX: usize = 100;
 
 /// What to do next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// There is nothing to restore: the store is empty, or the cluster can still elect a leader.
+    /// A member serves, and a blank server may form an empty cluster.
     Idle,
     Blocked(Cause),
-    /// Ask the cloud whether the machines of these servers are gone.
-    AskCloud {
-        old: ClusterId,
-        servers: Vec<Server>,
-    },
-    /// Record in the store that these servers are gone.
-    RecordLoss {
-        old: ClusterId,
-        servers: Vec<Server>,
-    },
-    /// Store this survivor's data as a backup, and start again without it.
+    /// Fill in [`Observed::stored`].
+    ListBackups,
+    /// Fill in [`Observed::cloud`] for the machines of these servers.
+    AskCloud(Vec<Server>),
+    /// Create the next head.
+    Write(Box<Head>),
+    /// Stop serving, also after a restart, or with `false` serve again.
+    Fence(bool),
+    /// Store this survivor's data as a backup.
+    Upload,
+    /// The store has this survivor's data or newer data, so start again without it.
     HandOver,
-    /// Form the successor of `old`, once the `agreeing` servers have agreed to that.
-    Ready {
-        old: ClusterId,
-        agreeing: Vec<Server>,
+    /// Name this member's cluster as the successor of the head's.
+    Succeed(Claim),
+    /// Form the successor of the head's cluster from this backup, with indexes from `index` on.
+    Restore {
+        backup: Name,
+        index: u64,
     },
 }
 
-/// Why the server cannot go on by itself.
+/// Why the server cannot go on yet. Unless noted, a cause is about the head's cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Cause {
+    /// This server finds the store empty, although there is a backup or a cluster.
+    EmptyStore,
     /// These clusters have backups, and none has replaced the others.
     SeveralClusters(BTreeSet<ClusterId>),
-    /// This cluster has stored a backup after it was replaced.
-    Contested(ClusterId),
-    /// This cluster has recorded its servers, but its backups are gone.
-    BackupsMissing(ClusterId),
-    Unrecorded {
-        old: ClusterId,
-        why: String,
+    /// A copy of the cluster has stored backups too.
+    Copied,
+    BackupsMissing,
+    OtherKey,
+    /// An operator has let its clients in without a restore.
+    Released,
+    OtherSources,
+    NoConditionalWrites,
+    /// Why its servers may still exist.
+    Doubt(String),
+    /// The challenge stands, and the cloud or a leader still has time. `is_slow` if that takes minutes.
+    Confirming {
+        is_slow: bool,
     },
-    /// The old servers have found each other by these provider strings, which this server lacks.
-    OtherSources {
-        old: ClusterId,
-        theirs: Vec<String>,
-    },
-    NoConditionalWrites(ClusterId),
-    TooFewServers(ClusterId),
+    Objection,
+    /// Why no successor could form.
+    NoBootstrap(String),
+    /// These servers would not restore the backup.
+    OtherSettings(Vec<String>),
+    /// This member's data is older than this backup.
+    Behind(Name),
+    /// This member has moved, and its leader decides.
+    AwaitsLeader,
+    /// This member's cluster was replaced.
+    Replaced,
 }
+
+/// `Err` is a stage too: the one that has to come first.
+type Step<T = Stage> = Result<T, Stage>;
 
 pub(crate) fn decide(observed: &Observed) -> Stage {
-    let stage = match &observed.own {
-        Own::Blank(blank) => observed.as_blank(blank),
-        Own::Survivor(survivor) => observed.as_survivor(survivor),
+    let step = match (&observed.member, &observed.head) {
+        // Storing an imported head saves the next import.
+        (None, Some(head)) if head.number == 0 => Ok(write(head.clone())),
+        (None, Some(head)) => observed.as_blank(head),
+        (None, None) => observed.start_empty(),
+        (Some(member), Some(head)) => observed.as_member(member, head),
+        (Some(member), None) => observed.without_head(member),
     };
-    stage.unwrap_or_else(Stage::Blocked)
+    step.unwrap_or_else(|first| first)
 }
 
-impl Survivor {
-    /// Whether most of `voters` answer.
-    pub(crate) fn reaches_quorum(&self, voters: &[Server]) -> bool {
-        let answers = |voter: &&Server| self.answering.contains(&voter.raft_id);
-        voters.iter().filter(answers).count() * 2 > voters.len()
-    }
+fn write(head: Head) -> Stage {
+    Stage::Write(Box::new(head))
 }
 
+fn require(condition: bool, cause: Cause) -> Step<()> {
+    condition.then_some(()).ok_or(Stage::Blocked(cause))
+}
+
+/// The servers in `listed` that are not `present` on the same machine.
+fn missing(listed: &[Server], present: &[Server]) -> Vec<Server> {
+    let is_missing = |listed: &&Server| !present.iter().any(|server| server.is(listed));
+    listed.iter().filter(is_missing).cloned().collect()
+}
+
+fn several_clusters(head: &Head) -> Cause {
+    Cause::SeveralClusters(&head.rivals | &[head.cluster].into())
+}
+
+/// A server without a cluster.
 impl Observed {
-    fn as_blank(&self, blank: &BTreeSet<RaftId>) -> Result<Stage, Cause> {
-        let latest = self.history.latest();
-        if let Some(old) = only_one(&latest & &self.replaced)? {
-            let agreeing = Vec::new();
-            return Ok(Stage::Ready { old, agreeing });
+    /// A folder that is not mounted looks like an empty store, so the other servers' views count too.
+    fn start_empty(&self) -> Step {
+        let has_backup = self.knew_of_backup || self.peers.iter().any(|peer| peer.knows_of_backup);
+        require(!has_backup, Cause::EmptyStore).map(|()| Stage::Idle)
+    }
+
+    fn as_blank(&self, head: &Head) -> Step {
+        if let Some(order) = self.order(head) {
+            self.await_silence(head)?;
+            return self.declare_lost(head, Some(order), Vec::new());
         }
-        let Some(old) = only_one(latest)? else {
-            let known = &self.history.listed;
-            let mut last = known
-                .iter()
-                .filter(|old| !self.history.claims.contains_key(old));
-            return match last.find(|old| !self.replaced.contains(old)) {
-                Some(old) => Err(Cause::BackupsMissing(*old)),
-                None => Ok(Stage::Idle),
-            };
+        let latest = head.with_newest(self.stored()?.newest);
+        let is_released = self.released.contains(&head.cluster);
+        let Some(backup) = latest.backup else {
+            require(head.rivals.is_empty(), several_clusters(head))?;
+            require(is_released, Cause::BackupsMissing)?;
+            return self.start_empty();
         };
-        // A cluster whose leader has stored no list may be a proposal that failed after its claim.
-        // Its blank servers show that by agreeing to the next proposal.
-        let may_have_failed = self.records(old)?.servers.is_none();
-        let agrees = |server: &Server| may_have_failed && blank.contains(&server.raft_id);
-        let (agreeing, missing) = self.servers(old)?.into_iter().partition(agrees);
-        let step = self.prove_loss(old, missing)?;
-        Ok(step.unwrap_or(Stage::Ready { old, agreeing }))
-    }
-
-    fn as_survivor(&self, survivor: &Survivor) -> Result<Stage, Cause> {
-        let old = survivor.cluster;
-        if survivor.reaches_quorum(&survivor.voters) || self.history.claims.contains_key(&old) {
-            return Ok(Stage::Idle);
-        }
-        // The data is given up only if blank servers would then restore it.
-        only_one(&self.history.latest() | &[old].into())?;
-        let mut missing = self.servers(old)?;
-        if survivor.voters.is_empty() && survivor.reaches_quorum(&missing) {
-            return Ok(Stage::Idle);
-        }
-        for voter in &survivor.voters {
-            if missing.iter().all(|listed| listed.raft_id != voter.raft_id) {
-                missing.push(voter.clone());
+        require(!is_released, Cause::Released)?;
+        let blank = self.present_in(None);
+        let missing = match &head.phase {
+            Phase::Serving => head.servers.clone(),
+            // Its servers are blank again if the proposal has failed.
+            Phase::Proposed => missing(&head.servers, &blank),
+            // A server records a predecessor only once one of its group has come this far.
+            Phase::Lost { .. } if self.held.contains(&head.cluster) => Vec::new(),
+            // Whoever has declared the loss counts too, so that no standby gets ahead of that group.
+            Phase::Lost { declared_by, .. } => {
+                let awaited: BTreeSet<_> = head.servers.iter().chain([declared_by]).collect();
+                let is_missing = |old: &&Server| !blank.iter().any(|new| new.shares_machine(old));
+                awaited.into_iter().filter(is_missing).cloned().collect()
             }
+        };
+        if head.is_lost() && missing.is_empty() {
+            self.check_settings()?;
+            return Ok(Stage::Restore {
+                backup: backup.name,
+                index: latest.next_index(),
+            });
         }
-        missing.retain(|server| !survivor.answering.contains(&server.raft_id));
-        Ok(self.prove_loss(old, missing)?.unwrap_or(Stage::HandOver))
+        self.prove_loss(head, missing)?;
+        self.declare_lost(head, None, Vec::new())
     }
+}
 
-    /// The next step towards a record that all `servers` are gone; `None` once the store has that.
-    fn prove_loss(&self, old: ClusterId, mut servers: Vec<Server>) -> Result<Option<Stage>, Cause> {
-        if let Some(contested) = self.history.contested() {
-            return Err(Cause::Contested(contested));
-        }
-        let records = self.records(old)?;
-        let theirs = records.sources.clone();
-        if !theirs.is_empty() && !theirs.iter().any(|source| self.sources.contains(source)) {
-            return Err(Cause::OtherSources { old, theirs });
-        }
-        servers.retain(|server| !records.is_gone(server));
-        if servers.is_empty() {
-            Ok(None)
-        } else if !self.is_exclusive {
-            Err(Cause::NoConditionalWrites(old))
-        } else if !servers.iter().all(|server| self.confirmed.contains(server)) {
-            Ok(Some(Stage::AskCloud { old, servers }))
-        } else if self.has_enough_servers {
-            Ok(Some(Stage::RecordLoss { old, servers }))
-        } else {
-            // Until then, the disks may return without harm.
-            Err(Cause::TooFewServers(old))
-        }
-    }
-
-    fn records(&self, old: ClusterId) -> Result<&Records, Cause> {
-        let read = self.records.get(&old).ok_or_else(|| unrecorded(old))?;
-        read.as_ref().map_err(|why| Cause::Unrecorded {
-            old,
-            why: why.clone(),
+/// A server of a cluster.
+impl Observed {
+    fn without_head(&self, member: &Member) -> Step {
+        require(!member.has_moved && !member.is_fenced, Cause::EmptyStore)?;
+        Ok(match member.role {
+            // A successor that waits for its restore has a head, which this server cannot see.
+            Role::Leader(leader) if self.held.is_empty() => {
+                write(self.led(&Head::new(member.cluster), member, leader))
+            }
+            Role::Leader(_) | Role::Follower => Stage::Idle,
+            Role::Survivor => Stage::Blocked(Cause::EmptyStore),
         })
     }
 
-    /// The servers of a cluster: those that its leader has stored, or else its first ones.
-    pub(crate) fn servers(&self, old: ClusterId) -> Result<Vec<Server>, Cause> {
-        let first = || Some(self.history.origin(old)?.servers.clone());
-        let servers = self.records(old)?.servers.clone().or_else(first);
-        servers
-            .filter(|all| !all.is_empty())
-            .ok_or_else(|| unrecorded(old))
+    fn as_member(&self, member: &Member, head: &Head) -> Step {
+        let is_own = head.cluster == member.cluster;
+        let is_listed = is_own && head.servers.iter().any(|listed| listed.is(&self.own));
+        // The head forgets old predecessors, so a fence ends only once the head lists this server.
+        let is_replaced =
+            head.has_replaced(member.cluster, &self.own) || member.is_fenced && !is_listed;
+        if member.restores && member.is_fenced != is_replaced {
+            return Ok(Stage::Fence(is_replaced));
+        }
+        if head.awaits_survivor(member.cluster, &self.own) && member.restores {
+            return self.hand_over(member, head);
+        }
+        match member.role {
+            Role::Leader(leader) if !is_own => self.as_rival(member, head, leader, is_replaced),
+            Role::Leader(leader)
+                if is_replaced || member.has_moved && !self.has_taken_over(head, leader) =>
+            {
+                self.resume(member, head, leader, is_replaced)
+            }
+            Role::Leader(leader) => Ok(self.lead(member, head, leader)),
+            _ if is_replaced => Err(Stage::Blocked(Cause::Replaced)),
+            Role::Follower if !member.has_moved => Ok(Stage::Idle),
+            _ if !is_own => Err(Stage::Blocked(Cause::SeveralClusters(
+                [head.cluster, member.cluster].into(),
+            ))),
+            // A follower asks the cloud only so that it can name the cause too.
+            Role::Follower => match self.ask_cloud(head, self.former_machines(member, head))? {
+                CloudReport::Exists(why) | CloudReport::Unknown(why) => {
+                    Err(Stage::Blocked(Cause::Doubt(why)))
+                }
+                _ => Err(Stage::Blocked(Cause::AwaitsLeader)),
+            },
+            Role::Survivor => self.survive(member, head),
+        }
+    }
+
+    /// Whether the head shows this leader, or a claim that it has made after a challenge.
+    fn has_taken_over(&self, head: &Head, leader: Leader) -> bool {
+        match head.leader {
+            Some(id) => id == leader.id,
+            None => head.admits(head.cluster) && head.servers.contains(&self.own),
+        }
+    }
+
+    /// Keeps the head current, which also objects to any challenge.
+    fn lead(&self, member: &Member, head: &Head, leader: Leader) -> Stage {
+        let mut next = self.led(head, member, leader);
+        // No other leader of this cluster can have had a quorum since this one's record.
+        let is_copied = head.leader.is_some_and(|other| other != leader.id)
+            && leader.recorded_in.is_some_and(|own| own < head.number);
+        if is_copied {
+            next.fork = Some(Fork::Copied);
+        }
+        // The original and the copy would otherwise overwrite each other for ever.
+        let is_known =
+            head.fork == Some(Fork::Copied) && head.challenge.is_none() && head.day >= leader.day;
+        if is_known || next == *head {
+            Stage::Idle
+        } else {
+            write(next)
+        }
+    }
+
+    /// The head as this leader would write it.
+    fn led(&self, head: &Head, member: &Member, leader: Leader) -> Head {
+        let servers = self.configuration(member, head);
+        let has_new_machine = servers.iter().any(|server| !head.servers.contains(server));
+        Head {
+            phase: Phase::Serving,
+            servers,
+            has_old_machines: !has_new_machine
+                && (head.has_old_machines || leader.has_old_machines),
+            sources: self.sources.clone(),
+            leader: Some(leader.id),
+            day: leader.day,
+            challenge: None,
+            ..head.clone()
+        }
+    }
+
+    /// The servers of the raft configuration, each with the latest machine that is known of it.
+    fn configuration(&self, member: &Member, head: &Head) -> Vec<Server> {
+        let locate = |server: &Server| {
+            let known = self.present().chain(&head.servers).chain([server]);
+            let mut known = known.filter(|known| known.raft_id == server.raft_id);
+            Server {
+                machine: known.find_map(|known| known.machine.clone()),
+                ..server.clone()
+            }
+        };
+        member.servers.iter().map(locate).collect()
+    }
+
+    /// Lets a cluster serve again whose disks have moved, or that was declared lost.
+    fn resume(&self, member: &Member, head: &Head, leader: Leader, is_replaced: bool) -> Step {
+        let mut next = self.led(head, member, leader);
+        if self.order(head).is_some() {
+            self.await_silence(head)?;
+            next.fork = Some(Fork::Confirmed)
+                .filter(|_| head.is_disputed())
+                .or(head.fork);
+            next.backup
+                .take_if(|backup| backup.name.cluster == member.cluster);
+            next.inherited.retain(|name| name.cluster != member.cluster);
+        } else {
+            require(!is_replaced, Cause::Replaced)?;
+            let report = match self.ask_cloud(head, self.former_machines(member, head))? {
+                // Version 0.6 has not recorded a pod's Kubernetes cluster, and its upgrade moves every disk.
+                CloudReport::Unknown(_) if head.leader.is_none() => CloudReport::Gone,
+                CloudReport::Exists(why) | CloudReport::Unknown(why) => {
+                    return Err(Stage::Blocked(Cause::Doubt(why)));
+                }
+                report => report,
+            };
+            if let Some(newest) = self.stored()?.newest {
+                let is_behind = member.position.is_behind(newest.position, leader.elected);
+                require(!is_behind, Cause::Behind(newest.name))?;
+            }
+            self.check_origin(head)?;
+            self.confirm(head, report)?;
+        }
+        next.moved_from = missing(&head.servers, &next.servers);
+        next.moved_from
+            .extend(head.moved_from.iter().take(MOVES_MAX).cloned());
+        Ok(write(next))
+    }
+
+    /// The machines that must be gone, so that the original of these disks cannot have a quorum.
+    fn former_machines(&self, member: &Member, head: &Head) -> Vec<Server> {
+        let present = self.present_in(Some(member.cluster));
+        let mut here = head.servers.clone();
+        here.retain(|listed| {
+            present
+                .iter()
+                .any(|server| server.raft_id == listed.raft_id)
+        });
+        let is_majority = here.len() * 2 > head.servers.len();
+        missing(if is_majority { &here } else { &head.servers }, &present)
+    }
+
+    /// Leads a cluster that the head does not name. Only an operator can give it the head.
+    fn as_rival(&self, member: &Member, head: &Head, leader: Leader, is_replaced: bool) -> Step {
+        if let Phase::Lost { declared_by, .. } = &head.phase
+            && declared_by.is(&self.own)
+        {
+            return Ok(Stage::Succeed(Claim {
+                successor: member.cluster,
+                servers: self.configuration(member, head),
+                restores: None,
+                index: 0,
+            }));
+        }
+        let serves = !member.has_moved && !member.is_fenced && self.held.is_empty();
+        let mut next = head.clone();
+        if serves && (leader.recorded_in.is_none() || head.challenge.is_some()) {
+            next.rivals.insert(member.cluster);
+        }
+        if serves
+            && head
+                .order()
+                .is_some_and(|order| order.cluster == member.cluster)
+        {
+            next.challenge = None;
+        }
+        if next != *head {
+            return Ok(write(next));
+        }
+        // A recovery by hand has named this cluster as the successor without asking the store.
+        let is_named = serves && !is_replaced && self.released.contains(&head.cluster);
+        if is_named || self.order(head).is_some() {
+            self.await_silence(head)?;
+            return self.declare_lost(head, None, Vec::new());
+        }
+        require(
+            !is_replaced && !head.lineage().contains(&member.cluster),
+            Cause::Replaced,
+        )?;
+        Err(Stage::Blocked(Cause::SeveralClusters(
+            [head.cluster, member.cluster].into(),
+        )))
+    }
+
+    fn survive(&self, member: &Member, head: &Head) -> Step {
+        let survivors = self.present_in(Some(member.cluster));
+        let mut listed = head.clone();
+        listed.add_servers(self.configuration(member, head));
+        let missing = missing(
+            &listed.servers,
+            &self.present().cloned().collect::<Vec<_>>(),
+        );
+        // The leader had only begun to add this server, and the others may still elect one.
+        if member.servers.is_empty() && missing.len() * 2 < listed.servers.len() {
+            return Ok(Stage::Idle);
+        }
+        self.prove_loss(head, missing)?;
+        self.declare_lost(head, None, survivors)
+    }
+
+    /// Survivors may have entries that were never committed, so raft's order decides between them.
+    fn hand_over(&self, member: &Member, head: &Head) -> Step {
+        let stored = self.stored()?;
+        let mut next = head.with_newest(stored.newest);
+        next.inherit(&stored.backups);
+        if next != *head {
+            return Ok(write(next));
+        }
+        require(!stored.has_other_key, Cause::OtherKey)?;
+        let own = member.position;
+        let is_stale = matches!(head.phase, Phase::Lost { committed, .. } if own.lacks(committed));
+        let is_newest = !is_stale && head.backup.is_none_or(|best| own.outranks(best.position));
+        Ok(if is_newest {
+            Stage::Upload
+        } else {
+            Stage::HandOver
+        })
     }
 }
 
-fn unrecorded(old: ClusterId) -> Cause {
-    let why = "its servers are not recorded".to_owned();
-    Cause::Unrecorded { old, why }
-}
-
-fn only_one(mut clusters: BTreeSet<ClusterId>) -> Result<Option<ClusterId>, Cause> {
-    match clusters.len() {
-        0 | 1 => Ok(clusters.pop_first()),
-        _ => Err(Cause::SeveralClusters(clusters)),
+/// The steps that every takeover has in common.
+impl Observed {
+    fn stored(&self) -> Step<&Stored> {
+        self.stored.as_ref().ok_or(Stage::ListBackups)
     }
-}
 
-/// Whether a server may serve after its disk has moved to another machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Return {
-    Serve,
-    /// No leader has stored the new machine yet, so others may still conclude that the server is lost.
-    Unlisted,
-    /// Others have concluded that, and may serve in its place.
-    GivenUp,
-}
+    /// The operator's order, if it was given to this group of servers.
+    fn order<'a>(&self, head: &'a Head) -> Option<&'a Order> {
+        let group = self.present_in(self.member.as_ref().map(|member| member.cluster));
+        head.order()
+            .filter(|order| group.iter().any(|server| server.is(&order.given_to)))
+    }
 
-/// `listed` has to be read before `gone`, the reverse of the order for [`decide`].
-pub(crate) fn may_return(own: &Server, listed: &[Server], gone: &[Server]) -> Return {
-    let is_own = |server: &Server| server.raft_id == own.raft_id;
-    // A server that cannot learn its machine would otherwise wait for ever.
-    let is_current = |server: &Server| own.machine.is_none() || server.machine == own.machine;
-    if gone.iter().any(is_own) {
-        Return::GivenUp
-    } else if listed
-        .iter()
-        .any(|server| is_own(server) && is_current(server))
-    {
-        Return::Serve
-    } else {
-        Return::Unlisted
+    /// Passes once a successor may be formed without an operator.
+    fn prove_loss(&self, head: &Head, missing: Vec<Server>) -> Step<()> {
+        // The cloud is asked in any case, so that `replace-cluster` knows whether the machines exist.
+        let report = self.ask_cloud(head, missing)?;
+        let stored = self.stored()?;
+        require(!stored.has_other_key, Cause::OtherKey)?;
+        require(head.rivals.is_empty(), several_clusters(head))?;
+        self.check_origin(head)?;
+        require(stored.is_exclusive, Cause::NoConditionalWrites)?;
+        self.confirm(head, report)?;
+        // Until a successor can form, the disks may return, and a survivor answers stale reads.
+        self.check_settings()?;
+        match &self.bootstrap_obstacle {
+            Some(why) => Err(Stage::Blocked(Cause::NoBootstrap(why.clone()))),
+            None => Ok(()),
+        }
+    }
+
+    fn ask_cloud(&self, head: &Head, missing: Vec<Server>) -> Step<CloudReport> {
+        if head.servers.is_empty() && !head.is_lost() {
+            Ok(CloudReport::Unknown(
+                "its servers are not recorded".to_owned(),
+            ))
+        } else if missing.is_empty() {
+            Ok(CloudReport::Gone)
+        } else {
+            self.cloud.clone().ok_or(Stage::AskCloud(missing))
+        }
+    }
+
+    /// Fails if the backups may come from servers other than those that this one replaces.
+    fn check_origin(&self, head: &Head) -> Step<()> {
+        require(!head.is_disputed(), Cause::Copied)?;
+        let is_shared = head
+            .sources
+            .iter()
+            .any(|source| self.sources.contains(source));
+        require(head.sources.is_empty() || is_shared, Cause::OtherSources)
+    }
+
+    fn check_settings(&self) -> Step<()> {
+        let others = self.peers.iter().filter(|peer| !peer.restores);
+        let others: Vec<_> = others.map(|peer| peer.server.name.clone()).collect();
+        require(others.is_empty(), Cause::OtherSettings(others))
+    }
+
+    /// The challenge begins at the cloud's first "gone", so that both waits overlap.
+    fn confirm(&self, head: &Head, report: CloudReport) -> Step<()> {
+        let cause = match report {
+            CloudReport::Exists(why) | CloudReport::Unknown(why) => {
+                return Err(Stage::Blocked(Cause::Doubt(why)));
+            }
+            CloudReport::Gone => return self.await_silence(head),
+            CloudReport::OtherMachines(why) => Cause::Doubt(why),
+            CloudReport::Unconfirmed { is_slow } => Cause::Confirming { is_slow },
+        };
+        self.challenge(head)?;
+        Err(Stage::Blocked(cause))
+    }
+
+    /// After an objection only an operator challenges again. Otherwise a standby would take over at
+    /// the first moment in which the cluster cannot reach its store.
+    fn challenge(&self, head: &Head) -> Step<()> {
+        require(self.answer != Answer::Objection, Cause::Objection)?;
+        match head.challenge {
+            Some(_) => Ok(()),
+            None => Err(write(head.challenged(None))),
+        }
+    }
+
+    fn await_silence(&self, head: &Head) -> Step<()> {
+        self.challenge(head)?;
+        require(
+            self.answer == Answer::Silence,
+            Cause::Confirming { is_slow: false },
+        )
+    }
+
+    fn declare_lost(&self, head: &Head, order: Option<&Order>, survivors: Vec<Server>) -> Step {
+        let stored = self.stored()?;
+        let mut next = head.with_newest(stored.newest);
+        if let Some(&Order {
+            cluster,
+            backup: Some(backup),
+            ..
+        }) = order
+        {
+            next.backup = Some(backup);
+            next.index = next.index.max(backup.name.index);
+            if cluster != head.cluster {
+                next.cluster = cluster;
+                next.rivals.remove(&cluster);
+                next.rivals.insert(head.cluster);
+                next.predecessors.retain(|old| old.cluster != cluster);
+                next.inherited.clear();
+            }
+        }
+        next.inherit(&stored.backups);
+        // A predecessor that still serves has answered the challenge by listing itself as a rival.
+        for old in &mut next.predecessors {
+            old.was_challenged |= !head.rivals.contains(&old.cluster);
+        }
+        next.phase = Phase::Lost {
+            declared_by: self.own.clone(),
+            committed: next
+                .backup
+                .map(|backup| backup.position)
+                .unwrap_or_default(),
+        };
+        next.servers = survivors;
+        next.has_old_machines = false;
+        next.sources.clone_from(&self.sources);
+        next.challenge = None;
+        Ok(write(next))
     }
 }

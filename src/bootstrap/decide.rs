@@ -133,6 +133,25 @@ pub(crate) fn decide_with_partial(view: &View, partial: &BTreeSet<String>) -> De
     }
 }
 
+/// What would keep this server and all peers in `view` from bootstrapping, once none of them has a
+/// cluster. A server gives up its data for a successor only if nothing would.
+pub(crate) fn obstacle_once_blank(mut view: View) -> Option<Waiting> {
+    for peer in view.peers.values_mut() {
+        peer.announced = None;
+        peer.contact = Contact::Answered;
+        peer.last_said = Some(Standing::Blank);
+        // A server without the setting takes part in another's proposal.
+        if !view.own.expectation.is_set() {
+            view.own.expectation = peer.expectation;
+        }
+    }
+    let rules: [Rule; 4] = [not_asked, mismatch, too_few, too_few_blank];
+    match rules.iter().find_map(|rule| rule(&view))? {
+        Decision::Wait(waiting) => Some(waiting),
+        _ => None,
+    }
+}
+
 /// Blocks the bootstrap if this server has raft data but has lost its bootstrap state (the
 /// [`Ledger`]). Such a server may already belong to a cluster.
 fn lost(view: &View) -> Option<Decision> {

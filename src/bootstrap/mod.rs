@@ -119,8 +119,8 @@ mod waiting;
 
 pub use admission::{Admission, Shut, Speech, admit};
 pub use answer::{Step, answer};
-pub(crate) use decide::decide_with_partial;
 pub use decide::{Change, Decision, Draft, Question, decide};
+pub(crate) use decide::{decide_with_partial, obstacle_once_blank};
 pub use ledger::{Ledger, Seat};
 pub use message::{Answer, Fate, Message, No, Says, Standing};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};

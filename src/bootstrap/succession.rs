@@ -1,4 +1,4 @@
-//! Succession: an operator names a cluster as the replacement of a lost one (ADR 31).
+//! Succession: an operator names a cluster as the replacement of a lost one (ADR 62).
 //!
 //! The servers of the new cluster record the old id. This module decides what another agent does
 //! when a server shows it that record. The caller has checked that server's key and certificate.

@@ -159,12 +159,6 @@ impl Tally {
         }
     }
 
-    /// Whether this server is the proposer, or has agreed.
-    pub(crate) fn has_agreed(&self, server: RaftId) -> bool {
-        server == self.proposal.ballot.proposer
-            || self.yes.contains_key(&server) && !self.no.contains_key(&server)
-    }
-
     /// The state with which the proposer gives up for a reason of its own; `None` if it is over.
     pub(crate) fn given_up(&self, view: &View) -> Option<Ledger> {
         let ballot = self.proposal.ballot;

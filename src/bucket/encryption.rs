@@ -17,10 +17,11 @@ use data_encoding::HEXLOWER;
 use ring::hkdf::{HKDF_SHA256, Salt};
 use serde::{Deserialize, Serialize};
 
+use crate::backup::Position;
 use crate::tls::ClusterSecret;
 
 pub(crate) const MAGIC: &[u8] = b"QRBACKUP1\n";
-/// A header with the longest name of a datacenter has less than half of this.
+/// A header with the longest name of a datacenter has about half of this.
 pub(super) const HEADER_BYTES_MAX: u64 = 1_024;
 const SEGMENT_BYTES: usize = 64 << 10;
 const TAG_BYTES: usize = 16;
@@ -36,8 +37,18 @@ pub(crate) struct Header {
     pub(crate) taken_ms: u64,
     /// Equal for two backups of the same state under the same key. See [`Keys::fingerprint`].
     pub(crate) fingerprint: String,
+    /// Versions before 0.7 record none.
+    pub(crate) position: Option<Position>,
     key_id: String,
     salt: String,
+}
+
+/// The fields of a [`Header`] that describe the state.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Label {
+    pub(crate) taken_ms: u64,
+    pub(crate) fingerprint: String,
+    pub(crate) position: Position,
 }
 
 impl Header {
@@ -79,11 +90,12 @@ impl Keys {
     }
 
     /// A header for a new backup.
-    pub(crate) fn header(&self, name: String, taken_ms: u64, fingerprint: String) -> Header {
+    pub(crate) fn header(&self, name: String, label: Label) -> Header {
         Header {
             name,
-            taken_ms,
-            fingerprint,
+            taken_ms: label.taken_ms,
+            fingerprint: label.fingerprint,
+            position: Some(label.position),
             key_id: key_id(&self.first),
             salt: HEXLOWER.encode(&rand::random::<[u8; 32]>()),
         }

@@ -27,6 +27,13 @@ impl BucketError {
         Self::Store(StoreError::from(text.into()))
     }
 
+    pub(super) const fn curable(text: String, remedy: String) -> Self {
+        Self::Store(StoreError {
+            text,
+            remedy: Some(remedy),
+        })
+    }
+
     /// What an operator has to change so that the store works, if that is known.
     pub(crate) fn remedy(&self) -> Option<&str> {
         match self {

@@ -1,20 +1,19 @@
-//! Stores backups and their records in a folder or a bucket (ADR 56).
+//! Stores backups and their records in a folder or a bucket (ADR 62).
 //!
 //! ```text
+//! DATACENTER/head/NUMBER.json              the head record; only the highest number counts
+//! DATACENTER/head/probe                    shows whether the store refuses a second create
 //! DATACENTER/CLUSTER/INDEX-RANDOM.backup   an encrypted snapshot
-//! DATACENTER/CLUSTER/servers.json          the cluster's servers and their machines
-//! DATACENTER/CLUSTER/sources.json          the provider strings by which they find each other
-//! DATACENTER/CLUSTER/gone/RAFT-ID.json     a server that is lost
 //! DATACENTER/CLUSTER/restored.json         when the cluster has begun from a backup
 //! DATACENTER/CLUSTER/successor.json        the cluster that has replaced it
-//! DATACENTER/CLUSTER/choice.json           the backup that an operator prefers to the newest
-//! DATACENTER/probe                         shows whether the store refuses a second create
+//! DATACENTER/CLUSTER/servers.json          the cluster's servers, for versions before 0.7
 //! DATACENTER/preflight-RANDOM              exists while `quorate preflight` runs
 //! ```
 
 mod connect;
 mod encryption;
 mod error;
+mod head;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -32,20 +31,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use crate::backup::{Choice, Claim, History, Location, Name, Records, Restored, Server};
+use crate::backup::{Location, Name, Restored};
 use crate::types::ClusterId;
 
-pub(crate) use encryption::{Header, Keys, MAGIC};
+pub(crate) use encryption::{Header, Keys, Label, MAGIC};
 pub(crate) use error::BucketError;
 use error::{Action, StoreError};
 
-const SERVERS: &str = "servers.json";
-const SOURCES: &str = "sources.json";
-const GONE: &str = "gone";
 const RESTORED: &str = "restored.json";
-const SUCCESSOR: &str = "successor.json";
-const CHOICE: &str = "choice.json";
-const PROBE: &str = "probe";
 
 /// The time limit for a record, including its retries.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -133,9 +126,13 @@ impl Bucket {
 
     /// All objects below this place. Only an empty result here shows that there are none.
     pub(crate) async fn objects(&self) -> Result<Vec<Object>, BucketError> {
+        self.objects_within(BULK_TIMEOUT).await
+    }
+
+    async fn objects_within(&self, limit: Duration) -> Result<Vec<Object>, BucketError> {
         let listed = self.store.list(Some(&self.root)).take(OBJECTS_MAX + 1);
         let listed = listed.try_collect::<Vec<_>>();
-        let listed = self.call((Action::List, "", BULK_TIMEOUT), listed).await?;
+        let listed = self.call((Action::List, "", limit), listed).await?;
         if listed.len() > OBJECTS_MAX {
             return Err(BucketError::store(format!(
                 "{} has more than {OBJECTS_MAX} objects; give the backups a prefix of their own",
@@ -154,88 +151,23 @@ impl Bucket {
         Ok(listed.into_iter().filter_map(object).collect())
     }
 
-    /// The backups of the datacenter at this place, without its successions. This reads no object, so
-    /// no damaged or archived one can make it fail.
-    pub(crate) async fn backups(&self) -> Result<History, BucketError> {
-        Ok(backups_among(&self.objects().await?))
-    }
-
-    /// The backups and successions of the datacenter at this place.
-    pub(crate) async fn history(&self) -> Result<History, BucketError> {
-        let objects = self.objects().await?;
-        let mut history = backups_among(&objects);
-        for object in &objects {
-            let (folder, file) = object.path.split_once('/').unwrap_or_default();
-            let Ok(cluster) = folder.parse() else {
-                continue;
-            };
-            if file == SERVERS {
-                history.listed.insert(cluster);
-            } else if file == SUCCESSOR
-                && let Some(claim) = self.successor(cluster).await?
-            {
-                history.claims.insert(cluster, claim);
-            }
-        }
-        Ok(history)
-    }
-
-    pub(crate) async fn successor(&self, cluster: ClusterId) -> Result<Option<Claim>, BucketError> {
-        self.read(cluster, SUCCESSOR).await
-    }
-
-    /// The list is read after the lost servers, so that it shows a disk that has returned (ADR 58).
-    pub(crate) async fn records(&self, cluster: ClusterId) -> Result<Records, BucketError> {
-        Ok(Records {
-            gone: self.gone(cluster).await?,
-            servers: self.servers(cluster).await?,
-            sources: self.read(cluster, SOURCES).await?.unwrap_or_default(),
-        })
-    }
-
-    pub(crate) async fn gone(&self, cluster: ClusterId) -> Result<Vec<Server>, BucketError> {
-        let mut gone = Vec::new();
-        for Object { path, .. } in self.below(&format!("{cluster}/{GONE}")).objects().await? {
-            gone.extend(
-                self.read::<Server>(cluster, &format!("{GONE}/{path}"))
-                    .await?,
-            );
-        }
-        Ok(gone)
-    }
-
-    pub(crate) async fn set_gone(
-        &self,
-        cluster: ClusterId,
-        server: &Server,
-    ) -> Result<(), BucketError> {
-        let name = format!("{cluster}/{GONE}/{}.json", server.raft_id);
-        self.write(&name, server, PutMode::Overwrite)
-            .await
-            .map(drop)
-    }
-
-    /// Writes only if the store has other sources, or none that can be read.
-    pub(crate) async fn set_sources(
-        &self,
-        cluster: ClusterId,
-        sources: &[String],
-    ) -> Result<(), BucketError> {
-        let stored = self.read::<Vec<String>>(cluster, SOURCES).await;
-        if stored.is_ok_and(|stored| stored.unwrap_or_default() == sources) {
-            return Ok(());
-        }
-        let name = format!("{cluster}/{SOURCES}");
-        self.write(&name, &sources, PutMode::Overwrite)
-            .await
-            .map(drop)
+    /// The backups of one cluster, the oldest first.
+    pub(crate) async fn backups(&self, cluster: ClusterId) -> Result<Vec<Name>, BucketError> {
+        let dated = |object: Object| {
+            let name: Name = format!("{cluster}/{}", object.path).parse().ok()?;
+            Some((name.index, object.stored_ms, name))
+        };
+        let objects = self.below(&cluster.to_string()).objects().await?;
+        let mut backups: Vec<_> = objects.into_iter().filter_map(dated).collect();
+        backups.sort_unstable();
+        Ok(backups.into_iter().map(|(.., name)| name).collect())
     }
 
     pub(crate) async fn restored(
         &self,
         cluster: ClusterId,
     ) -> Result<Option<Restored>, BucketError> {
-        self.read(cluster, RESTORED).await
+        self.read(&format!("{cluster}/{RESTORED}")).await
     }
 
     pub(crate) async fn set_restored(
@@ -249,78 +181,6 @@ impl Bucket {
             .map(drop)
     }
 
-    /// The backup that continues a cluster: its [latest](History::source), unless an operator has
-    /// chosen another.
-    pub(crate) async fn source(
-        &self,
-        history: &History,
-        cluster: ClusterId,
-    ) -> Result<Option<Name>, BucketError> {
-        let choice: Option<Choice> = self.read(cluster, CHOICE).await?;
-        let choice = choice.filter(|it| Some(it.instead_of) == history.source(cluster));
-        Ok(choice.map_or_else(|| history.source(cluster), |it| Some(it.backup)))
-    }
-
-    pub(crate) async fn choose(
-        &self,
-        cluster: ClusterId,
-        choice: Choice,
-    ) -> Result<(), BucketError> {
-        let name = format!("{cluster}/{CHOICE}");
-        self.write(&name, &choice, PutMode::Overwrite)
-            .await
-            .map(drop)
-    }
-
-    pub(crate) async fn servers(
-        &self,
-        cluster: ClusterId,
-    ) -> Result<Option<Vec<Server>>, BucketError> {
-        self.read(cluster, SERVERS).await
-    }
-
-    pub(crate) async fn set_servers(
-        &self,
-        cluster: ClusterId,
-        all: &[Server],
-    ) -> Result<(), BucketError> {
-        let name = format!("{cluster}/{SERVERS}");
-        self.write(&name, &all, PutMode::Overwrite).await.map(drop)
-    }
-
-    /// Stores the claim unless `old` has a successor already, and returns the successor. A create
-    /// that was retried can meet its own object, so only reading it back tells who has won.
-    pub(crate) async fn claim(
-        &self,
-        old: ClusterId,
-        claim: &Claim,
-    ) -> Result<ClusterId, BucketError> {
-        let name = format!("{old}/{SUCCESSOR}");
-        // A store that ignores the condition should at least not overwrite an earlier claim.
-        if let Some(Claim { successor, .. }) = self.read(old, SUCCESSOR).await? {
-            return Ok(successor);
-        }
-        self.write(&name, claim, PutMode::Create).await?;
-        let stored: Option<Claim> = self.read(old, SUCCESSOR).await?;
-        let lost =
-            || BucketError::store(format!("{} is missing after its upload", self.url(&name)));
-        Ok(stored.ok_or_else(lost)?.successor)
-    }
-
-    /// Whether the store refuses to create an object that exists. Fails unless the store then lists
-    /// that object, because some other server may answer every request with success.
-    pub(crate) async fn refuses_second_create(&self) -> Result<bool, BucketError> {
-        let create = || self.write(PROBE, &"This object may be deleted.", PutMode::Create);
-        let refuses = !create().await? || !create().await?;
-        if self.objects().await?.iter().any(|it| it.path == PROBE) {
-            return Ok(refuses);
-        }
-        let url = self.url(PROBE);
-        Err(BucketError::store(format!(
-            "{url} was stored, but is not listed"
-        )))
-    }
-
     pub(crate) async fn delete(&self, name: Name) -> Result<(), BucketError> {
         self.delete_object(&name.to_string()).await
     }
@@ -332,24 +192,19 @@ impl Bucket {
             .await
     }
 
-    async fn read<T: DeserializeOwned>(
-        &self,
-        cluster: ClusterId,
-        record: &str,
-    ) -> Result<Option<T>, BucketError> {
-        let name = format!("{cluster}/{record}");
+    async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, BucketError> {
         let reading = async {
-            match if_present(self.store.get(&self.path(&name)).await)? {
+            match if_present(self.store.get(&self.path(name)).await)? {
                 Some(found) if found.meta.size <= RECORD_BYTES_MAX => found.bytes().await.map(Some),
                 found => Ok(found.map(|_too_large| bytes::Bytes::new())),
             }
         };
         let bytes = self
-            .call((Action::Read, &name, RECORD_TIMEOUT), reading)
+            .call((Action::Read, name, RECORD_TIMEOUT), reading)
             .await?;
         let parsed = bytes.map(|it| serde_json::from_slice(&it)).transpose();
         parsed.map_err(|error| {
-            BucketError::Damaged(format!("{} is damaged: {error}", self.url(&name)))
+            BucketError::Damaged(format!("{} is damaged: {error}", self.url(name)))
         })
     }
 
@@ -378,19 +233,6 @@ impl Bucket {
         };
         self.call((Action::Write, name, RECORD_TIMEOUT), writing)
             .await
-    }
-}
-
-fn backups_among(objects: &[Object]) -> History {
-    let dated = |object: &Object| {
-        let name: Name = object.path.parse().ok()?;
-        Some((name.index, object.stored_ms, name))
-    };
-    let mut backups: Vec<_> = objects.iter().filter_map(dated).collect();
-    backups.sort_unstable();
-    History {
-        backups: backups.into_iter().map(|(.., name)| name).collect(),
-        ..History::default()
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Mutex;
 use quorate_providers::{BoxFuture, Environment, FakeDns, Http, HttpError, Reply, Request};
 
 use super::*;
+use crate::backup::{Claim, Head};
 use crate::tls::{ClusterSecret, Rotation};
 
 const CLUSTER: ClusterId = ClusterId::new(1);
@@ -99,8 +100,9 @@ fn content(len: usize) -> Vec<u8> {
 
 async fn save(bucket: &Bucket, index: u64, keys: &Keys, len: usize) -> Result<u64, BucketError> {
     let fill = move |to: &mut dyn Write| to.write_all(&content(len));
-    let what = (name(index), 0, String::new());
-    bucket.store(what, keys, fill, &mut |_, _| {}).await
+    bucket
+        .store(name(index), Label::default(), keys, fill, &mut |_, _| {})
+        .await
 }
 
 async fn load(bucket: &Bucket, index: u64, keys: &Keys) -> Result<Vec<u8>, BucketError> {
@@ -216,7 +218,7 @@ async fn upload_that_reads_back_wrong_is_deleted() {
     });
     let error = save(&bucket, 1, &key(1), 5_000).await.unwrap_err();
     assert!(matches!(error, BucketError::Damaged(_)), "{error}");
-    assert_eq!(bucket.history().await.unwrap(), History::default());
+    assert_eq!(bucket.head().await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -231,6 +233,7 @@ async fn missing_bucket_is_not_empty_and_its_error_shows_no_token() {
 #[tokio::test(start_paused = true)]
 async fn claim_whose_answer_is_lost_is_recognised_and_a_second_one_loses() {
     let (fake, bucket) = Fake::s3().await;
+    fake.put(name(1), Vec::new());
     fake.tamper(
         |request, reply| match (request.method.as_str(), reply.status) {
             ("PUT", 200) => store::refusal(500, "InternalError"),
@@ -238,8 +241,101 @@ async fn claim_whose_answer_is_lost_is_recognised_and_a_second_one_loses() {
         },
     );
     for successor in [2, 3] {
-        let winner = bucket.claim(CLUSTER, &claim(successor)).await.unwrap();
+        bucket.claim(CLUSTER, &claim(successor)).await.unwrap();
+        let winner = bucket.head().await.unwrap().unwrap().cluster;
         assert_eq!(winner, ClusterId::new(2));
+    }
+}
+
+/// Pins the format: this is what version 0.7 has stored.
+#[tokio::test]
+async fn head_of_the_first_format_is_written_as_it_was_read() {
+    let (fake, bucket) = Fake::s3().await;
+    let stored = include_str!("../../tests/formats/head.json");
+    let path = |number: u64| format!("dc1/head/{number:020}.json");
+    fake.0.lock().unwrap().0.insert(path(7), stored.into());
+    let head = bucket.head().await.unwrap().unwrap();
+    bucket
+        .propose_head(Some(&head), head.clone())
+        .await
+        .unwrap();
+    let written = fake.0.lock().unwrap().0[&path(8)].clone();
+    assert_eq!(String::from_utf8(written).unwrap(), stored.trim());
+}
+
+#[tokio::test]
+async fn stalled_writer_changes_nothing_even_if_its_number_was_pruned() {
+    let (_fake, bucket) = Fake::s3().await;
+    for day in 1..=15 {
+        bucket
+            .change_head(CLUSTER, |head| head.day = day)
+            .await
+            .unwrap();
+    }
+    assert_eq!(bucket.objects().await.unwrap().len(), 10);
+    for number in [0, 14] {
+        let stalled = Head {
+            number,
+            ..Head::new(ClusterId::new(2))
+        };
+        bucket.propose_head(None, stalled).await.unwrap();
+        let head = bucket.head().await.unwrap().unwrap();
+        assert_eq!((head.cluster, head.day), (CLUSTER, 15));
+    }
+}
+
+#[tokio::test]
+async fn store_of_0_6_is_imported_although_its_claims_are_archived() {
+    let (fake, bucket) = Fake::s3().await;
+    for night in 1..=100 {
+        let cluster = ClusterId::new(night.into());
+        fake.put(
+            Name {
+                cluster,
+                ..name(night << 37)
+            },
+            Vec::new(),
+        );
+        let next = Claim {
+            index: (night + 1) << 37,
+            ..claim((night + 1).into())
+        };
+        bucket.claim(cluster, &next).await.unwrap();
+    }
+    let cluster = ClusterId::new(101);
+    let head = bucket.head().await.unwrap().unwrap();
+    assert_eq!((head.cluster, head.predecessors.len()), (cluster, 32));
+    assert!(head.rivals.is_empty() && head.inherited.is_empty());
+
+    fake.put(
+        Name {
+            cluster,
+            ..name(101 << 37)
+        },
+        Vec::new(),
+    );
+    fake.tamper(|request, reply| match reply.status {
+        200 if request.url.path().contains("successor") => {
+            store::refusal(403, "InvalidObjectState")
+        }
+        _ => reply,
+    });
+    let head = bucket.head().await.unwrap().unwrap();
+    assert_eq!((head.cluster, head.rivals.len()), (cluster, 0));
+}
+
+#[tokio::test]
+async fn import_notices_a_backup_that_was_stored_after_its_cluster_was_replaced() {
+    let (fake, bucket) = Fake::s3().await;
+    let drill = Claim {
+        index: 1 + (1 << 36),
+        ..claim(2)
+    };
+    bucket.claim(CLUSTER, &drill).await.unwrap();
+    for (index, rivals) in [(1, 0), (2, 1)] {
+        fake.put(name(index), Vec::new());
+        let head = bucket.head().await.unwrap().unwrap();
+        assert_eq!((head.cluster, head.rivals.len()), (drill.successor, rivals));
     }
 }
 
@@ -333,5 +429,5 @@ async fn google_store_is_used_with_the_token_of_the_machine() {
     let history = bucket.history().await.unwrap();
     assert_eq!(history.source(ClusterId::new(2)), Some(name(1)));
     bucket.delete(name(1)).await.unwrap();
-    assert!(bucket.history().await.unwrap().backups.is_empty());
+    assert!(bucket.backups(CLUSTER).await.unwrap().is_empty());
 }

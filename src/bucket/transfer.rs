@@ -11,8 +11,8 @@ use tokio::task::spawn_blocking;
 
 use super::encryption::{Decrypting, HEADER_BYTES_MAX};
 use super::error::Action;
-use super::{BULK_TIMEOUT, Bucket, BucketError, Header, Keys, RECORD_TIMEOUT, if_present};
-use crate::backup::Name;
+use super::{BULK_TIMEOUT, Bucket, BucketError, Header, Keys, Label, RECORD_TIMEOUT, if_present};
+use crate::backup::{Backup, Name};
 use crate::host::{chunked, propagate_panic};
 
 /// S3 wants equal parts of at least 5 MiB, and takes 10,000 of them: 80 GiB.
@@ -28,17 +28,14 @@ impl Bucket {
     /// size. An upload that cannot be verified is deleted, so that it does not pass for the newest.
     pub(crate) async fn store(
         &self,
-        (name, taken_ms, fingerprint): (Name, u64, String),
+        name: Name,
+        label: Label,
         keys: &Keys,
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
         progress: Progress<'_>,
     ) -> Result<u64, BucketError> {
         let (object, own) = (name.to_string(), keys.clone());
-        let header = keys.header(
-            self.full_name(&object).unwrap_or_default(),
-            taken_ms,
-            fingerprint,
-        );
+        let header = keys.header(self.full_name(&object).unwrap_or_default(), label);
         let size = usize::try_from(PART_BYTES).unwrap_or(usize::MAX);
         let parts = chunked(size, move |to| own.encrypt(&header, to, fill));
         let stored = async {
@@ -126,17 +123,43 @@ impl Bucket {
         self.begin(name, keys).await.map(drop)
     }
 
-    /// Checks the start of each backup that new servers could restore, and returns their names.
-    pub(crate) async fn check_newest(&self, keys: &Keys) -> Result<Vec<String>, BucketError> {
-        let history = self.history().await?;
-        let mut names = Vec::new();
-        for cluster in history.latest() {
-            if let Some(name) = self.source(&history, cluster).await? {
-                self.check_start(&name.to_string(), keys).await?;
-                names.push(name.to_string());
-            }
+    /// A backup with its position. If the header is damaged or has none, the name has to do.
+    pub(crate) async fn describe(&self, name: Name) -> Result<Backup, BucketError> {
+        match self.header(&name.to_string()).await {
+            Ok((
+                Header {
+                    position: Some(position),
+                    ..
+                },
+                ..,
+            )) => Ok(Backup { name, position }),
+            Ok(_) | Err(BucketError::Damaged(_)) => Ok(Backup::named(name)),
+            Err(error) => Err(error),
         }
-        Ok(names)
+    }
+
+    /// The last of `backups`, for a writer. An archived backup must not keep it from storing the next.
+    pub(crate) async fn describe_last(&self, backups: &[Name]) -> Option<Backup> {
+        let name = *backups.last()?;
+        Some(
+            self.describe(name)
+                .await
+                .unwrap_or_else(|_| Backup::named(name)),
+        )
+    }
+
+    /// Checks the start of the backup that new servers would restore, and returns its name.
+    pub(crate) async fn check_newest(&self, keys: &Keys) -> Result<Option<Name>, BucketError> {
+        let Some(head) = self.head().await? else {
+            return Ok(None);
+        };
+        let newest = self.describe_last(&self.backups(head.cluster).await?).await;
+        let Some(Backup { name, .. }) = head.source(newest) else {
+            return Ok(None);
+        };
+        self.check_start(&name.to_string(), keys)
+            .await
+            .map(|()| Some(name))
     }
 
     /// Returns the means to decrypt a backup, and the range of its segments.

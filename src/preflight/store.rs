@@ -71,9 +71,8 @@ async fn try_place(subject: &Subject, location: &Location, keys: Option<&Keys>) 
 }
 
 async fn open_newest(bucket: &Bucket, keys: &Keys) -> Result<String, BucketError> {
-    let opened = bucket.check_newest(keys).await?;
-    if opened.is_empty() {
-        return Ok("there is no backup yet".to_owned());
-    }
-    Ok(format!("the key fits {}", opened.join(", ")))
+    Ok(match bucket.check_newest(keys).await? {
+        Some(name) => format!("the key fits {name}"),
+        None => "there is no backup yet".to_owned(),
+    })
 }

@@ -84,6 +84,7 @@ codes! {
     BackupFailed, "backup-failed";
     BackupSettingIgnored, "backup-setting-ignored";
     BackupsNotPruned, "backups-not-pruned";
+    BackupsForked, "backups-forked";
     BackupRestored, "backup-restored";
     SnapshotRestored, "snapshot-restored";
     RestoreWaiting, "restore-waiting";

@@ -164,6 +164,7 @@ pub(super) fn server(
         peers: Arc::clone(&parts.peers),
         tls: parts.tls.clone(),
         acls: local.acls(),
+        backups: Arc::clone(&parts.backups),
         stopping_servers: Arc::clone(&local.stopping_servers),
     };
     let membership = Arc::clone(&parts.membership);
@@ -241,8 +242,6 @@ pub(super) fn backups(
         pool: parts.router.pool().clone(),
         clock: Arc::clone(&parts.clock),
         warnings: parts.why.warnings.clone(),
-        has_conditional_writes: false.into(),
-        errors: std::sync::Mutex::default(),
     };
     tasks.spawn("backups", backups.run());
 }

@@ -27,7 +27,7 @@ use crate::agent::running::cloud::{self, OwnMachine};
 use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
-use crate::agent::running::succession::moved_disk::last_machine;
+use crate::agent::running::succession::hold::{fenced_cluster, last_machine};
 use crate::agent::running::tokens::Tokens;
 use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
 use crate::agent::why::Why;
@@ -177,7 +177,10 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         let is_blank = base.membership.cluster().is_none();
         backups.set_successor(is_blank || base.membership.predecessors().held().is_some());
         let has_served = !is_blank && base.dir.work(last_machine).await?.is_some();
-        backups.set_may_be_replaced(has_served && config.cloud.enabled);
+        backups.set_moved(has_served && config.cloud.enabled);
+        backups.set_fenced(
+            !is_blank && base.dir.work(fenced_cluster).await? == base.membership.cluster(),
+        );
     }
     let server_parts = server.map(|server| {
         let deps = Dependencies {

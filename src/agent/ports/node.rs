@@ -228,7 +228,7 @@ impl Source for AgentNode {
     fn replace_from_backup(
         &self,
         replacement: crate::api::backups::Replacement,
-    ) -> BoxFuture<'_, Result<Option<String>, NodeError>> {
+    ) -> BoxFuture<'_, Result<Option<crate::api::backups::Replaced>, NodeError>> {
         self.parts.replace_from_backup(replacement).boxed()
     }
 

@@ -16,7 +16,7 @@ use crate::datadir::{DataDir, DataDirError};
 use crate::raft::offline;
 use crate::types::{ClusterId, NodeId, RaftId};
 
-/// Records that a server has stored its data as a backup, and starts without it (ADR 58). The methods
+/// Records that a server has stored its data as a backup, and starts without it (ADR 62). The methods
 /// do blocking I/O.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HandedOver {
@@ -37,8 +37,9 @@ impl HandedOver {
         dir.store(Self::RECORD, &self)
     }
 
-    pub(crate) fn remove(dir: &DataDir) -> Result<(), DataDirError> {
-        dir.remove(Self::RECORD)
+    /// Removes the record after the restart, and returns whether there was one.
+    pub(crate) fn take(dir: &DataDir) -> Result<bool, DataDirError> {
+        Self::load(dir)?.map_or(Ok(false), |_| dir.remove(Self::RECORD).map(|()| true))
     }
 }
 

@@ -10,6 +10,7 @@ use crate::cli::{Failure, World};
 /// Run this on one new server. The new servers stop waiting for the lost cluster, and its clients
 /// follow with their services. No data is deleted. If a server's data has survived, use `recover`.
 /// Servers with `backup.restore_at_bootstrap` first restore that cluster's newest backup.
+/// Where a warning asks for it, the command also keeps this server's data after a copy or a revert.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     quorate operator raft replace-cluster a8dafaeb-17ed-4e05-8678-ebd1aaf06481\n  \
@@ -47,8 +48,12 @@ impl ReplaceCluster {
         let response = client.put(path, "", &params, Bytes::new()).await;
         let response = response.map_err(Failure::context("Error replacing the cluster"))?;
         let response: serde_json::Value = response.json().unwrap_or_default();
+        if let Some(message) = response.get("Message").and_then(|text| text.as_str()) {
+            world.out.line(message);
+            return Ok(());
+        }
         let restoring = response.get("Backup").and_then(|it| it.as_str()).map(|url| {
-            format!("The servers restore {url}, and then let its clients in. `quorate info -why` shows how far they are")
+            format!("The servers restore {url} unless a leader objects within 20 s, and then let its clients in. `quorate info -why` shows how far they are")
         });
         let clients = if let Some(restoring) = &restoring {
             restoring

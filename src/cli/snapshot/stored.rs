@@ -12,8 +12,8 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::PROGRESS_INTERVAL;
-use crate::backup::{Location, Name};
-use crate::bucket::{Bucket, BucketError, Keys};
+use crate::backup::{Head, Location, Name, Position};
+use crate::bucket::{Bucket, BucketError, Keys, Label};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, Out, World};
@@ -117,9 +117,9 @@ pub(super) async fn upload(
         .await
         .map_err(failed)?;
     let bucket = bucket.below(datacenter);
-    let history = bucket.history().await.map_err(failed)?;
+    let backups = bucket.backups(cluster).await.map_err(failed)?;
     // The new backup becomes the newest, so the servers have to be able to open it.
-    if let Some(newest) = history.newest(cluster)
+    if let Some(newest) = backups.last()
         && let Err(error @ BucketError::OtherKey(_)) =
             bucket.check_start(&newest.to_string(), keys).await
     {
@@ -127,12 +127,30 @@ pub(super) async fn upload(
             "Error: {error}. Give the servers' current key, or save to another URL"
         )));
     }
-    let name = history.next_name(cluster, index, rand::random());
-    let now_ms = crate::host::Host::now_ms(&crate::host::Real);
-    let fill = move |to: &mut dyn io::Write| io::copy(&mut snapshot, to).map(drop);
-    let (what, progress) = ((name, now_ms, String::new()), &mut progress(out));
+    // New servers must not overlook that the store now has data of two clusters.
+    let add_rival = |head: &mut Head| {
+        if head.number > 0 && head.cluster != cluster {
+            head.rivals.insert(cluster);
+        }
+    };
     bucket
-        .store(what, keys, fill, progress)
+        .change_head(cluster, add_rival)
+        .await
+        .map_err(failed)?;
+    let name = Name::after(
+        bucket.describe_last(&backups).await,
+        cluster,
+        index,
+        rand::random(),
+    );
+    let label = Label {
+        taken_ms: crate::host::Host::now_ms(&crate::host::Real),
+        fingerprint: String::new(),
+        position: Position::at(index),
+    };
+    let fill = move |to: &mut dyn io::Write| io::copy(&mut snapshot, to).map(drop);
+    bucket
+        .store(name, label, keys, fill, &mut progress(out))
         .await
         .map_err(failed)?;
     Ok(bucket.location.below(&name.to_string()))
@@ -189,20 +207,24 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<String, Failure
             continue;
         }
         let datacenter = datacenter.map(|it| bucket.below(it));
-        let history = datacenter
-            .as_ref()
-            .unwrap_or(bucket)
-            .history()
-            .await
-            .map_err(failed)?;
+        let datacenter = datacenter.as_ref().unwrap_or(bucket);
+        if let Ok(Some(head)) = datacenter.head().await
+            && head.is_disputed()
+        {
+            return Err(Failure::new(format!(
+                "Error: cluster {} and a copy of it have both stored backups in {}; give the URL of one",
+                head.cluster, datacenter.location
+            )));
+        }
+        let history = datacenter.history().await.map_err(failed)?;
         let mut clusters = history.latest();
         // A cluster that has replaced another by hand may still be empty, and want that one's backup.
-        let by_hand = history.claims.iter().filter(|(_, claim)| {
-            wanted.is_some()
-                && claim.restores.is_none()
-                && history.latest().contains(&claim.successor)
-        });
-        clusters.extend(by_hand.map(|(old, _)| *old));
+        let claims = history
+            .latest()
+            .into_iter()
+            .flat_map(|latest| history.claims_of(latest));
+        let by_hand = claims.filter(|(_, claim)| wanted.is_some() && claim.restores.is_none());
+        clusters.extend(by_hand.map(|(old, _)| old));
         let sources = clusters
             .into_iter()
             .filter_map(|cluster| history.source(cluster));

@@ -1,5 +1,6 @@
 //! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
 
+use crate::api::backups::{Replaced, Replacement};
 use crate::api::node::PeerName;
 use crate::http::json::agent::RaftConfigurationJson;
 use crate::http::json::operator::{AbandonedJson, SuccessJson};
@@ -82,15 +83,18 @@ pub(in crate::http) async fn replace_cluster(
     let backup = request.params.value("backup").map(str::parse).transpose();
     let backup = backup.map_err(|why| Refusal::bad(format!("?backup {why}")))?;
     let is_forced = request.params.has("force");
-    let replacement = crate::api::backups::Replacement {
+    let replacement = Replacement {
         old,
         backup,
         clients_follow,
         is_forced,
     };
-    if let Some(url) = context.reader.replace_from_backup(replacement).await? {
-        let restoring = serde_json::json!({"Success": true, "Backup": url});
-        return Reply::json(&request.params, &restoring);
+    if let Some(replaced) = context.reader.replace_from_backup(replacement).await? {
+        let body = match replaced {
+            Replaced::Restores(url) => serde_json::json!({"Success": true, "Backup": url}),
+            Replaced::Continues(text) => serde_json::json!({"Success": true, "Message": text}),
+        };
+        return Reply::json(&request.params, &body);
     }
     context.node.replace_cluster(old, clients_follow).await?;
     Reply::json(&request.params, &SuccessJson { success: true })

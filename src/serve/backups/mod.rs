@@ -1,19 +1,16 @@
-//! The leader's scheduled backups (ADR 56). They run beside its other work, so a slow or dead store
+//! The leader's scheduled backups (ADR 62). They run beside its other work, so a slow or dead store
 //! delays nothing else.
 
 mod follower;
 mod prune;
 mod schedule;
-pub(crate) mod servers;
 mod status;
 pub(crate) mod successions;
 pub(crate) mod upload;
 
 pub(crate) use status::BackupStatus;
 
-use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use quorate_providers::{Io, Query};
@@ -24,13 +21,12 @@ use crate::bootstrap::Predecessors;
 use crate::bucket::{Bucket, BucketError, Keys};
 use crate::config::{AgentConfig, BackupConfig, GossipKey};
 use crate::gossip::Gossip;
-use crate::host::{Clock, lock};
+use crate::host::Clock;
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::rpc::Pool;
 use crate::types::ClusterId;
 use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
 
 /// A server's places for backups, and their keys.
 #[derive(Debug, Clone)]
@@ -68,7 +64,7 @@ impl Stores {
         Ok(bucket.below(&self.datacenter))
     }
 
-    /// This datacenter's part of the first place, where successions are recorded.
+    /// This datacenter's part of the first place, which has the head record.
     pub(crate) async fn first(&self) -> Result<Bucket, BucketError> {
         let none = || BucketError::store("backup.url is not set");
         self.open(self.config.locations().next().ok_or_else(none)?)
@@ -89,10 +85,6 @@ pub(crate) struct Backups {
     pub(crate) pool: Pool,
     pub(crate) clock: Arc<Clock>,
     pub(crate) warnings: Warnings,
-    /// Set once the first store has refused a second create.
-    pub(crate) has_conditional_writes: AtomicBool,
-    /// The errors by destination. That of the list of servers has none.
-    pub(crate) errors: Mutex<BTreeMap<Option<usize>, Warning>>,
 }
 
 impl Backups {
@@ -103,7 +95,6 @@ impl Backups {
         let schedules = join_all(schedules.collect::<Vec<_>>());
         tokio::join!(
             schedules,
-            servers::keep_stored(&self),
             follower::watch_leader(&self),
             Box::pin(successions::show_restore(&self))
         );
@@ -120,35 +111,4 @@ impl Backups {
         view.wait_for(|it| it.is_leader).await.ok()?;
         cluster
     }
-
-    /// Notes the outcome at a destination, or with `None` that of the list of servers.
-    fn note(&self, destination: Option<usize>, error: Option<&BucketError>) {
-        let mut errors = lock(&self.errors);
-        match error {
-            Some(error) => errors.insert(destination, failure(error)),
-            None => errors.remove(&destination),
-        };
-        // The list of servers is stored at the first destination.
-        let at = destination.unwrap_or(0);
-        let of_list = errors.get(&None).filter(|_| at == 0);
-        let shown = errors.get(&Some(at)).or(of_list);
-        self.status
-            .set_error(at, shown.map(|warning| warning.line.clone()));
-        let warning = errors.values().next_back().cloned();
-        self.warnings.set(WarningCode::BackupFailed, warning);
-    }
-}
-
-fn failure(error: &BucketError) -> Warning {
-    let remedy = error.remedy().unwrap_or(
-        "The cause is unknown. Check that the bucket or folder exists and has room, and that the \
-         servers may list, read, write and delete there.",
-    );
-    Warning::new(
-        error.to_string(),
-        format!(
-            "{remedy} If only this server is affected, run `quorate operator raft transfer-leader`. \
-             The leader keeps trying."
-        ),
-    )
 }

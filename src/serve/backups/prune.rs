@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Stores;
-use crate::backup::{History, Name};
+use crate::backup::{Fork, Head, Name};
 use crate::bucket::{Bucket, BucketError};
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
@@ -22,29 +22,56 @@ pub(super) struct Pruner {
 }
 
 impl Pruner {
-    /// Deletes failed uploads, and the backups beyond `retain` that are older than `verified`.
+    /// Deletes failed uploads, and the backups beyond `retain` that are older than `verified`. Those that
+    /// the cluster's `head` has inherited go first.
     pub(super) async fn prune(
         &mut self,
         bucket: &Bucket,
-        mut history: History,
+        head: Option<&Head>,
+        mut older: Vec<Name>,
         verified: Name,
         stores: &Stores,
     ) -> Result<(), BucketError> {
-        let retain = stores.config.retain;
-        self.unverified
-            .retain(|name| *name != verified && history.backups.contains(name));
-        history
-            .backups
-            .retain(|name| name.cluster == verified.cluster && !self.unverified.contains(name));
-        if !history.expired(verified, retain).is_empty() {
-            self.leave_out_unreadable(bucket, &mut history, stores)
-                .await;
+        if head.is_some_and(|head| head.is_disputed() || head.is_lost()) {
+            return Ok(());
         }
-        let oldest_first = history.expired(verified, retain).into_iter().rev();
+        let is_undone =
+            |name: &Name| head.is_some_and(|head| head.fork == Some(Fork::Reverted(*name)));
+        older.retain(|name| *name != verified);
+        self.unverified.retain(|name| older.contains(name));
+        older.retain(|name| {
+            name.index <= verified.index && !self.unverified.contains(name) && !is_undone(name)
+        });
+        // With `retain` 0, all are kept.
+        let kept = stores.config.retain.wrapping_sub(1);
+        if older.len() > kept {
+            self.leave_out_unreadable(bucket, &mut older, stores).await;
+        }
+        let room = kept.saturating_sub(older.len());
+        older.truncate(older.len().saturating_sub(kept));
+        older.extend(&self.unverified);
+        self.delete(bucket, &older).await?;
+
+        // Until the cluster has moved on, a successor would begin from an inherited backup.
+        let Some(head) =
+            head.filter(|head| verified.index > head.index && head.inherited.len() > room)
+        else {
+            return Ok(());
+        };
+        let (expired, _) = head.inherited.split_at(head.inherited.len() - room);
+        let mut readable = expired.to_vec();
+        self.leave_out_unreadable(bucket, &mut readable, stores)
+            .await;
+        self.delete(bucket, &readable).await?;
+        let forget = |head: &mut Head| head.inherited.retain(|name| !expired.contains(name));
+        bucket.change_head(head.cluster, forget).await
+    }
+
+    async fn delete(&mut self, bucket: &Bucket, backups: &[Name]) -> Result<(), BucketError> {
         let mut failures = Vec::new();
-        for name in oldest_first.chain(self.unverified.clone()) {
-            self.own.remove(&name);
-            failures.extend(bucket.delete(name).await.err());
+        for name in backups {
+            self.own.remove(name);
+            failures.extend(bucket.delete(*name).await.err());
             if failures.len() == FAILURES_MAX {
                 break;
             }
@@ -57,10 +84,10 @@ impl Pruner {
     async fn leave_out_unreadable(
         &mut self,
         bucket: &Bucket,
-        history: &mut History,
+        backups: &mut Vec<Name>,
         stores: &Stores,
     ) {
-        for name in &history.backups {
+        for name in &*backups {
             if !self.own.contains(name)
                 && let Ok(()) | Err(BucketError::Damaged(_)) =
                     bucket.check_start(&name.to_string(), &stores.keys).await
@@ -68,7 +95,7 @@ impl Pruner {
                 self.own.insert(*name);
             }
         }
-        history.backups.retain(|name| self.own.contains(name));
+        backups.retain(|name| self.own.contains(name));
     }
 
     /// Raises the warning, or clears it unless it is about another destination.

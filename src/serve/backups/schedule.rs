@@ -6,16 +6,16 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
+use super::Backups;
 use super::prune::Pruner;
-use super::upload::Upload;
-use super::{Backups, successions};
+use super::upload::{Upload, position};
 use crate::api::backups::Verified;
-use crate::backup::{Location, Name};
+use crate::backup::{Backup, Fork, Head, Location, Name, Position};
 use crate::bucket::{Bucket, BucketError};
+use crate::host::lock;
 use crate::raft::Freshness;
 use crate::serve::stopping::{draining_servers, is_ending};
 use crate::types::{ClusterId, RaftId};
-use crate::why::WarningCode;
 
 /// The pause after a failure. It doubles, up to the interval.
 const RETRY_MIN: Duration = Duration::from_secs(2);
@@ -41,6 +41,8 @@ struct Schedule<'a> {
     /// The servers that had a notice when the state was last saved.
     draining: BTreeSet<RaftId>,
     is_young: bool,
+    /// The position at which this server has begun to lead.
+    elected: Option<Position>,
 }
 
 /// A backup that was just read back.
@@ -61,16 +63,14 @@ pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
         saved_index: 0,
         draining: BTreeSet::new(),
         is_young: false,
+        elected: None,
     };
     while let Some(cluster) = backups.leading().await {
         schedule.lead(cluster).await;
-        backups.note(Some(at), None);
+        schedule.elected = None;
+        backups.status.note(&backups.warnings, Some(at), None);
         backups.status.set_verified(at, None);
         schedule.pruner.warn(&backups.warnings, None);
-        backups.warnings.set(WarningCode::ClusterReplaced, None);
-        backups
-            .warnings
-            .set(WarningCode::RestoreNeedsOperator, None);
     }
 }
 
@@ -83,6 +83,10 @@ impl Schedule<'_> {
         let mut is_due = false;
         let mut retry = RETRY_MIN;
         while backups.is_leader() {
+            if self.elected.is_none() && backups.raft.read_barrier(Freshness::Quorum).await.is_ok()
+            {
+                self.elected = Some(position(&backups.raft.shared_state(), &backups.raft));
+            }
             // The empty state of a successor that waits for its restore must not become the newest.
             let is_held = predecessors.borrow_and_update().held().is_some();
             let has_quorum = backups.raft.contact().leader.is_some();
@@ -91,7 +95,9 @@ impl Schedule<'_> {
                 continue;
             }
             let done = Box::pin(self.round(cluster, is_due)).await;
-            backups.note(Some(self.at), done.as_ref().err());
+            backups
+                .status
+                .note(&backups.warnings, Some(self.at), done.as_ref().err());
             is_due = matches!(done, Ok(Some(_)));
             let pause;
             (pause, retry) = match done {
@@ -116,9 +122,12 @@ impl Schedule<'_> {
             let has_writes = state.keys_and_acls_index() > self.saved_index;
             // A leader that has found no successor may lose its machine without a signal.
             let is_at_risk = self.is_young && has_writes || is_ending(&self.backups.raft);
+            let fork = lock(&self.backups.status.head)
+                .as_ref()
+                .and_then(|head| head.fork);
             if state.restore_index() > self.saved_index
                 || !draining_servers(&self.backups.raft).is_subset(&self.draining)
-                || is_at_risk && began.elapsed() >= SHORT_PAUSE
+                || (is_at_risk || fork == Some(Fork::Confirmed)) && began.elapsed() >= SHORT_PAUSE
             {
                 return;
             }
@@ -141,21 +150,21 @@ impl Schedule<'_> {
         } = self.backups;
         let bucket = stores.open(self.location).await?;
         // The list comes before the state, so that no listed backup is newer than that.
-        let mut history = bucket.backups().await?;
+        let mut backups = bucket.backups(cluster).await?;
+        let newest = bucket.describe_last(&backups).await;
         let draining = draining_servers(raft);
         if raft.read_barrier(Freshness::Quorum).await.is_err() {
             return Ok(None);
         }
-        let upload = Upload::new(
-            raft.state(),
-            raft.status().term,
-            clock.now_ms(),
-            &stores.keys,
-        )
-        .await?;
+        let upload = Upload::new(raft.state(), raft, clock.now_ms(), &stores.keys).await?;
 
+        let is_confirmed = lock(&status.head)
+            .as_ref()
+            .is_some_and(|head| head.fork == Some(Fork::Confirmed));
+        let is_reverted = self.note_revert(&bucket, newest, upload.position).await?;
+        let usable = backups.last().copied().filter(|_| !is_reverted);
         let kept = self
-            .keep(&bucket, history.newest(cluster), &upload, is_due)
+            .keep(&bucket, usable, &upload, is_due || is_confirmed)
             .await;
         let kept = kept.unwrap_or_else(|error| {
             warn!(target: "agent.backup", %error, "the newest backup cannot be used; taking another");
@@ -164,10 +173,10 @@ impl Schedule<'_> {
         let Saved { name, bytes, age } = if let Some(kept) = kept {
             kept
         } else {
-            let name = history.next_name(cluster, upload.index(), rand::random());
+            let name = Name::after(newest, cluster, upload.position.index, rand::random());
             self.pruner.unverified.push(name);
             let bytes = upload.store(&bucket, name).await?;
-            history.backups.push(name);
+            backups.push(name);
             Saved {
                 name,
                 bytes,
@@ -175,9 +184,9 @@ impl Schedule<'_> {
             }
         };
         if age.is_some() {
-            self.saved_index = name.index;
+            self.saved_index = newest.map_or(0, |newest| newest.position.index);
         } else {
-            self.saved_index = upload.index();
+            self.saved_index = upload.position.index;
             self.draining = draining;
         }
         let age = age.unwrap_or_default();
@@ -187,20 +196,63 @@ impl Schedule<'_> {
             age_seconds: age.as_secs(),
         };
         status.set_verified(self.at, Some((name, verified)));
-        let count = history
-            .backups
-            .iter()
-            .filter(|name| name.cluster == cluster)
-            .count();
+        let count = backups.len();
         let retain = stores.config.retain;
         self.is_young = count < YOUNG_BELOW && (retain == 0 || count < retain);
 
-        if self.at == 0 {
-            successions::review(self.backups, &bucket, cluster).await;
-        }
-        let pruned = self.pruner.prune(&bucket, history, name, stores).await;
+        let pruned = async {
+            let head = self.own_head(&bucket, cluster, is_confirmed).await?;
+            self.pruner
+                .prune(&bucket, head.as_ref(), backups, name, stores)
+                .await
+        };
+        let pruned = pruned.await;
         self.pruner.warn(warnings, pruned.err().as_ref());
         Ok(Some(age))
+    }
+
+    /// Returns whether the cluster's data has gone back behind `newest`. The head says so before an
+    /// upload displaces that backup.
+    async fn note_revert(
+        &self,
+        bucket: &Bucket,
+        newest: Option<Backup>,
+        own: Position,
+    ) -> Result<bool, BucketError> {
+        let is_ahead =
+            |newest: &Backup| own.is_behind(newest.position, self.elected.unwrap_or(own));
+        let Some(Backup { name, .. }) = newest.filter(is_ahead) else {
+            return Ok(false);
+        };
+        let url = bucket.location.below(&name.to_string()).to_string();
+        warn!(target: "agent.backup", url, "the newest backup has writes that this cluster lacks; taking another");
+        if self.at == 0 {
+            bucket
+                .change_head(name.cluster, |head| head.note_revert(name.cluster, name))
+                .await?;
+        }
+        Ok(true)
+    }
+
+    /// The head, if this destination has one that names `cluster`. A fork that an operator had confirmed
+    /// before the backup ends here.
+    async fn own_head(
+        &self,
+        bucket: &Bucket,
+        cluster: ClusterId,
+        is_confirmed: bool,
+    ) -> Result<Option<Head>, BucketError> {
+        if self.at > 0 {
+            return Ok(None);
+        }
+        if is_confirmed {
+            let end_fork = |head: &mut Head| {
+                head.fork
+                    .take_if(|fork| *fork == Fork::Confirmed && head.cluster == cluster);
+            };
+            bucket.change_head(cluster, end_fork).await?;
+        }
+        Ok(bucket.head().await?.filter(|head| head.cluster == cluster))
     }
 
     /// Verifies the newest backup, unless a new one is needed. A new leader and a retry keep one that

@@ -1,24 +1,34 @@
 //! What a server's tasks for backups share with the handlers of its requests.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::time::Instant;
 
 use crate::api::backups::{BackupView, Destination, Finding, Report, Verified};
-use crate::backup::{Machine, Name};
+use crate::backup::{Head, Machine, Name};
+use crate::bucket::BucketError;
 use crate::config::BackupConfig;
 use crate::host::lock;
 use crate::raft::Raft;
 use crate::types::RaftId;
+use crate::warnings::Warnings;
+use crate::why::{Warning, WarningCode};
 
 /// The state of a server's backups.
 #[derive(Debug)]
 pub(crate) struct BackupStatus {
     /// Whether this server's cluster may have begun as the successor that restores a backup.
     is_successor: AtomicBool,
-    /// Whether this server's disk may have outlived its machine, and so its cluster (ADR 58).
-    may_be_replaced: AtomicBool,
+    /// Whether this server's disk may have last served on another machine.
+    has_moved: AtomicBool,
+    /// Whether the store has shown that this server's cluster was replaced.
+    is_fenced: AtomicBool,
+    /// The head as this member has last read it.
+    pub(crate) head: Mutex<Option<Head>>,
+    /// The errors by destination. That of the head has none.
+    errors: Mutex<BTreeMap<Option<usize>, Warning>>,
     /// The old cluster's machines that still existed when the cloud was last asked.
     pub(crate) existing_machines: Mutex<Vec<String>>,
     /// This server's machine, once its cloud has named it.
@@ -46,7 +56,10 @@ impl BackupStatus {
         });
         Self {
             is_successor: AtomicBool::new(false),
-            may_be_replaced: AtomicBool::new(false),
+            has_moved: AtomicBool::new(false),
+            is_fenced: AtomicBool::new(false),
+            head: Mutex::default(),
+            errors: Mutex::default(),
             existing_machines: Mutex::default(),
             machine: Mutex::default(),
             finding: Mutex::default(),
@@ -76,27 +89,30 @@ impl BackupStatus {
         self.is_successor.store(is_successor, Ordering::Relaxed);
     }
 
+    /// Whether this server must neither serve nor store backups.
     pub(crate) fn may_be_replaced(&self) -> bool {
-        self.may_be_replaced.load(Ordering::Relaxed)
+        self.has_moved() || self.is_fenced()
     }
 
-    pub(crate) fn set_may_be_replaced(&self, may_be_replaced: bool) {
-        self.may_be_replaced
-            .store(may_be_replaced, Ordering::Relaxed);
+    pub(crate) fn has_moved(&self) -> bool {
+        self.has_moved.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_moved(&self, has_moved: bool) {
+        self.has_moved.store(has_moved, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.is_fenced.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_fenced(&self, is_fenced: bool) {
+        self.is_fenced.store(is_fenced, Ordering::Relaxed);
     }
 
     /// Whether the state is still the empty one that a backup is about to replace.
     pub(crate) fn awaits_restore(&self, raft: &Raft) -> bool {
         self.is_successor() && raft.shared_state().restore_index() == 0
-    }
-
-    /// Notes that the store lists a backup. A backup that was out of reach keeps that status until
-    /// it has been read.
-    pub(crate) fn note_backup(&self) {
-        let mut finding = lock(&self.finding);
-        if *finding != Finding::OutOfReach {
-            *finding = Finding::Backup;
-        }
     }
 
     /// Notes a verified backup at a destination; `None` when this server stops leading.
@@ -110,10 +126,33 @@ impl BackupStatus {
         }
     }
 
-    pub(crate) fn set_error(&self, at: usize, error: Option<String>) {
-        if let Some(Tracked { destination, .. }) = lock(&self.destinations).get_mut(at) {
-            destination.error = error;
+    /// Notes the leader's outcome at a destination, or with `None` that of the head.
+    pub(crate) fn note(
+        &self,
+        warnings: &Warnings,
+        destination: Option<usize>,
+        error: Option<&BucketError>,
+    ) {
+        let mut errors = lock(&self.errors);
+        let before = match error {
+            Some(error) => errors.insert(destination, failure(error)),
+            None => errors.remove(&destination),
+        };
+        // Followers read the head too, and raise the same warning for reasons of their own.
+        if destination.is_none() && error.is_none() && before.is_none() {
+            return;
         }
+        // The head is stored at the first destination.
+        let at = destination.unwrap_or(0);
+        let of_head = errors.get(&None).filter(|_| at == 0);
+        let shown = errors.get(&Some(at)).or(of_head);
+        if let Some(Tracked { destination, .. }) = lock(&self.destinations).get_mut(at) {
+            destination.error = shown.map(|warning| warning.line.clone());
+        }
+        warnings.set(
+            WarningCode::BackupFailed,
+            errors.values().next_back().cloned(),
+        );
     }
 
     pub(crate) fn view(&self, raft_id: RaftId) -> BackupView {
@@ -139,4 +178,18 @@ impl BackupStatus {
             destinations: all.into_iter().map(|entry| entry.destination).collect(),
         }
     }
+}
+
+fn failure(error: &BucketError) -> Warning {
+    let remedy = error.remedy().unwrap_or(
+        "The cause is unknown. Check that the bucket or folder exists and has room, and that the \
+         servers may list, read, write and delete there.",
+    );
+    Warning::new(
+        error.to_string(),
+        format!(
+            "{remedy} If only this server is affected, run `quorate operator raft transfer-leader`. \
+             The leader keeps trying."
+        ),
+    )
 }

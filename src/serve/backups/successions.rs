@@ -1,114 +1,20 @@
-//! What a serving cluster does about the successions in the store: the leader records those that an
-//! operator has made and warns of conflicts, and every server shows that a backup was restored.
+//! The warnings which show that a backup or a snapshot was restored.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
 use super::Backups;
-use crate::backup::{Claim, Location, Restored};
-use crate::bucket::{Bucket, BucketError};
+use crate::backup::{Location, Restored};
 use crate::telemetry::rfc3339;
 use crate::types::duration::millis;
-use crate::types::{ClusterId, short_list};
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
 
-const EFFECT: &str = "new servers would wait for an operator";
 /// A restore may happen while nobody looks, as in a holiday.
 const RESTORE_SHOWN_FOR: Duration = Duration::from_hours(7 * 24);
 /// How often a server looks whether an operator has dismissed that notice.
 const READ_INTERVAL: Duration = Duration::from_mins(1);
-
-/// Warns of what would keep new servers from restoring the backup that this cluster now has.
-pub(super) async fn review(backups: &Backups, bucket: &Bucket, own: ClusterId) {
-    let warning = obstacle(backups, bucket, own).await.unwrap_or_else(|error| {
-        let advice = "The backups are not affected. Repair the store or that record; the leader reads \
-                      it again with its next backup.";
-        Some(Warning::new(format!("{EFFECT}: {error}"), advice))
-    });
-    let warning = warning.filter(|_| backups.stores.config.restores);
-    backups
-        .warnings
-        .set(WarningCode::RestoreNeedsOperator, warning);
-}
-
-async fn obstacle(
-    backups: &Backups,
-    bucket: &Bucket,
-    own: ClusterId,
-) -> Result<Option<Warning>, BucketError> {
-    let history = bucket.history().await?;
-    let place = &bucket.location;
-    let replaced = backups.predecessors.borrow().clone();
-    let by_hand = Claim {
-        successor: own,
-        servers: Vec::new(),
-        restores: None,
-        index: 0,
-    };
-    let mut others = Vec::new();
-    for other in history.latest().into_iter().filter(|other| *other != own) {
-        if !replaced.contains(other) || bucket.claim(other, &by_hand).await? != own {
-            others.push(other);
-        }
-    }
-    let successor = history.claims.get(&own).map(|claim| claim.successor);
-    let warning = successor.map(|successor| {
-        Warning::new(
-            format!("{place} records that cluster {successor} has replaced this cluster"),
-            format!(
-                "Both may be serving. Stop the servers of one. To go on with this cluster, run \
-                 `quorate operator raft replace-cluster {successor}` here, and delete \
-                 {own}/successor.json there."
-            ),
-        )
-    });
-    backups.warnings.set(WarningCode::ClusterReplaced, warning);
-    if !backups.stores.config.restores || successor.is_some() {
-        return Ok(None);
-    }
-    if let Some(old) = history.contested() {
-        return Ok(Some(contested(old, place)));
-    }
-    if let Some(first) = others.first() {
-        let others = short_list(&others);
-        return Ok(Some(Warning::new(
-            format!("{place} also has backups of cluster {others}, so {EFFECT}"),
-            format!(
-                "If that cluster still runs, give it another backup.url, and move its folder there. \
-                 If it is gone for good, run `quorate operator raft replace-cluster {first}` here. \
-                 If this cluster should have its data, first find its last backup with `quorate \
-                 snapshot list`, and give that URL to `quorate snapshot restore`."
-            ),
-        )));
-    }
-    let known = &backups.has_conditional_writes;
-    let is_exclusive = known.load(Ordering::Relaxed) || bucket.refuses_second_create().await?;
-    known.store(is_exclusive, Ordering::Relaxed);
-    Ok((!is_exclusive).then(|| {
-        Warning::new(
-            format!("{place} does not support conditional writes (If-None-Match), so {EFFECT}"),
-            "The backups are not affected. For a restore without an operator, use a store that \
-             supports them.",
-        )
-    }))
-}
-
-pub(crate) fn contested(old: ClusterId, place: &Location) -> Warning {
-    Warning::new(
-        format!(
-            "cluster {old} has stored a backup after it was replaced, as by a drill, so it is unknown \
-             which data a restore should take"
-        ),
-        format!(
-            "Compare them with `quorate snapshot list '{place}'`. If {old} has the right data, move \
-             {old}/successor.json and the folders of its successors out of the store. Otherwise stop \
-             its servers, and move its backups out."
-        ),
-    )
-}
 
 /// Shows that this cluster has begun from a backup, until the record is old or deleted.
 pub(super) async fn show_restore(backups: &Backups) -> Option<()> {
@@ -155,7 +61,8 @@ fn notice(restored: &Restored, record: &Location) -> Warning {
             rfc3339(restored.backup_taken_ms)
         ),
         format!(
-            "Repeat the revocations since that backup, and create join tokens again.{sessions} This \
+            "Repeat the revocations since that backup, and create join tokens again. The servers use \
+             the gossip key of their settings again, so repeat any change made with `quorate keyring`.{sessions} This \
              notice ends after a week, or once you delete {record}."
         ),
     )

@@ -5,17 +5,18 @@ use std::io;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
-use crate::backup::Name;
-use crate::bucket::{Bucket, BucketError, Keys};
+use crate::backup::{Name, Position};
+use crate::bucket::{Bucket, BucketError, Keys, Label};
 use crate::host::{Hashed, propagate_panic};
 use crate::http::Archive;
+use crate::raft::Raft;
 use crate::state::State;
 use crate::types::ClusterId;
 
 /// A state that is ready to be compared with a backup, or to become one.
 pub(crate) struct Upload<'a> {
     state: State,
-    term: u64,
+    pub(crate) position: Position,
     keys: &'a Keys,
     pub(super) now_ms: u64,
     pub(super) fingerprint: String,
@@ -24,59 +25,62 @@ pub(crate) struct Upload<'a> {
 impl<'a> Upload<'a> {
     pub(crate) async fn new(
         state: State,
-        term: u64,
+        raft: &Raft,
         now_ms: u64,
         keys: &'a Keys,
     ) -> Result<Self, BucketError> {
+        let position = position(&state, raft);
         let fingerprint = keys.fingerprint(&digest(state.clone()).await?);
         Ok(Self {
             state,
-            term,
+            position,
             keys,
             now_ms,
             fingerprint,
         })
     }
 
-    pub(crate) fn index(&self) -> u64 {
-        self.state.last_index()
-    }
-
     /// Stores and verifies the backup, and returns its size.
-    pub(super) async fn store(&self, bucket: &Bucket, name: Name) -> Result<u64, BucketError> {
-        let &Self { term, now_ms, .. } = self;
+    pub(crate) async fn store(&self, bucket: &Bucket, name: Name) -> Result<u64, BucketError> {
+        let &Self {
+            position, now_ms, ..
+        } = self;
+        let term = position.term.unwrap_or_default();
         let state = self.state.clone();
         let pack = move |to: &mut dyn io::Write| Archive::pack(&state, term, now_ms, to);
-        let what = (name, now_ms, self.fingerprint.clone());
-        let bytes = bucket.store(what, self.keys, pack, &mut |_, _| {}).await?;
+        let label = Label {
+            taken_ms: now_ms,
+            fingerprint: self.fingerprint.clone(),
+            position,
+        };
+        let bytes = bucket
+            .store(name, label, self.keys, pack, &mut |_, _| {})
+            .await?;
         let url = bucket.location.below(&name.to_string()).to_string();
         info!(target: "agent.backup", url, bytes, "saved and verified a backup");
         Ok(bytes)
     }
 
     /// For a server that may lag, because no quorum confirms its state. On success, the store has an
-    /// intact backup that is at least as new as `index`, or the cluster has been replaced.
+    /// intact backup that is at least as new.
     pub(crate) async fn store_if_newer(
         &self,
         bucket: &Bucket,
         cluster: ClusterId,
-        index: u64,
     ) -> Result<(), BucketError> {
-        let history = bucket.history().await?;
-        if history.claims.contains_key(&cluster) {
-            return Ok(());
-        }
-        let least = history.least_index(cluster);
-        if let Some(newest) = history.source(cluster) {
-            match self.is_covered(bucket, newest, index <= least).await {
+        let newest = bucket.describe_last(&bucket.backups(cluster).await?).await;
+        if let Some(newest) = newest {
+            let is_older = self.position.lacks(newest.position);
+            let is_as_new = is_older || self.position.index == newest.position.index;
+            match self.is_covered(bucket, newest.name, is_as_new).await {
                 Ok(true) => return Ok(()),
                 // This server's key may be the wrong one, and would then make the newest backup useless.
                 Err(error @ BucketError::OtherKey(_)) => return Err(error),
-                Err(error) if index < least => return Err(error),
+                Err(error) if is_older => return Err(error),
                 Ok(false) | Err(_) => {}
             }
         }
-        let name = history.next_name(cluster, index, rand::random());
+        let name = Name::after(newest, cluster, self.position.index, rand::random());
         self.store(bucket, name).await.map(drop)
     }
 
@@ -93,6 +97,23 @@ impl<'a> Upload<'a> {
             return bucket.verify(backup, self.keys).await.map(|_| true);
         }
         bucket.check_start(&object, self.keys).await.map(|()| false)
+    }
+}
+
+/// The position of a state that was taken from `raft`.
+pub(crate) fn position(state: &State, raft: &Raft) -> Position {
+    let status = raft.status();
+    let last_entry = status.last_log.or(status.snapshot);
+    // Raft reports its log a moment late, and a leader's last entry is of its own term.
+    let term = if status.is_leader() {
+        status.term
+    } else {
+        last_entry.map_or(0, |(_, term)| term)
+    };
+    Position {
+        term: Some(term),
+        index: state.last_index(),
+        keys_index: state.keys_and_acls_index().max(state.restore_index()),
     }
 }
 

@@ -1,72 +1,135 @@
-//! The restore at bootstrap, over every order of events. The product's own code makes the decisions.
+//! The head record, over every order of events. The product's own code makes the decisions.
 
-mod claims;
 #[path = "../../../src/backup/decide.rs"]
 mod decide;
-#[expect(dead_code, reason = "the model does not prune or choose")]
-#[path = "../../../src/backup/history.rs"]
-mod history;
+#[path = "../../../src/backup/head.rs"]
+mod head;
+#[expect(dead_code, reason = "the model's cloud answers at once")]
+#[path = "../../../src/backup/observed.rs"]
+mod observed;
+#[expect(dead_code, reason = "the model shows no warnings")]
+#[path = "../../../src/backup/records.rs"]
+mod records;
+mod rules;
 mod survivors;
+mod takeovers;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
-use decide::{Cause, Observed, Own, Stage, decide};
-use history::{Claim, History, Records, Server};
+use head::Head;
+use observed::{Answer, Leader, Member, Observed, Role, Stored};
 use quorate::types::{ClusterId, RaftId};
+use records::{Backup, Machine, Name, Position, Server};
 
-/// What a server sees in a store that works, before it has asked the cloud.
-fn observed(own: Own, history: &History, records: impl Fn(ClusterId) -> Records) -> Observed {
-    let latest = history.latest().into_iter();
-    Observed {
-        own,
-        history: history.clone(),
-        records: latest
-            .map(|cluster| (cluster, Ok(records(cluster))))
-            .collect(),
-        is_exclusive: true,
-        replaced: BTreeSet::new(),
-        sources: Vec::new(),
-        has_enough_servers: true,
-        confirmed: Vec::new(),
+const FIRST: ClusterId = ClusterId::new(1);
+
+fn server(raft_id: usize, machine: usize) -> Server {
+    let machine = Machine {
+        cloud: String::new(),
+        scope: String::new(),
+        id: machine.to_string(),
+    };
+    Server {
+        raft_id: RaftId::new(raft_id.try_into().unwrap()),
+        name: String::new(),
+        machine: Some(machine),
     }
 }
 
-#[test]
-fn neither_a_drill_nor_a_copy_takes_over_by_itself() {
-    let [production, drill] = [1, 2].map(ClusterId::new);
-    let servers = vec![Server {
-        raft_id: RaftId::new(1),
-        name: "s".into(),
-        machine: None,
-    }];
-    let stage = |history: &History, source: &str| {
-        let mut seen = observed(Own::Blank(BTreeSet::new()), history, |_| Records {
-            gone: servers.clone(),
-            servers: Some(servers.clone()),
-            sources: vec!["production".to_owned()],
-        });
-        seen.sources.push(source.to_owned());
-        decide(&seen)
-    };
-    let mut history = History::default();
-    history.backups.push(history.next_name(production, 5, 0));
-    assert!(matches!(stage(&history, "production"), Stage::Ready { .. }));
-    assert!(matches!(
-        stage(&history, "staging"),
-        Stage::Blocked(Cause::OtherSources { .. })
-    ));
+const fn position(term: u64, index: u64) -> Position {
+    Position {
+        term: Some(term),
+        index,
+        keys_index: index,
+    }
+}
 
-    let claim = Claim {
-        successor: drill,
-        servers: Vec::new(),
-        restores: history.newest(production),
-        index: history.next_index(),
-    };
-    history.claims.insert(production, claim);
-    assert!(matches!(stage(&history, "production"), Stage::Ready { old, .. } if old == drill));
-    history.backups.push(history.next_name(production, 6, 0));
-    assert_eq!(
-        stage(&history, "production"),
-        Stage::Blocked(Cause::Contested(production))
-    );
+fn backup(position: Position) -> Backup {
+    Backup {
+        name: Name::after(None, FIRST, position.index, 0),
+        position,
+    }
+}
+
+const fn leader(id: u64, elected: Position) -> Leader {
+    Leader {
+        id,
+        elected,
+        recorded_in: None,
+        has_old_machines: false,
+        day: 0,
+    }
+}
+
+fn member(role: Role, own: &Server, position: Position) -> Member {
+    Member {
+        cluster: FIRST,
+        role,
+        servers: vec![own.clone()],
+        position,
+        has_moved: false,
+        is_fenced: false,
+        restores: true,
+    }
+}
+
+/// The head of a cluster whose only server is on machine 0.
+fn first_head() -> Head {
+    Head {
+        number: 1,
+        servers: vec![server(0, 0)],
+        leader: Some(0),
+        ..Head::new(FIRST)
+    }
+}
+
+/// What a blank server without peers sees in a store that works, before it has asked the cloud.
+fn observed(own: Server, head: Head, newest: Option<Backup>) -> Observed {
+    let backups = newest.iter().map(|backup| backup.name).collect();
+    Observed {
+        own,
+        member: None,
+        peers: Vec::new(),
+        sources: Vec::new(),
+        held: BTreeSet::new(),
+        released: BTreeSet::new(),
+        knew_of_backup: false,
+        bootstrap_obstacle: None,
+        head: Some(head),
+        answer: Answer::Pending,
+        stored: Some(Stored {
+            backups,
+            newest,
+            has_other_key: false,
+            is_exclusive: true,
+        }),
+        cloud: None,
+    }
+}
+
+/// Returns all worlds that can be reached, or the first violation.
+fn search<W: Clone + Ord>(
+    first: W,
+    steps: impl Fn(&W) -> Vec<W>,
+    violation: impl Fn(&W) -> Option<&'static str>,
+) -> Result<BTreeSet<W>, &'static str> {
+    let mut open = VecDeque::from([first]);
+    let mut seen = BTreeSet::new();
+    while let Some(world) = open.pop_front() {
+        violation(&world).map_or(Ok(()), Err)?;
+        open.extend(
+            steps(&world)
+                .into_iter()
+                .filter(|next| !seen.contains(next) && seen.insert(next.clone())),
+        );
+    }
+    println!("{} states", seen.len());
+    Ok(seen)
+}
+
+/// The world after a change.
+fn after<W: Clone>(world: &W, change: impl FnOnce(&mut W)) -> W {
+    let mut next = world.clone();
+    change(&mut next);
+    next
 }

@@ -144,6 +144,7 @@ impl Sweeper<'_> {
         }
         // The answer about this running machine shows whether the cloud's answers can be trusted.
         machines.insert(0, own.clone());
+        self.parts.machine.take_turn().await;
         let answers = cloud.states(&own, &machines).await;
         let (now, warnings) = (self.began.elapsed(), &self.parts.why.warnings);
         self.inquiry

@@ -16,12 +16,15 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use quorate_providers::{Io, Kind, MachineId, OwnCloud, Place, Query, ResolveError, Retry};
-use tokio::time::sleep;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::info;
 
 use super::Parts;
 use crate::backup::Machine;
-use crate::cloud::{META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE};
+use crate::cloud::{
+    META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE, ROUND_PAUSE,
+};
 use crate::config::CloudConfig;
 use crate::host::lock;
 use crate::types::{FleetInterval, Locality, chain};
@@ -78,6 +81,8 @@ impl Location {
 pub(crate) struct OwnMachine {
     location: ArcSwap<Location>,
     is_ending: AtomicBool,
+    /// When the cloud may next be asked about machines.
+    next_call: Mutex<Instant>,
 }
 
 impl OwnMachine {
@@ -85,6 +90,7 @@ impl OwnMachine {
         Self {
             location: ArcSwap::from_pointee(Location::new(config, "", Place::default())),
             is_ending: AtomicBool::new(false),
+            next_call: Mutex::new(Instant::now()),
         }
     }
 
@@ -95,6 +101,13 @@ impl OwnMachine {
     /// Its id is empty while it is unknown.
     pub(crate) fn id(&self) -> MachineId {
         self.location().place.machine.clone()
+    }
+
+    /// Waits for this agent's next turn to ask the cloud about machines. All its tasks share the turns.
+    pub(crate) async fn take_turn(&self) {
+        let mut next_call = self.next_call.lock().await;
+        sleep_until(*next_call).await;
+        *next_call = Instant::now() + ROUND_PAUSE;
     }
 
     /// Whether the machine ends soon, so that the agent should leave even if it is told to stop.

@@ -98,12 +98,10 @@ impl Parts {
             return;
         }
         let store = || async {
-            let upload = Upload::new(raft.state(), term, self.clock.now_ms(), &stores.keys).await?;
+            let upload = Upload::new(raft.state(), raft, self.clock.now_ms(), &stores.keys).await?;
             let each = stores.config.locations().map(async |location| {
                 let bucket = stores.open(location).await?;
-                upload
-                    .store_if_newer(&bucket, cluster, upload.index())
-                    .await
+                upload.store_if_newer(&bucket, cluster).await
             });
             let results = join_all(each.collect::<Vec<_>>()).await;
             results.into_iter().collect::<Result<(), _>>()

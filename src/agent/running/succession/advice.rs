@@ -1,127 +1,312 @@
-//! The words for a restore that waits.
+//! The words for a server that waits, and for a leader whose store shows a conflict.
 
-use std::time::Duration;
+use std::fmt::Display;
 
-use crate::backup::Location;
+use super::observe::OBJECTION_TIME;
 use crate::backup::decide::Cause;
+use crate::backup::observed::{Observed, Role};
+use crate::backup::{Fork, Head, Location};
 use crate::bucket::BucketError;
-use crate::cloud::CONFIRMATION;
-use crate::serve::backups::successions::contested;
 use crate::types::{ClusterId, short_list};
 use crate::why::Warning;
 
-/// Why a server waits.
-pub(super) enum Wait {
-    Blocked(Cause),
-    Store(BucketError),
-    /// The cloud does not confirm the loss.
-    Doubt {
-        old: ClusterId,
-        why: String,
-    },
-    /// The cloud has to repeat its answer for this long.
-    Confirming {
-        old: ClusterId,
-        left: Duration,
-    },
+const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
+const NO_CONDITIONS: &str = "does not support conditional writes (If-None-Match)";
+
+/// Words what one round has observed.
+pub(super) struct Advice<'a> {
+    observed: &'a Observed,
+    place: &'a Location,
+    /// An empty store counts as this server's own.
+    head: Head,
+    own: Option<ClusterId>,
 }
 
-impl From<BucketError> for Wait {
-    fn from(error: BucketError) -> Self {
-        Self::Store(error)
+impl<'a> Advice<'a> {
+    pub(super) fn new(observed: &'a Observed, place: &'a Location) -> Self {
+        let own = observed.member.as_ref().map(|member| member.cluster);
+        let empty = || Head::new(own.unwrap_or(const { ClusterId::new(0) }));
+        Self {
+            observed,
+            place,
+            head: observed.head.clone().unwrap_or_else(empty),
+            own,
+        }
     }
-}
 
-impl Wait {
-    /// The warning of a server without data.
-    pub(super) fn for_blank(self, place: &Location) -> Warning {
-        match self {
-            Self::Store(error) => unreadable(error),
-            Self::Doubt { old, why } | Self::Blocked(Cause::Unrecorded { old, why }) => {
-                doubt(old, &why)
+    fn line(&self, cause: &Cause) -> String {
+        let Self { place, head, .. } = self;
+        let old = head.cluster;
+        match cause {
+            Cause::EmptyStore => format!("this server finds {place} empty"),
+            Cause::SeveralClusters(all) => format!(
+                "{place} has backups of several clusters, and none has replaced the others: {}",
+                short_list(all)
+            ),
+            Cause::Copied => format!("cluster {old} and a copy of it have both used {place}"),
+            Cause::BackupsMissing => {
+                format!("{place} lists the servers of cluster {old}, but has no backup of it")
             }
-            Self::Confirming { old, left } => Warning::new(
+            Cause::OtherKey => {
+                format!("the newest backup of cluster {old} is encrypted with another key")
+            }
+            Cause::Released => released(old).line,
+            Cause::OtherSources => format!(
+                "the backups belong to cluster {old}, whose servers have another retry_join: {}",
+                short_list(&head.sources)
+            ),
+            Cause::NoConditionalWrites => format!(
+                "the store {NO_CONDITIONS}, so it cannot keep two groups of servers from restoring"
+            ),
+            Cause::Doubt(why) => why.clone(),
+            Cause::Confirming { .. } if self.observed.cloud.is_none() => {
+                format!("waiting whether a leader of cluster {old} objects")
+            }
+            Cause::Confirming { .. } => {
                 format!(
                     "the cloud reports the missing servers of cluster {old} as gone; confirming that"
-                ),
-                if left > CONFIRMATION {
-                    format!(
-                        "The cloud no longer lists them, which it can also say of new machines. The \
-                         restore begins within five minutes, or at once after {}.",
-                        command(old)
-                    )
-                } else {
-                    NOTHING_TO_DO.to_owned()
-                },
-            ),
-            Self::Blocked(Cause::SeveralClusters(all)) => Warning::new(
-                format!(
-                    "{place} has backups of several clusters, and none has replaced the others: {}",
-                    short_list(all)
-                ),
-                format!(
-                    "Compare them with `quorate snapshot list '{place}'`. Once the servers of the right one \
-                     are gone for good, run `quorate operator raft replace-cluster ID` here."
-                ),
-            ),
-            Self::Blocked(Cause::Contested(old)) => contested(old, place),
-            Self::Blocked(Cause::BackupsMissing(old)) => Warning::new(
-                format!("{place} lists the servers of cluster {old}, but has no backup of it"),
-                format!(
-                    "A rule of the bucket may have expired them. Start a server that has the data, or \
-                     put a backup back. To start without any data, run {} here.",
-                    command(old)
-                ),
-            ),
-            Self::Blocked(Cause::OtherSources { old, theirs }) => Warning::new(
-                format!(
-                    "the backups belong to cluster {old}, whose servers have another retry_join: {}",
-                    short_list(theirs)
-                ),
-                format!(
-                    "If this is another cluster, such as staging, give it its own backup.url and restart \
-                     its servers. Never go on at a backup.url that a running cluster uses. If this is a \
-                     copy of its backups, or its servers are gone for good, run {} here; for a copy, \
-                     add -force.",
-                    command(old)
-                ),
-            ),
-            Self::Blocked(Cause::NoConditionalWrites(old)) => {
-                let why = "the store does not support conditional writes (If-None-Match), so it cannot \
-                           keep two groups of servers from restoring";
-                doubt(old, &why)
+                )
             }
-            Self::Blocked(Cause::TooFewServers(old)) => Warning::new(
-                format!("the cloud reports the missing servers of cluster {old} as terminated"),
-                "Start their replacements. Once `bootstrap_expect` servers run, they continue with the \
-                 newest data by themselves.",
+            Cause::Objection => format!(
+                "a leader of cluster {old} has objected through the store, so that cluster was running"
             ),
+            Cause::NoBootstrap(why) => {
+                format!(
+                    "the missing servers of cluster {old} are gone, but no successor could form: {why}"
+                )
+            }
+            Cause::OtherSettings(others) => format!(
+                "{place} has a backup, but {} would not restore it",
+                short_list(others)
+            ),
+            Cause::Behind(backup) => format!(
+                "its data is older than {}",
+                place.below(&backup.to_string())
+            ),
+            Cause::AwaitsLeader => {
+                "no leader has confirmed yet that its cluster may go on".to_owned()
+            }
+            Cause::Replaced if self.own == Some(old) => {
+                format!(
+                    "{place} records that other servers have taken the place of this cluster's, or have begun to"
+                )
+            }
+            Cause::Replaced => {
+                format!("{place} records that cluster {old} has replaced this cluster")
+            }
         }
     }
 
-    /// The warning of a server with data, which `replace-cluster` cannot help.
-    pub(super) fn for_survivor(self, place: &Location) -> Warning {
-        match self {
-            Self::Doubt { why, .. } | Self::Blocked(Cause::Unrecorded { why, .. }) => {
-                survivor_waits(&why)
+    /// The warning of a server without data.
+    pub(super) fn for_blank(&self, cause: &Cause) -> Warning {
+        let place = self.place;
+        let old = self.head.cluster;
+        let command = command(old);
+        let advice = match cause {
+            Cause::Released => return released(old),
+            Cause::OtherKey => unusable(&BucketError::OtherKey(String::new()), old).advice,
+            Cause::EmptyStore => {
+                "Mount the folder on this server, or correct its backup.url.".to_owned()
             }
-            Self::Store(error) => survivor_waits(&error),
-            Self::Confirming { left, .. } if left > CONFIRMATION => Warning::new(
-                self.for_blank(place).line,
+            Cause::Confirming { is_slow: true } => format!(
+                "The cloud no longer lists them, which it can also say of new machines. The servers go \
+                 on within five minutes, or sooner after {command}."
+            ),
+            Cause::Confirming { is_slow: false } => format!(
+                "Nothing is needed: the servers go on unless a leader objects within {} s.",
+                OBJECTION_TIME.as_secs()
+            ),
+            Cause::SeveralClusters(_) => format!(
+                "Compare them with `quorate snapshot list '{place}'`. Once the servers of the right one \
+                 are gone for good, run `quorate operator raft replace-cluster ID` here."
+            ),
+            Cause::Copied => format!(
+                "Choose a backup of the original with `quorate snapshot list '{place}'`; each leader has \
+                 logged its own. Once the servers of both are gone for good, run `quorate operator raft \
+                 replace-cluster -backup=URL {old}` here."
+            ),
+            Cause::BackupsMissing => format!(
+                "A rule of the bucket may have expired them. Start a server that has the data, or \
+                 put a backup back. To start without any data, run {command} here."
+            ),
+            Cause::OtherSources => format!(
+                "If this is another cluster, such as staging, give it its own backup.url and restart \
+                 its servers. Never go on at a backup.url that a running cluster uses. If this is a \
+                 copy of its backups, or its servers are gone for good, run {command} here; for a copy, \
+                 add -force before the id."
+            ),
+            Cause::NoBootstrap(_) => "Start their replacements, and give all servers the same \
+                `bootstrap_expect`. They then continue with the newest data by themselves."
+                .to_owned(),
+            Cause::OtherSettings(others) => format!(
+                "Give {} this backup.url and backup.restore_at_bootstrap. To start without data, turn \
+                 that setting off on all new servers.",
+                short_list(others)
+            ),
+            Cause::Doubt(_)
+            | Cause::NoConditionalWrites
+            | Cause::Objection
+            | Cause::Behind(_)
+            | Cause::AwaitsLeader
+            | Cause::Replaced => return doubt(old, &self.line(cause)),
+        };
+        Warning::new(self.line(cause), advice)
+    }
+
+    /// The warning of a server with data that does not serve.
+    pub(super) fn for_member(&self, cause: &Cause) -> Warning {
+        let line = self.line(cause);
+        let is_survivor = self
+            .observed
+            .member
+            .iter()
+            .any(|member| member.role == Role::Survivor);
+        match cause {
+            Cause::Replaced => self.replaced(),
+            Cause::Confirming { is_slow: true } if is_survivor => Warning::new(
+                line,
                 "Nothing is needed: the restore begins within five minutes.",
             ),
-            Self::Confirming { .. } | Self::Blocked(Cause::TooFewServers(_)) => {
-                self.for_blank(place)
+            Cause::Confirming { .. } | Cause::NoBootstrap(_) | Cause::OtherSettings(_) => {
+                self.for_blank(cause)
             }
-            Self::Blocked(_) => survivor_waits(&self.for_blank(place).line),
+            Cause::Objection if is_survivor => Warning::new(
+                line,
+                "Reconnect this server to the others. If they have been lost since, restart this server, \
+                 so that it asks again.",
+            ),
+            _ if is_survivor => survivor_waits(&line),
+            _ => self.moved(cause),
         }
+    }
+
+    fn moved(&self, cause: &Cause) -> Warning {
+        let command = command(self.head.cluster);
+        let advice = match cause {
+            Cause::AwaitsLeader => {
+                "This takes about 25 s once most servers run. If it lasts, `quorate \
+                info -why` on the leader says why."
+                    .to_owned()
+            }
+            Cause::Behind(_) => format!(
+                "To restore that backup, stop all servers, move their data directories aside, and start \
+                 them. To go on with the older data, run {command} here."
+            ),
+            Cause::EmptyStore => format!(
+                "Mount the folder, or correct backup.url. If this is a new store, as for a drill, run {command} here."
+            ),
+            _ => format!(
+                "If these disks are copies, as for a drill, give the servers another backup.url and \
+                 a network of their own. If the \
+                 cloud's API is at fault, repair that. If the former servers are gone for good, run {command} here."
+            ),
+        };
+        Warning::new(
+            format!(
+                "this server's disk has moved to another machine, and {}",
+                self.line(cause)
+            ),
+            advice,
+        )
+    }
+
+    pub(super) fn replaced(&self) -> Warning {
+        Warning::new(
+            self.line(&Cause::Replaced),
+            format!(
+                "To add this server to the successor, stop it, move its data directory aside, and start it. \
+                 To go on with this cluster instead, which loses the successor's writes, stop the \
+                 successor's servers, start most of this cluster's, and run {} here.",
+                command(self.head.cluster)
+            ),
+        )
+    }
+
+    /// The warning of a leader whose backups come from more than one history.
+    pub(super) fn fork(&self) -> Option<Warning> {
+        let command = command(self.own.filter(|own| *own == self.head.cluster)?);
+        match self.head.fork? {
+            Fork::Reverted(backup) => {
+                let url = self.place.below(&backup.to_string());
+                Some(Warning::new(
+                    format!(
+                        "this cluster's data went back, as after a revert of its disks: it lacks writes that {url} has"
+                    ),
+                    format!(
+                        "New backups count as the newest, and that one is kept. If you want its data, give \
+                         its URL to `quorate snapshot restore`. To end this warning, run {command} on a server."
+                    ),
+                ))
+            }
+            Fork::Copied => Some(Warning::new(
+                format!(
+                    "{}, so no backup is pruned, and {NEEDS_OPERATOR}",
+                    self.line(&Cause::Copied)
+                ),
+                format!(
+                    "Stop the copy, or give it another backup.url. Then run {command} on a server of the original."
+                ),
+            )),
+            Fork::Confirmed => None,
+        }
+    }
+
+    /// What else would keep new servers from restoring the backup of this leader's cluster.
+    pub(super) fn obstacle_to_restore(&self, is_exclusive: bool) -> Option<Warning> {
+        let Self { place, head, .. } = self;
+        let others = [&head.cluster].into_iter().chain(&head.rivals);
+        let others: Vec<_> = others.filter(|other| Some(**other) != self.own).collect();
+        if let Some(first) = others.first() {
+            return Some(Warning::new(
+                format!(
+                    "{place} also has backups of cluster {}, so {NEEDS_OPERATOR}",
+                    short_list(&others)
+                ),
+                format!(
+                    "If that cluster still runs, give it another backup.url. Once it no longer uses this \
+                     one, run {} here. If this cluster should have its data, first find its last backup \
+                     with `quorate snapshot list`, and give that URL to `quorate snapshot restore`.",
+                    command(**first)
+                ),
+            ));
+        }
+        (!is_exclusive).then(|| {
+            Warning::new(
+                format!("{place} {NO_CONDITIONS}, so {NEEDS_OPERATOR}"),
+                "The backups are not affected. For a restore without an operator, use a store that \
+                 supports them.",
+            )
+        })
     }
 }
 
-const NOTHING_TO_DO: &str =
-    "Nothing is needed: the restore begins within seconds, once `bootstrap_expect` servers run.";
+/// The warning of a server that does not serve, and has no answer from its store.
+pub(super) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Warning {
+    let line = if is_fenced {
+        format!("cluster {cluster} was replaced, and it is unknown whether it may serve again")
+    } else {
+        format!(
+            "this server's disk may have moved to another machine, and it is unknown whether cluster \
+             {cluster} was replaced meanwhile"
+        )
+    };
+    Warning::new(
+        format!("{line}: {why}"),
+        "If this lasts, start the other servers, and repair the store. If you are sure that no \
+         other cluster has its data, restart without backup.restore_at_bootstrap.",
+    )
+}
 
-pub(super) fn survivor_waits(why: &dyn std::fmt::Display) -> Warning {
+/// A server that does not know of the backup accepts `replace-cluster`, which cannot be taken back.
+pub(super) fn released(old: ClusterId) -> Warning {
+    Warning::new(
+        format!("cluster {old} has a backup, but was replaced on a server that did not know of it"),
+        "To restore the backup, stop all new servers, empty their data directories, and start them \
+         again. To start without data, turn off backup.restore_at_bootstrap on all new servers.",
+    )
+}
+
+pub(super) fn survivor_waits(why: &dyn Display) -> Warning {
     Warning::new(
         format!("the other servers cannot go on by themselves: {why}"),
         "If the missing servers can come back, start or reconnect them. Otherwise remove that obstacle, \
@@ -133,7 +318,7 @@ fn command(old: ClusterId) -> String {
     format!("`quorate operator raft replace-cluster {old}`")
 }
 
-pub(super) fn doubt(old: ClusterId, why: &dyn std::fmt::Display) -> Warning {
+fn doubt(old: ClusterId, why: &dyn Display) -> Warning {
     Warning::new(
         format!(
             "the backup of cluster {old} is restored only once its servers are gone, and {why}"
@@ -141,7 +326,7 @@ pub(super) fn doubt(old: ClusterId, why: &dyn std::fmt::Display) -> Warning {
         format!(
             "If this is another cluster, give it its own backup.url. Otherwise, if those servers can come \
              back, start or reconnect them. If they are gone for good, run {} \
-             here; should they still run, there would then be two clusters. If the store or the \
+             here; their writes since the backup are then lost. If the store or the \
              cloud's API is at fault, it is enough to repair that.",
             command(old)
         ),

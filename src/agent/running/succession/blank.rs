@@ -1,27 +1,24 @@
-//! What a blank server does before it may bootstrap: it looks for a backup, and for proof that the
-//! backup's cluster is lost. An operator's `replace-cluster` counts as that proof.
+//! Turns a blank server's [`Stage`] into the gate of its bootstrap, and into what it tells the others.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::advice::{Wait, doubt, unreadable, unusable};
-use super::lost::Witness;
-use super::partners::{left_out, missed_backup, partners, stand_aside};
+use super::advice::{Advice, unreadable, unusable};
+use super::observe::Observer;
+use super::partners::{left_out, missed_backup, partners};
 use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::{Gate, Plan};
 use crate::api::backups::Finding;
 use crate::backup::Name;
-use crate::backup::decide::{Cause, Observed, Own, Stage};
-use crate::bootstrap::Predecessors;
+use crate::backup::decide::{Cause, Stage};
 use crate::bucket::{Bucket, BucketError};
 use crate::gossip::members::alive_servers;
 use crate::host::lock;
 use crate::serve::backups::Stores;
-use crate::types::{ClusterId, RaftId, chain};
+use crate::types::chain;
 use crate::why::{Warning, WarningCode};
 
 /// The pause between two rounds. Each reads the store.
@@ -32,20 +29,36 @@ const VERDICT_TTL: Duration = Duration::from_mins(2);
 /// The size of a backup, or what is wrong with it.
 type Verdict = Result<u64, BucketError>;
 
+/// Why the gate does not open.
+struct Wait {
+    warning: Warning,
+    /// `None` if this round has learnt nothing about the backup.
+    finding: Option<Finding>,
+}
+
+impl From<Warning> for Wait {
+    fn from(warning: Warning) -> Self {
+        Self {
+            warning,
+            finding: None,
+        }
+    }
+}
+
 /// A server that has no cluster yet.
 pub(super) struct Blank<'a> {
     parts: &'a Parts,
     stores: &'a Stores,
-    witness: Witness<'a>,
+    observer: Observer<'a>,
     verdict: Option<(Name, Verdict, Instant)>,
 }
 
 impl<'a> Blank<'a> {
-    pub(super) const fn new(witness: Witness<'a>) -> Self {
+    pub(super) const fn new(observer: Observer<'a>) -> Self {
         Self {
-            parts: witness.parts,
-            stores: witness.stores,
-            witness,
+            parts: observer.parts,
+            stores: observer.stores,
+            observer,
             verdict: None,
         }
     }
@@ -66,22 +79,14 @@ impl<'a> Blank<'a> {
                 tokio::time::sleep(PAUSE / 10).await;
                 continue;
             };
-            let mut examining = Box::pin(self.examine(&blank));
+            let mut examining = Box::pin(self.examine());
             let examined = if let Ok(examined) = timeout(PAUSE * 2, &mut examining).await {
                 examined
             } else {
-                (parts.why.warnings).set(WarningCode::RestoreWaiting, Some(slow(parts)));
-                gate.send_replace(stand_aside(parts).await);
+                publish(parts, gate, Err(slow(parts).into())).await;
                 examining.await
             };
-            let warning = (examined.as_ref())
-                .map_or_else(|it| Some(it.clone()), |open| left_out(parts, open));
-            parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
-            if let Ok(open) = examined {
-                gate.send_replace(open);
-            } else {
-                gate.send_replace(stand_aside(parts).await);
-            }
+            publish(parts, gate, examined).await;
             // Another server may not have looked into the store yet.
             let is_settled = matches!(*gate.borrow(), Gate::Closed)
                 || gate.borrow().accepts(blank.iter().copied());
@@ -91,71 +96,57 @@ impl<'a> Blank<'a> {
     }
 
     /// Returns the open gate, or why it stays closed.
-    async fn examine(&mut self, blank: &BTreeSet<RaftId>) -> Result<Gate, Warning> {
-        let bucket = self.stores.first().await.map_err(unreadable)?;
-        let advanced = self
-            .witness
-            .advance(&bucket, Own::Blank(blank.clone()))
-            .await;
-        let (
-            stage,
-            Observed {
-                history,
-                is_exclusive,
-                ..
-            },
-        ) = match advanced {
-            Ok(advanced) => advanced,
-            Err(wait) => return Err(self.explain(wait, &bucket).await),
-        };
-        let Stage::Ready { old, agreeing } = stage else {
-            return missed_backup(self.parts).await.map_or(Ok(Gate::Open), Err);
-        };
-        check_unreleased(&self.parts.membership.predecessors(), old)?;
-        let partners = partners(self.parts).await?;
-        let backup = bucket.source(&history, old).await.map_err(unreadable)?;
-        let backup = backup.ok_or_else(|| doubt(old, &"it has no backup"))?;
-        self.verify(&bucket, backup)
+    async fn examine(&mut self) -> Result<Gate, Wait> {
+        let parts = self.parts;
+        let (stage, observed, bucket) = self.observer.advance().await.map_err(unreadable)?;
+        let is_exclusive = self
+            .observer
+            .is_exclusive(&bucket)
             .await
-            .map_err(|error| unusable(&error, old))?;
-        // A failed proposal has no clients, and the agreement to the next one is still to come.
-        let mut lost = history.ancestors(old);
-        lost.extend(agreeing.is_empty().then_some(old));
-        self.parts.hold_clients_of(lost).await.map_err(|error| {
-            let advice = "Free space on this server's disk, or repair it.";
-            Warning::new(chain(&error), advice)
-        })?;
-        *lock(&self.parts.backups.finding) = Finding::Backup;
+            .map_err(unreadable)?;
+        let advice = Advice::new(&observed, &bucket.location);
+        let with_backup = |warning| Wait {
+            warning,
+            finding: Some(Finding::Backup),
+        };
+        let (backup, index, head) = match (stage, &observed.head) {
+            (Stage::Idle, _) => return Ok(Gate::Open),
+            (Stage::Restore { backup, index }, Some(head)) => (backup, index, head),
+            (Stage::Blocked(cause @ Cause::EmptyStore), _) => {
+                let warning = missed_backup(parts)
+                    .await
+                    .unwrap_or_else(|| advice.for_blank(&cause));
+                return Err(Wait {
+                    warning,
+                    finding: Some(Finding::OutOfReach),
+                });
+            }
+            (Stage::Blocked(cause @ Cause::BackupsMissing), _) => {
+                return Err(advice.for_blank(&cause).into());
+            }
+            (Stage::Blocked(cause), _) => return Err(with_backup(advice.for_blank(&cause))),
+            _ => return Ok(Gate::Closed),
+        };
+        let verified = self.verify(&bucket, backup).await;
+        verified.map_err(|error| with_backup(unusable(&error, head.cluster)))?;
+        parts
+            .hold_clients_of(head.lineage())
+            .await
+            .map_err(|error| {
+                with_backup(Warning::new(
+                    chain(&error),
+                    "Free space on this server's disk, or repair it.",
+                ))
+            })?;
         Ok(Gate::Restores(Arc::new(Plan {
-            index: history.next_index(),
-            own_machine: lock(&self.parts.backups.machine).clone(),
+            partners: partners(parts).await,
+            own_machine: observed.own.machine.clone(),
+            old: head.cluster,
             bucket,
-            old,
             backup,
-            agreeing,
-            partners,
+            index,
             is_exclusive,
         })))
-    }
-
-    /// Backups with another key are most likely another cluster's, so that is said before any advice
-    /// on replacing their cluster.
-    async fn explain(&self, wait: Wait, bucket: &Bucket) -> Warning {
-        let (Wait::Doubt { old, .. } | Wait::Blocked(Cause::OtherSources { old, .. })) = wait
-        else {
-            return wait.for_blank(&bucket.location);
-        };
-        let warning = wait.for_blank(&bucket.location);
-        match bucket.check_newest(&self.stores.keys).await {
-            Err(error @ BucketError::OtherKey(_)) => {
-                let other_key = unusable(&error, old);
-                Warning::new(
-                    format!("{}; {}", other_key.line, warning.line),
-                    other_key.advice,
-                )
-            }
-            _ => warning,
-        }
     }
 
     async fn verify(&mut self, bucket: &Bucket, backup: Name) -> Verdict {
@@ -173,17 +164,27 @@ impl<'a> Blank<'a> {
     }
 }
 
-/// Fails if an operator has let the clients of `old` in without a restore. A server that does not
-/// know of the backup accepts that command, and the record cannot be taken back.
-pub(super) fn check_unreleased(replaced: &Predecessors, old: ClusterId) -> Result<(), Warning> {
-    if replaced.clients_follow(old) != Some(true) {
-        return Ok(());
+/// Sets the gate, the warning and the finding together, so that they never disagree.
+async fn publish(parts: &Parts, sender: &watch::Sender<Gate>, examined: Result<Gate, Wait>) {
+    let warning = match &examined {
+        Ok(gate) => left_out(parts, gate),
+        Err(wait) => Some(wait.warning.clone()),
+    };
+    let (gate, finding) = match examined {
+        Ok(Gate::Open) => (Gate::Open, Some(Finding::Empty)),
+        Ok(gate) => (gate, Some(Finding::Backup)),
+        // The others have found that the old cluster is lost, and this server's fault must not hold them up.
+        Err(_) if parts.membership.predecessors().held().is_some() => (
+            Gate::Agrees(partners(parts).await),
+            Some(Finding::OutOfReach),
+        ),
+        Err(wait) => (Gate::Closed, wait.finding),
+    };
+    if let Some(finding) = finding {
+        *lock(&parts.backups.finding) = finding;
     }
-    Err(Warning::new(
-        format!("cluster {old} has a backup, but was replaced on a server that did not know of it"),
-        "To restore the backup, stop all new servers, empty their data directories, and start them \
-         again. To start without data, turn off backup.restore_at_bootstrap on all new servers.",
-    ))
+    parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
+    sender.send_replace(gate);
 }
 
 /// The warning for a round that lasts, which the store's own time limit ends only after minutes.

@@ -1,34 +1,36 @@
-//! Decides whether the cluster that a backup belongs to is lost, so that new servers may replace it.
+//! Asks the cloud whether the machines of a cluster are gone.
 //!
-//! Silence proves nothing. The cloud has to report every listed server as gone, twice. The list may be
-//! out of date, so neither gossip nor the join sources may know of another server.
+//! The cloud has to say so twice. The head's list may be out of date, so neither gossip nor the join
+//! sources may know of another server.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_providers::{Fate, Host, Instance, MachineId, OwnCloud};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
-use crate::backup::Server;
-use crate::cloud::{CONFIRMATION, ROUND_PAUSE, Report};
+use crate::backup::observed::CloudReport;
+use crate::backup::{Head, Server};
+use crate::cloud::{CONFIRMATION, Report};
 use crate::gossip::members::alive;
 use crate::host::lock;
 use crate::serve::backups::Stores;
-use crate::types::{ClusterId, MemberStatus, chain, short_list};
+use crate::types::{MemberStatus, chain, short_list};
+
+/// No cloud denies a machine that has existed for this long.
+pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);
 
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {
-    pub(super) parts: &'a Parts,
-    pub(super) stores: &'a Stores,
+    parts: &'a Parts,
+    stores: &'a Stores,
     evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
     gone: Option<(Vec<Server>, Instant)>,
-    /// When the cloud's API may be called again, however often the caller asks.
-    next_call: Instant,
 }
 
 impl<'a> Witness<'a> {
@@ -37,71 +39,83 @@ impl<'a> Witness<'a> {
         stores: &'a Stores,
         evidence: watch::Receiver<Evidence>,
     ) -> Self {
-        // A blank server restarts itself when it records a predecessor, which may follow a call.
-        let may_have_called = parts.membership.predecessors().held().is_some();
-        let mut next_call = Instant::now();
-        if may_have_called {
-            next_call += ROUND_PAUSE;
-        }
         Self {
             parts,
             stores,
             evidence,
             gone: None,
-            next_call,
         }
     }
 
-    /// Returns how much longer the cloud has to say that all `servers` of `old` are gone. `listed`
-    /// also has those that are accounted for.
-    ///
-    /// # Errors
-    /// Says why the cluster may still exist.
-    pub(super) async fn time_left(
-        &mut self,
-        old: ClusterId,
-        servers: &[Server],
-        listed: &[Server],
-    ) -> Result<Duration, String> {
-        sleep_until(self.next_call).await;
-        let before = self
-            .gone
-            .take()
-            .filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
-        let (asked_at, known) = (Instant::now(), self.parts.gossip.servers());
-        let unlisted = known.iter().filter(|it| {
-            let is_listed = |id| {
-                servers
-                    .iter()
-                    .chain(listed)
-                    .any(|server| server.raft_id == id)
-            };
-            it.says.cluster == Some(old)
-                && it.status == MemberStatus::Failed
-                && it.says.server().is_some_and(|it| !is_listed(it.raft_id))
-        });
-        let unlisted = short_list(unlisted.map(|it| &it.says.name));
-        if !unlisted.is_empty() {
-            return Err(format!(
-                "its clients know servers that its list lacks: {unlisted}"
-            ));
+    pub(super) fn forget(&mut self) {
+        self.gone = None;
+        lock(&self.parts.backups.existing_machines).clear();
+    }
+
+    /// Asks about these `servers` of the head's cluster.
+    pub(super) async fn report(&mut self, head: &Head, servers: &[Server]) -> CloudReport {
+        let before = self.gone.take();
+        let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
+        let mut lag = match Box::pin(self.ask_cloud(servers)).await {
+            Ok((lag, existing)) if existing.is_empty() => lag,
+            Ok((_, existing)) => {
+                let existing = short_list(existing);
+                return CloudReport::Exists(format!(
+                    "these machines still exist, running or stopped: {existing}"
+                ));
+            }
+            Err(why) => return CloudReport::Unknown(why),
+        };
+        if head.has_old_machines && servers.iter().all(|server| head.servers.contains(server)) {
+            lag = lag.saturating_sub(NEW_MACHINE_TIME);
         }
-        let lag = Box::pin(self.ask_cloud(servers)).await?;
-        let since = before.map_or(asked_at, |it| it.1);
+        let since = before.map_or_else(Instant::now, |(_, since)| since);
         self.gone = Some((servers.to_vec(), since));
-        // Replacements that still boot do not set the confirmation back.
-        Box::pin(self.find_others()).await?;
-        Ok(lag.max(CONFIRMATION).saturating_sub(asked_at - since))
+        let left = lag.max(CONFIRMATION).saturating_sub(since.elapsed());
+        // Moved disks with a leader have their quorum here, so other machines cannot have one.
+        if self.parts.raft_view.borrow().leader.is_none() {
+            let found = Box::pin(self.find_others()).await;
+            if let Err(why) = self.find_unlisted(head, servers).and(found) {
+                return CloudReport::OtherMachines(why);
+            }
+        }
+        if left.is_zero() {
+            return CloudReport::Gone;
+        }
+        CloudReport::Unconfirmed {
+            is_slow: left > CONFIRMATION,
+        }
     }
 
-    /// Asks the cloud only so that `replace-cluster` can refuse while the machines exist.
-    pub(super) async fn look_for_machines(&mut self, servers: &[Server]) {
-        sleep_until(self.next_call).await;
-        drop(Box::pin(self.ask_cloud(servers)).await);
+    /// Fails if gossip knows a failed server of the head's cluster that is not accounted for.
+    fn find_unlisted(&self, head: &Head, asked: &[Server]) -> Result<(), String> {
+        let is_listed = |id| {
+            asked
+                .iter()
+                .chain(&head.servers)
+                .any(|server| server.raft_id == id)
+        };
+        let known = self.parts.gossip.servers();
+        let unlisted = known.iter().filter(|member| {
+            member.says.cluster == Some(head.cluster)
+                && member.status == MemberStatus::Failed
+                && member
+                    .says
+                    .server()
+                    .is_some_and(|role| !is_listed(role.raft_id))
+        });
+        let unlisted = short_list(unlisted.map(|member| &member.says.name));
+        // The head of a lost cluster lists only its survivors.
+        if unlisted.is_empty() || head.is_lost() {
+            return Ok(());
+        }
+        Err(format!(
+            "its clients know servers that its list lacks: {unlisted}"
+        ))
     }
 
-    /// Fails unless all are gone. Returns for how long the cloud may say that of one that exists.
-    async fn ask_cloud(&mut self, servers: &[Server]) -> Result<Duration, String> {
+    /// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
+    async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), String> {
         let config = &self.parts.config.cloud;
         if !config.enabled {
             return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
@@ -125,8 +139,8 @@ impl<'a> Witness<'a> {
             let (scope, id) = (it.scope, it.id);
             machines.push(MachineId { scope, id });
         }
+        self.parts.machine.take_turn().await;
         let answers = cloud.states(&own, &machines).await;
-        self.next_call = Instant::now() + ROUND_PAUSE;
         let answers = answers.map_err(unasked)?;
         let parts = answers
             .split_first()
@@ -148,13 +162,7 @@ impl<'a> Witness<'a> {
             }
         }
         lock(&self.parts.backups.existing_machines).clone_from(&existing);
-        if existing.is_empty() {
-            return Ok(longest);
-        }
-        let existing = short_list(existing);
-        Err(format!(
-            "these machines still exist, running or stopped: {existing}"
-        ))
+        Ok((longest, existing))
     }
 
     /// Fails if a join source has a machine, even a stopped one, at which no agent has answered.

@@ -6,12 +6,14 @@
 
 mod advice;
 mod blank;
+mod command;
+pub(crate) mod hold;
 mod lost;
-pub(crate) mod moved_disk;
+mod member;
 mod observe;
 mod partners;
 pub(crate) mod restore;
-mod survivor;
+mod role;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -8,7 +8,9 @@ use futures_util::future::join_all;
 use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::{Gate, Partners};
 use crate::api::backups::{BackupView, Finding};
-use crate::gossip::members::{alive_servers, other_servers};
+use crate::backup::Server;
+use crate::backup::observed::Peer;
+use crate::gossip::members::{alive_servers, has_raft_id, other_servers};
 use crate::host::lock;
 use crate::protocol::{call, upgrade};
 use crate::types::{NodeName, short_list};
@@ -17,7 +19,7 @@ use crate::why::Warning;
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The views of the other servers that answer.
-pub(super) async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
+async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
     let members = parts.gossip.servers();
     let others = other_servers(&members, parts.gossip.own().node_id)
         .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)))
@@ -28,6 +30,29 @@ pub(super) async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
     });
     let answers = join_all(asked.collect::<Vec<_>>()).await;
     answers.into_iter().flatten().collect()
+}
+
+/// The other servers that answer, as the decision sees them.
+pub(super) async fn peers(parts: &Parts) -> Vec<Peer> {
+    let url = parts.backups.first_url();
+    let views = views(parts).await;
+    let members = parts.gossip.servers();
+    let peer = |(name, view): (NodeName, BackupView)| {
+        let member = members
+            .iter()
+            .find(|member| member.says.name == name && has_raft_id(member, view.raft_id))?;
+        Some(Peer {
+            cluster: member.says.cluster,
+            restores: view.restores && view.backup_url == url,
+            knows_of_backup: view.finding.knows_of_backup(),
+            server: Server {
+                raft_id: view.raft_id,
+                name: name.to_string(),
+                machine: view.machine,
+            },
+        })
+    };
+    views.into_iter().filter_map(peer).collect()
 }
 
 /// Says which other servers know of a backup to restore, and where.
@@ -49,12 +74,8 @@ pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
 /// warning if there is a backup nevertheless.
 pub(super) async fn missed_backup(parts: &Parts) -> Option<Warning> {
     let found = found_by_others(parts).await;
-    let mut finding = lock(&parts.backups.finding);
-    let had_one = matches!(*finding, Finding::Backup | Finding::OutOfReach);
-    *finding = Finding::Empty;
+    let had_one = lock(&parts.backups.finding).knows_of_backup();
     let found = found.or_else(|| had_one.then(|| "it had a backup earlier".to_owned()))?;
-    *finding = Finding::OutOfReach;
-    drop(finding);
     let url = parts.backups.first_url()?;
     Some(Warning::new(
         format!("this server finds {url} empty, but {found}"),
@@ -64,42 +85,25 @@ pub(super) async fn missed_backup(parts: &Parts) -> Option<Warning> {
     ))
 }
 
-/// The gate of a server that cannot read the backup. Once it knows from the others that the old
-/// cluster is lost, its own fault must not keep them from restoring.
-pub(super) async fn stand_aside(parts: &Parts) -> Gate {
-    if parts.membership.predecessors().held().is_none() {
-        return Gate::Closed;
+/// The servers that know of the backup, and would restore it from the same place.
+pub(super) async fn partners(parts: &Parts) -> Partners {
+    let url = parts.backups.first_url();
+    let mut views = views(parts).await;
+    views.retain(|(_, view)| {
+        view.restores && view.backup_url == url && view.finding.knows_of_backup()
+    });
+    let own = parts.gossip.own().server().map(|role| role.raft_id);
+    let stuck = views
+        .iter()
+        .filter(|(_, view)| view.finding == Finding::OutOfReach);
+    Partners {
+        all: views
+            .iter()
+            .map(|(_, view)| view.raft_id)
+            .chain(own)
+            .collect(),
+        stuck: stuck.map(|(_, view)| view.raft_id).collect(),
     }
-    *lock(&parts.backups.finding) = Finding::OutOfReach;
-    let partners = partners(parts).await;
-    partners.map_or(Gate::Closed, Gate::Agrees)
-}
-
-/// The servers that know of the backup. Fails if one would not restore from the same place.
-pub(super) async fn partners(parts: &Parts) -> Result<Partners, Warning> {
-    let (own, url) = (parts.gossip.own(), parts.backups.first_url());
-    let (same, different): (Vec<_>, Vec<_>) =
-        (views(parts).await.into_iter()).partition(|(_, it)| it.restores && it.backup_url == url);
-    let different = short_list(different.iter().map(|it| &it.0));
-    if different.is_empty() {
-        let with = |finding| {
-            let those = same.iter().filter(move |it| it.1.finding == finding);
-            those.map(|it| it.1.raft_id)
-        };
-        let others = with(Finding::Backup).chain(with(Finding::OutOfReach));
-        return Ok(Partners {
-            all: others.chain(own.server().map(|it| it.raft_id)).collect(),
-            stuck: with(Finding::OutOfReach).collect(),
-        });
-    }
-    let url = url.unwrap_or_default();
-    Err(Warning::new(
-        format!("{url} has a backup, but {different} would not restore it"),
-        format!(
-            "Give {different} this backup.url and backup.restore_at_bootstrap. To start without \
-             data, turn that setting off on all new servers."
-        ),
-    ))
 }
 
 /// Names the new servers with which this one would form no cluster, although its gate is open. They

@@ -1,4 +1,4 @@
-//! The restore at bootstrap (ADR 56). New servers form the successor of a lost cluster while its
+//! The restore at bootstrap (ADR 62). New servers form the successor of a lost cluster while its
 //! clients are held. Their leader then restores the backup, and only after that do they serve.
 
 use std::collections::BTreeSet;
@@ -9,25 +9,28 @@ use futures_util::StreamExt as _;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::advice::unusable;
-use super::blank::{Blank, check_unreleased};
-use super::lost::Witness;
-use super::partners::{found_by_others, missed_backup};
-use super::{moved_disk, survivor};
+use super::blank::Blank;
+use super::hold;
+use super::member::Watcher;
+use super::observe::Observer;
+use super::partners::missed_backup;
+use super::role::Roles;
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::Gate;
-use crate::api::backups::Replacement;
-use crate::backup::{Choice, Restored};
+use crate::agent::server::identity::HandedOver;
+use crate::api::backups::Finding;
+use crate::backup::Restored;
 use crate::bootstrap::Predecessors;
 use crate::bucket::BucketError;
 use crate::datadir::DataDirError;
 use crate::host::{chunked, lock, propagate_panic};
-use crate::http::{Archive, NodeError};
+use crate::http::Archive;
 use crate::protocol::cluster_version::cluster_version;
 use crate::protocol::upgrade;
 use crate::raft::{Raft, Status};
@@ -41,9 +44,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a leader fails to restore before it lets another server try.
 const PATIENCE: Duration = Duration::from_secs(10);
 const ERROR_TTL: Duration = Duration::from_mins(1);
-const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
-const HOLD_REFUSED: &str = "these servers restore the backup by themselves, and then let the \
-    clients in; leave out -hold-clients, or turn off backup.restore_at_bootstrap and restore by hand";
 /// As in a restore through the API.
 const CHUNK_BYTES: usize = 512 << 10;
 
@@ -53,24 +53,32 @@ pub(crate) async fn run(
     gate: watch::Sender<Gate>,
     evidence: watch::Receiver<Evidence>,
 ) {
-    let (Some(stores), Some(raft)) = (parts.restoring_stores(), &parts.raft) else {
+    let (Some(stores), Some(raft)) = (&parts.stores, &parts.raft) else {
         return parts.backups.set_successor(false);
     };
+    let observer = |roles| Observer::new(&parts, stores, raft.status().id, roles, evidence.clone());
     let blank = async {
-        survivor::record_hand_over(&parts, stores).await;
+        let has_handed_over = parts.dir.work(HandedOver::take).await.unwrap_or_default();
+        // This server has restarted itself, which may have followed a call to the cloud.
+        if has_handed_over || parts.membership.predecessors().held().is_some() {
+            parts.machine.take_turn().await;
+        }
         conflicts::sources_tried(evidence.clone()).await;
-        let witness = Witness::new(&parts, stores, evidence.clone());
-        Blank::new(witness).run(&gate).await;
+        Blank::new(observer(None)).run(&gate).await;
     };
     let mut cluster = parts.membership.watch();
     let cluster = tokio::select! {
         biased;
         Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
-        () = Box::pin(blank) => None,
+        () = Box::pin(blank), if stores.config.restores => None,
+        else => None,
     };
     let Some(cluster) = cluster else { return };
     let restore = async {
-        if parts.backups.is_successor() && holds_clients(&parts).await {
+        if !parts.backups.is_successor() {
+            return;
+        }
+        if holds_clients(&parts).await {
             let successor = Successor {
                 parts: &parts,
                 stores,
@@ -80,13 +88,20 @@ pub(crate) async fn run(
             successor.run().await;
         }
         parts.backups.set_successor(false);
-        parts.why.warnings.set(WarningCode::RestoreWaiting, None);
+        hold::show(&parts, cluster);
         parts.services.look_again();
+    };
+    let watch = async {
+        hold::await_machine(&parts, cluster).await;
+        let roles = Roles::new(&parts, raft, cluster);
+        Watcher::new(observer(Some(roles)), raft, cluster)
+            .run()
+            .await;
     };
     tokio::join!(
         Box::pin(restore),
-        Box::pin(moved_disk::run(&parts, stores, raft, cluster)),
-        Box::pin(survivor::run(&parts, stores, raft, cluster, evidence))
+        Box::pin(hold::run(&parts, raft, cluster)),
+        Box::pin(watch)
     );
 }
 
@@ -117,6 +132,10 @@ impl Successor<'_> {
         // When the last step has failed, and when the present series of failures began.
         let (mut failed_at, mut sound_at) = (None::<Instant>, Instant::now());
         loop {
+            // The hold has its own warning.
+            while self.parts.backups.may_be_replaced() {
+                sleep(POLL_INTERVAL).await;
+            }
             match self.step(&mut is_claimed).await {
                 Ok(true) => return,
                 Ok(false) => {
@@ -163,14 +182,15 @@ impl Successor<'_> {
             return Ok(true);
         }
         if !*is_claimed {
-            let history = self.stores.first().await?.history().await?;
-            if !history.latest().is_empty() {
-                self.parts.backups.note_backup();
-            } else if let Some(missed) = missed_backup(self.parts).await {
-                return Err(BucketError::store(missed.line));
-            }
+            let Some(head) = self.stores.first().await?.head().await? else {
+                let missed = missed_backup(self.parts).await;
+                return missed.map_or(Ok(true), |missed| Err(BucketError::store(missed.line)));
+            };
             // Without a claim, an operator holds the clients in order to restore by hand.
-            *is_claimed = history.origin(self.cluster).is_some();
+            *is_claimed = head.backup.is_some() && head.lineage().contains(&self.cluster);
+            if *is_claimed {
+                *lock(&self.parts.backups.finding) = Finding::Backup;
+            }
             return Ok(!*is_claimed);
         }
         if !self.parts.backups.awaits_restore(self.raft) {
@@ -188,20 +208,20 @@ impl Successor<'_> {
 
     async fn restore(&self) -> Result<(), BucketError> {
         let bucket = self.stores.first().await?;
-        // Once this cluster serves, nobody may take it for a proposal that has failed.
-        if bucket.servers(self.cluster).await?.is_none() {
+        let head = bucket
+            .head()
+            .await?
+            .filter(|head| head.cluster == self.cluster);
+        let missing =
+            || BucketError::store(format!("{} has lost this cluster's claim", bucket.location));
+        let head = head.ok_or_else(missing)?;
+        if !head.is_led_by(self.cluster) {
             let mut destinations = self.parts.backups.report().destinations.into_iter();
             let error = destinations.next().and_then(|it| it.error);
             return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
         }
-        let history = bucket.history().await?;
-        let (source, origin) = (
-            bucket.source(&history, self.cluster).await?,
-            history.origin(self.cluster),
-        );
-        let missing =
-            || BucketError::store(format!("{} has lost this cluster's claim", bucket.location));
-        let (name, index) = source.zip(origin.map(|it| it.index)).ok_or_else(missing)?;
+        let name = head.backup.ok_or_else(missing)?.name;
+        let index = head.index;
         let (name, mut told) = (name.to_string(), Instant::now());
         let url = bucket.location.below(&name).to_string();
         info!(target: "agent.backup", url, "restoring the backup");
@@ -272,10 +292,6 @@ impl Successor<'_> {
     }
 }
 
-fn refuse(Warning { line, advice }: Warning) -> Result<(), NodeError> {
-    Err(NodeError::Failed(format!("{line}. {advice}")))
-}
-
 fn all(clusters: impl IntoIterator<Item = ClusterId>, clients_follow: bool) -> Predecessors {
     let each = clusters
         .into_iter()
@@ -284,111 +300,11 @@ fn all(clusters: impl IntoIterator<Item = ClusterId>, clients_follow: bool) -> P
 }
 
 impl Parts {
-    /// The stores, if this server restores at bootstrap.
-    fn restoring_stores(&self) -> Option<&Stores> {
-        self.stores.as_ref().filter(|it| it.config.restores)
-    }
-
     /// Makes this blank server's cluster the successor of `lost`, which serves only after its restore.
     pub(super) async fn hold_clients_of(
         &self,
         lost: BTreeSet<ClusterId>,
     ) -> Result<(), DataDirError> {
         self.record(all(lost, false)).await
-    }
-
-    /// Fails on a blank server that would start without data while others wait to restore it.
-    async fn check_nobody_restores(&self) -> Result<(), NodeError> {
-        if self.raft.is_none() || self.membership.cluster().is_some() {
-            return Ok(());
-        }
-        found_by_others(self).await.map_or(Ok(()), |found| {
-            refuse(Warning::new(
-                format!("{found}, but this server would not restore it"),
-                "Give it the same `backup` block. To start without data, turn off \
-                 backup.restore_at_bootstrap on all new servers.",
-            ))
-        })
-    }
-
-    /// Takes `replace-cluster` on a server that waits to restore. Returns the URL of the backup that
-    /// it will restore; `None` if it will restore none, so that the command has its usual meaning.
-    pub(crate) async fn replace_from_backup(
-        &self,
-        replacement: Replacement,
-    ) -> Result<Option<String>, NodeError> {
-        let Replacement {
-            old,
-            backup: wanted,
-            clients_follow,
-            is_forced,
-        } = replacement;
-        let (own, invalid) = (self.membership.cluster(), |text| {
-            Err(NodeError::Invalid(text))
-        });
-        let awaits = self.raft.iter().any(|it| self.backups.awaits_restore(it));
-        let none = || match wanted {
-            Some(_) => invalid(format!(
-                "this agent does not wait to restore cluster {old}; see `quorate snapshot restore`"
-            )),
-            None => Ok(None),
-        };
-        let Some(stores) = self.restoring_stores().filter(|_| own.is_none() || awaits) else {
-            self.check_nobody_restores().await?;
-            return none();
-        };
-        self.check_replacement(old)?;
-        let failed = |error: BucketError| NodeError::Failed(error.to_string());
-        let bucket = stores.first().await.map_err(failed)?;
-        let history = bucket.history().await.map_err(failed)?;
-        let last = own.unwrap_or(old);
-        let (latest, newest) = (history.latest(), history.source(last));
-        if latest.is_empty() {
-            missed_backup(self).await.map_or(Ok(()), refuse)?;
-        }
-        // Clients may belong to a cluster that has no backup. Any other id is a mistake.
-        if newest.is_none() && (latest.is_empty() || self.follower().await.heard.contains(&old)) {
-            return none();
-        }
-        let Some(newest) = newest.filter(|_| own.is_some() || latest.contains(&old)) else {
-            let latest = short_list(latest);
-            return invalid(format!(
-                "cluster {old} has no backup, or was replaced before; the latest is {latest}"
-            ));
-        };
-        if !clients_follow {
-            return invalid(HOLD_REFUSED.to_owned());
-        }
-        check_unreleased(&self.membership.predecessors(), old).or_else(refuse)?;
-        let existing = short_list(lock(&self.backups.existing_machines).iter());
-        if !existing.is_empty() && !is_forced && !self.membership.predecessors().contains(old) {
-            return invalid(format!(
-                "the cloud still has machines of cluster {old}: {existing}. For a drill, use a copy of \
-                 the backups. Add -force only if they will never serve again, or there are two clusters"
-            ));
-        }
-        let mut related = history.ancestors(last);
-        related.insert(last);
-        if wanted.is_some_and(|it| !related.contains(&it.cluster)) {
-            return invalid(format!(
-                "that backup is not from cluster {old} or its predecessors"
-            ));
-        }
-        let chosen = bucket.source(&history, last).await.map_err(failed)?;
-        let backup = wanted.or(chosen).unwrap_or(newest);
-        // The caller waits, so a large backup is verified only before the bootstrap.
-        if let Ok(Err(error)) = timeout(VERIFY_TIMEOUT, bucket.verify(backup, &stores.keys)).await {
-            refuse(unusable(&error, old))?;
-        }
-        if Some(backup) != chosen {
-            let instead_of = newest;
-            let choice = Choice { backup, instead_of };
-            bucket.choose(last, choice).await.map_err(failed)?;
-        }
-        if own.is_none() {
-            let held = self.hold_clients_of(related).await;
-            held.map_err(|error| NodeError::Failed(chain(&error)))?;
-        }
-        Ok(Some(bucket.location.below(&backup.to_string()).to_string()))
     }
 }

@@ -1,14 +1,17 @@
 //! Holds the bootstrap while a backup may be due, and makes a proposed cluster the only successor
-//! before it exists (ADR 56).
+//! before it exists (ADR 62).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::BootstrapDriver;
+use futures_util::future::join_all;
+
+use super::{ASK_DEADLINE, BootstrapDriver};
 use crate::backup::{Claim, Machine, Name, Server};
-use crate::bootstrap::{self, Expectation, Peer, Proposal, Seat, Standing, Tally};
+use crate::bootstrap::{self, Expectation, Ledger, Peer, Proposal, Seat, Standing, Tally};
 use crate::bucket::Bucket;
-use crate::serve::backups::servers::describe;
+use crate::protocol::call;
 use crate::types::{ClusterId, MemberStatus, RaftId};
 
 /// Whether this server may propose a cluster, or agree to one. It may always join one.
@@ -38,8 +41,6 @@ pub(crate) struct Plan {
     pub(crate) old: ClusterId,
     pub(crate) backup: Name,
     pub(crate) index: u64,
-    /// The servers that show by their agreement that `old` was a proposal that has failed.
-    pub(crate) agreeing: Vec<Server>,
     pub(crate) own_machine: Option<Machine>,
     pub(crate) partners: Partners,
     /// Whether the store lets only one claim succeed.
@@ -101,13 +102,6 @@ impl Gate {
     }
 }
 
-impl Plan {
-    /// Whether the servers that have to agree have done so.
-    pub(super) fn is_agreed(&self, tally: &Tally) -> bool {
-        self.agreeing.iter().all(|it| tally.has_agreed(it.raft_id))
-    }
-}
-
 impl BootstrapDriver {
     pub(super) fn gate(&self) -> Gate {
         self.deps.gate.borrow().clone()
@@ -120,29 +114,61 @@ impl BootstrapDriver {
         (*view.ledger.seat() == Seat::Blank).then(|| all.map(|it| it.raft_id).collect())
     }
 
+    /// Why this server and these others could not bootstrap a cluster, even if all were blank.
+    pub(crate) fn obstacle_once_blank(&self, others: &BTreeSet<RaftId>) -> Option<String> {
+        let mut view = self.view_of(Ledger::default(), Duration::ZERO);
+        view.peers
+            .retain(|_, peer| others.contains(&peer.server.raft_id));
+        bootstrap::obstacle_once_blank(view).map(|waiting| waiting.to_string())
+    }
+
     /// Records the proposed cluster as the successor. Its members have promised by now, so none of
     /// them can take part in another.
     pub(super) async fn claim(&self, plan: &Plan, tally: &Tally) -> Result<(), String> {
-        let (old, proposal) = (plan.old, tally.proposal());
-        if !plan.is_agreed(tally) {
-            return Err(format!("not all servers of cluster {old} have agreed"));
-        }
-        let members = proposal.members.iter();
-        let members = members.map(|it| (it.raft_id, it.name.to_string(), it.rpc_addr));
-        let (own, deps) = (plan.own_machine.clone(), &self.deps);
+        let Plan { bucket, old, .. } = plan;
+        let proposal = tally.proposal();
+        let members = proposal
+            .members
+            .iter()
+            .map(|member| self.locate(member, plan));
         let claim = Claim {
             successor: proposal.cluster,
-            servers: describe(members.collect(), own, (&deps.gossip, &deps.pool)).await,
+            servers: join_all(members.collect::<Vec<_>>()).await,
             restores: Some(plan.backup),
             index: plan.index,
         };
-        match plan.bucket.claim(old, &claim).await {
-            Ok(successor) if successor == proposal.cluster => Ok(()),
-            Ok(other) => Err(format!(
-                "{} records that cluster {other} has replaced {old}",
-                plan.bucket.location.below(&format!("{old}/successor.json"))
-            )),
-            Err(error) => Err(error.to_string()),
+        bucket
+            .claim(*old, &claim)
+            .await
+            .map_err(|error| error.to_string())?;
+        let head = bucket.head().await.map_err(|error| error.to_string())?;
+        if head.is_some_and(|head| head.admits(proposal.cluster)) {
+            return Ok(());
+        }
+        Err(format!(
+            "{} records that other servers continue cluster {old}",
+            bucket.location
+        ))
+    }
+
+    /// Asks a member of the proposal for its machine.
+    async fn locate(&self, member: &bootstrap::Server, plan: &Plan) -> Server {
+        let raft_id = member.raft_id;
+        let machine = if raft_id == self.settings.server.raft_id {
+            plan.own_machine.clone()
+        } else {
+            let answer = call::backup_view().send(&self.deps.pool, member.rpc_addr, ASK_DEADLINE);
+            // Another server may have the address by now.
+            answer
+                .await
+                .ok()
+                .filter(|view| view.raft_id == raft_id)
+                .and_then(|view| view.machine)
+        };
+        Server {
+            raft_id,
+            name: member.name.to_string(),
+            machine,
         }
     }
 }

@@ -143,9 +143,6 @@ impl BootstrapDriver {
         if let Some(plan) = plan
             && let Verdict::Found(_) = tally.verdict(&view)
         {
-            if !is_over && !plan.is_agreed(tally) {
-                return Ok(None);
-            }
             // The other servers' questions must not wait for the store.
             drop(ledger_store);
             if let Err(why) = Box::pin(self.claim(plan, tally)).await {

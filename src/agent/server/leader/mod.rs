@@ -29,6 +29,7 @@ use crate::protocol::cluster_version::Versions;
 use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::serve::acl::AclAdmin;
+use crate::serve::backups::BackupStatus;
 use crate::serve::stopping::{StoppingServers, draining_servers};
 use crate::state::Command;
 use crate::tls::Tls;
@@ -64,6 +65,7 @@ pub(crate) struct Reconciler {
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: Tls,
     pub(crate) acls: Arc<AclAdmin>,
+    pub(crate) backups: Arc<BackupStatus>,
     pub(crate) stopping_servers: Arc<StoppingServers>,
     /// The autopilot settings to use until a leader has stored settings in the replicated state.
     pub(crate) initial: AutopilotConfig,
@@ -333,6 +335,10 @@ impl Reconciler {
             let Some(role) = member.says.server() else {
                 return false;
             };
+            // A new server would serve, and the others would take that as proof that they may.
+            if self.backups.may_be_replaced() && status.peer(role.raft_id).is_none() {
+                return false;
+            }
             let fails_tls = self.tls.dials_tls() && self.fails_tls(role.raft_id);
             status.peer(role.raft_id).is_some()
                 || (upgrade::runs(required, &member.says) && !fails_tls)

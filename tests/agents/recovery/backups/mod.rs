@@ -2,6 +2,7 @@
 //! here; `enrol::disaster` has one.
 
 mod commands;
+mod forks;
 mod restoring;
 mod taking;
 

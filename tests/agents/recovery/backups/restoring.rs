@@ -79,6 +79,9 @@ async fn server_without_the_setting_cannot_make_the_others_form_an_empty_cluster
     let restoring = site.server_with(2, &[RESTORES, "-bootstrap-expect=2"]);
     explains(&restoring, &["restore-waiting"]).await;
     site.replace(2, &id).await;
+    restoring
+        .logged("recorded the clusters that were replaced")
+        .await;
     let mut other = site.server_with(3, &["-bootstrap-expect=2", LOWEST, &join]);
     explains(&restoring, &["n3 would not restore it"]).await;
     other.logged("bootstrap attempt aborted").await;
@@ -157,7 +160,7 @@ async fn store_that_hangs_is_not_called_empty() {
     let join = format!("-retry-join={}", client.addr());
     let new = site.server_with(3, &[RESTORES, "-bootstrap-expect=1", &join]);
     explains(&new, &["cluster-gone", "still looking for a backup"]).await;
-    explains(&new, &["founding-blocked", "has not finished within"]).await;
+    explains(&new, &["founding-blocked", "within 10 s"]).await;
 }
 
 #[tokio::test]
@@ -182,6 +185,9 @@ async fn server_that_joins_during_the_restore_shows_no_empty_state() {
     let first = site.server_with(2, &[RESTORES, "-bootstrap-expect=2"]);
     explains(&first, &["restore-waiting"]).await;
     site.replace(2, &id).await;
+    first
+        .logged("recorded the clusters that were replaced")
+        .await;
     // Once this warning has come and gone, the server has verified the backup, and does not repeat that.
     let (store, away) = (site.world.path("store"), site.world.path("away"));
     std::fs::rename(&store, &away).unwrap();

@@ -1,0 +1,149 @@
+//! Disks that are reverted or copied, and clusters that are replaced although they exist.
+
+use super::*;
+
+/// Copies the data directory of an agent that does not run to that of another.
+fn copy_disk(site: &Site, from: u8, to: u8) {
+    let [from, to] = [from, to].map(|n| site.world.path(&format!("data-{n}")));
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([from, to])
+        .status();
+    assert!(copied.unwrap().success());
+}
+
+async fn warning_ends(agent: &Agent, code: &str) {
+    eventually("the warning has ended", || async {
+        let (_, why) = agent.try_get("/v1/agent/why").await?;
+        (!why.contains(code)).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn running_cluster_objects_to_a_forced_replacement() {
+    let site = Site::new();
+    let production = site.server(1);
+    production.led().await;
+    back_up(&production, "k", "1").await;
+    let id = production.cluster_id().await;
+    let standby = site.server(2);
+    explains(&standby, &["founding-blocked"]).await;
+    site.refuses(2, &format!("-force {id}"), "its leader has objected")
+        .await;
+    back_up(&production, "k", "2").await;
+}
+
+#[tokio::test]
+async fn reverted_cluster_warns_keeps_the_undone_backup_and_its_later_writes_are_restored() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    copy_disk(&site, 1, 9);
+    let mut patched = site.server(1);
+    for count in 0..30 {
+        patched.write("k", &count.to_string()).await;
+    }
+    back_up(&patched, "k", "bad").await;
+    patched.kill().await;
+    let undone = site.list().await.pop().unwrap();
+    site.world.wipe(1);
+    copy_disk(&site, 9, 1);
+
+    let mut reverted = site.server_with(1, &["-bootstrap-expect=1", "-hcl=backup { retain = 1 }"]);
+    explains(&reverted, &["backups-forked", &undone]).await;
+    reverted.write("k", "last").await;
+    reverted.signal("TERM").await;
+    reverted.ended().await;
+    let new = site.server(2);
+    explains(&new, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    assert_eq!(first_answer(&new, "k").await, "last");
+    assert!(site.list().await.contains(&undone));
+}
+
+#[tokio::test]
+#[ignore = "waits for several rounds of looking into the store"]
+async fn copy_outside_a_cloud_disputes_the_backups_until_an_operator_confirms_the_original() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    copy_disk(&site, 1, 2);
+    let production = site.server(1);
+    back_up(&production, "k", "production").await;
+    let mut drill = site.server(2);
+    back_up(&drill, "k", "drill").await;
+    explains(&production, &["backups-forked", "a copy of it"]).await;
+    drill.kill().await;
+
+    let new = site.server(3);
+    explains(&new, &["founding-blocked", "-backup=URL"]).await;
+    site.refuses(3, &id, "add -backup=URL").await;
+    site.succeeds(1, &format!("operator raft replace-cluster {id}"))
+        .await;
+    warning_ends(&production, "backups-forked").await;
+    warning_ends(&new, "-backup=URL").await;
+    site.succeeds(1, "snapshot restore KEY URL").await;
+    assert_eq!(first_answer(&production, "k").await, "production");
+}
+
+#[tokio::test]
+#[ignore = "waits twice for an objection"]
+async fn replaced_cluster_stops_serving_until_one_command_brings_it_back() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    let mut successor = site.server(2);
+    explains(&successor, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    first_answer(&successor, "k").await;
+    back_up(&successor, "k", "of the successor").await;
+    let successor_id = successor.cluster_id().await;
+
+    let old = site.server(1);
+    let command = format!("operator raft replace-cluster {successor_id}");
+    explains(&old, &["has replaced this cluster", &command]).await;
+    assert_eq!(old.put("/v1/kv/k", "refused").await.0, 500);
+    site.refuses(1, &successor_id, "its leader has objected")
+        .await;
+    successor.kill().await;
+    site.succeeds(1, &command).await;
+    assert_eq!(first_answer(&old, "k").await, "kept");
+    successor.restart();
+    explains(&successor, &["has replaced this cluster", &id]).await;
+}
+
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn copy_that_reaches_a_server_of_the_original_keeps_waiting() {
+    use crate::agents::cloud::aws::{IN_AWS, env};
+    use crate::support::ec2::StandIn;
+    use crate::support::imds::Imds;
+
+    let ec2 = StandIn::start(Vec::new()).await.unwrap();
+    let on_machine = async |n: u8| {
+        let mut variables = env(&Imds::start(&format!("i-{n}"), "eu-west-1a").await.unwrap());
+        variables.push(("AWS_ENDPOINT_URL".to_owned(), ec2.url()));
+        variables
+    };
+    let mut site = Site::new();
+    let join = format!("-retry-join={}", site.world.addr(1));
+    let mut production = Vec::new();
+    for n in [1, 2] {
+        site.env = on_machine(n).await;
+        production.push(site.server_with(n, &[RESTORES, IN_AWS, "-bootstrap-expect=2", &join]));
+    }
+    back_up(&production[1], "k", "production").await;
+    let machine = site.world.path("data-2/machine.record");
+    eventually("the disk knows its machine", || async {
+        machine.exists().then_some(())
+    })
+    .await;
+    production[1].kill().await;
+    copy_disk(&site, 2, 3);
+    production[1].restart();
+    explains(&production[1], &["\"ready\""]).await;
+
+    // With a gossip key, the copy reaches only the server ports, and does not exit as a duplicate.
+    site.env = on_machine(3).await;
+    let copy = site.server_with(3, &[RESTORES, IN_AWS, &format!("-encrypt={KEY}")]);
+    copy.logged("restore-waiting").await;
+    assert_eq!(copy.get("/v1/kv/k?stale").await.0, 500);
+}

@@ -1,0 +1,127 @@
+//! Decisions that do not depend on an order of events.
+
+use super::decide::{Cause, Stage, decide};
+use super::head::{Fork, Head};
+use super::observed::{Answer, CloudReport, Observed, Peer, Role};
+use super::{FIRST, after, backup, first_head, leader, member, observed, position, server};
+
+/// A blank server on machine 1 that has all it needs to declare the first cluster lost.
+fn about_to_take_over() -> Observed {
+    let seen = observed(
+        server(1, 1),
+        first_head().challenged(None),
+        Some(backup(position(1, 5))),
+    );
+    Observed {
+        answer: Answer::Silence,
+        cloud: Some(CloudReport::Gone),
+        ..seen
+    }
+}
+
+fn written(seen: &Observed) -> Head {
+    match decide(seen) {
+        Stage::Write(head) => *head,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn neither_a_blank_server_nor_a_survivor_gives_a_cluster_up_in_doubt() {
+    type Change = fn(&mut Observed);
+    let doubts: [(Change, Cause); 5] = [
+        (
+            |seen| {
+                seen.head
+                    .as_mut()
+                    .unwrap()
+                    .sources
+                    .push("production".into())
+            },
+            Cause::OtherSources,
+        ),
+        (
+            |seen| seen.head.as_mut().unwrap().fork = Some(Fork::Copied),
+            Cause::Copied,
+        ),
+        (
+            |seen| seen.stored.as_mut().unwrap().has_other_key = true,
+            Cause::OtherKey,
+        ),
+        (|seen| seen.answer = Answer::Objection, Cause::Objection),
+        (
+            |seen| seen.bootstrap_obstacle = Some(String::new()),
+            Cause::NoBootstrap(String::new()),
+        ),
+    ];
+    for member in [
+        None,
+        Some(member(Role::Survivor, &server(1, 1), position(1, 5))),
+    ] {
+        let seen = Observed {
+            member,
+            ..about_to_take_over()
+        };
+        assert!(written(&seen).is_lost());
+        for (change, cause) in doubts.clone() {
+            assert_eq!(decide(&after(&seen, change)), Stage::Blocked(cause));
+        }
+    }
+}
+
+#[test]
+fn server_whose_folder_is_not_mounted_starts_no_empty_cluster() {
+    let mut seen = Observed {
+        head: None,
+        ..about_to_take_over()
+    };
+    assert_eq!(decide(&seen), Stage::Idle);
+    seen.peers.push(Peer {
+        server: server(2, 2),
+        cluster: None,
+        restores: true,
+        knows_of_backup: true,
+    });
+    assert_eq!(decide(&seen), Stage::Blocked(Cause::EmptyStore));
+}
+
+#[test]
+fn standby_does_not_get_ahead_of_the_group_that_has_declared_the_loss() {
+    let lost = written(&about_to_take_over());
+    let stage = |own| decide(&observed(own, lost.clone(), lost.backup));
+    assert!(matches!(stage(server(1, 1)), Stage::Restore { .. }));
+    assert_eq!(stage(server(2, 2)), Stage::AskCloud(vec![server(1, 1)]));
+}
+
+#[test]
+fn old_disks_on_new_machines_wait_although_their_index_has_caught_up() {
+    let mut seen = Observed {
+        own: server(0, 1),
+        ..about_to_take_over()
+    };
+    let role = Role::Leader(leader(1, position(2, 4)));
+    seen.member
+        .insert(member(role, &seen.own, position(2, 9)))
+        .has_moved = true;
+    assert!(matches!(decide(&seen), Stage::Blocked(Cause::Behind(_))));
+}
+
+#[test]
+fn leader_that_is_overwritten_in_its_term_disputes_the_head_until_an_operator_confirms() {
+    let mut own = leader(0, position(1, 5));
+    own.note(&first_head(), FIRST);
+    let leading = |head| Observed {
+        member: Some(member(Role::Leader(own), &server(0, 0), own.elected)),
+        ..observed(server(0, 0), head, None)
+    };
+    let mut head = written(&leading(Head {
+        number: 2,
+        leader: Some(7),
+        ..first_head()
+    }));
+    assert_eq!(head.fork, Some(Fork::Copied));
+    head.leader = Some(7);
+    assert_eq!(decide(&leading(head.clone())), Stage::Idle);
+    head.confirm(FIRST);
+    assert_eq!(written(&leading(head)).fork, Some(Fork::Confirmed));
+}

@@ -1,0 +1,415 @@
+//! A cluster, a copy of its disks and new servers compete for one store. The cloud calls every machine
+//! gone, writes to the head and claims arrive late, and a cluster may lose its store or be reverted.
+//!
+//! One server stands for each group. The only assumption about time is that a leader which reaches the
+//! store completes a round while a challenge stands.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate::types::ClusterId;
+
+use super::decide::{Stage, decide};
+use super::head::{Head, Order};
+use super::observed::{Answer, CloudReport, Member, Role};
+use super::records::{Backup, Claim, Name, Position, Server};
+use super::{FIRST, after, backup, first_head, leader, member, observed, position, search, server};
+
+/// Bounds the search. It allows for two takeovers in a row, or for one after an objection.
+const RECORDS_MAX: u64 = 6;
+const SNAPSHOT: Position = position(1, 1);
+const LIVING_REPLACED: &str = "a cluster was replaced although it always reached its store";
+const TWO_CLUSTERS: &str = "two clusters serve although both reach the store";
+const SILENT_LOSS: &str = "older data has displaced newer data without a sign";
+
+/// A rule to leave out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Without {
+    Nothing,
+    Objection,
+    Fence,
+    Condition,
+    RevertCheck,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Original,
+    Copy,
+    Blank,
+    /// It claims the succession without a challenge, and knows no head.
+    BlankOf06,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Link {
+    Unbroken,
+    Cut,
+    Repaired,
+}
+
+/// A write that is on its way to the store.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Sent {
+    Head(Box<Head>),
+    Claim(ClusterId, Claim),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    kind: Kind,
+    server: Server,
+    cluster: Option<ClusterId>,
+    position: Position,
+    recorded_in: Option<u64>,
+    has_moved: bool,
+    is_fenced: bool,
+    awaits_restore: bool,
+    sent: Option<Sent>,
+}
+
+impl Group {
+    const fn serves(&self) -> bool {
+        self.cluster.is_some() && !self.has_moved && !self.is_fenced && !self.awaits_restore
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct World {
+    without: Without,
+    groups: Vec<Group>,
+    /// Between the original and the store. A cut also stands for a stop.
+    link: Link,
+    stored: Head,
+    claims: BTreeMap<ClusterId, Claim>,
+    /// The first cluster's newest backup.
+    newest: Backup,
+    /// The challenge that has stood for long enough.
+    unanswered: Option<u64>,
+    may_order: bool,
+    has_lost_data: bool,
+}
+
+impl World {
+    fn new(without: Without, others: &[Kind], may_order: bool) -> Self {
+        let group = |(at, &kind)| {
+            let has_disk = matches!(kind, Kind::Original | Kind::Copy);
+            Group {
+                kind,
+                server: server(if has_disk { 0 } else { at }, at),
+                cluster: has_disk.then_some(FIRST),
+                position: SNAPSHOT,
+                recorded_in: (at == 0).then_some(1),
+                has_moved: kind == Kind::Copy,
+                is_fenced: false,
+                awaits_restore: !has_disk,
+                sent: None,
+            }
+        };
+        Self {
+            without,
+            groups: [Kind::Original]
+                .iter()
+                .chain(others)
+                .enumerate()
+                .map(group)
+                .collect(),
+            link: Link::Unbroken,
+            stored: first_head(),
+            claims: BTreeMap::new(),
+            newest: backup(SNAPSHOT),
+            unanswered: None,
+            may_order,
+            has_lost_data: false,
+        }
+    }
+
+    /// As `Bucket::head` reads it.
+    fn head(&self) -> Head {
+        let mut head = self.stored.clone();
+        let mut seen = BTreeSet::new();
+        while let Some(claim) = self
+            .claims
+            .get(&head.cluster)
+            .filter(|_| seen.insert(head.cluster))
+        {
+            head = head.succeeded_by(claim.clone());
+        }
+        head
+    }
+
+    fn reaching_store(&self) -> std::ops::Range<usize> {
+        usize::from(self.link == Link::Cut)..self.groups.len()
+    }
+
+    fn decide(&mut self, at: usize, head: &Head) -> Stage {
+        let group = &mut self.groups[at];
+        let mut seen = observed(
+            group.server.clone(),
+            head.clone(),
+            (head.cluster == FIRST).then_some(self.newest),
+        );
+        seen.cloud = Some(CloudReport::Gone);
+        if head
+            .challenge
+            .as_ref()
+            .is_some_and(|challenge| Some(challenge.number) == self.unanswered)
+        {
+            seen.answer = Answer::Silence;
+        }
+        if let Some(cluster) = group.cluster {
+            let mut leader = leader(at.try_into().unwrap(), group.position);
+            leader.note(head, cluster);
+            leader.recorded_in = group.recorded_in.or(leader.recorded_in);
+            group.recorded_in = leader.recorded_in;
+            seen.member = Some(Member {
+                cluster,
+                has_moved: group.has_moved,
+                is_fenced: group.is_fenced,
+                restores: self.without != Without::Fence,
+                ..member(Role::Leader(leader), &group.server, group.position)
+            });
+        }
+        match group.kind {
+            Kind::BlankOf06 if self.claims.is_empty() => Stage::Restore {
+                backup: self.newest.name,
+                index: head.next_index(),
+            },
+            Kind::BlankOf06 => Stage::Idle,
+            _ => decide(&seen),
+        }
+    }
+
+    /// Lets a group's write arrive, or else lets the group read and decide.
+    fn step(&mut self, at: usize) {
+        if let Some(sent) = self.groups[at].sent.take() {
+            return self.arrive(at, sent);
+        }
+        let head = self.head();
+        let stage = self.decide(at, &head);
+        let group = &mut self.groups[at];
+        match stage {
+            Stage::Write(next) => group.sent = Some(Sent::Head(next)),
+            Stage::Fence(is_fenced) => group.is_fenced = is_fenced,
+            Stage::Succeed(claim) => {
+                self.claims.remove(&claim.successor);
+                group.sent = Some(Sent::Claim(head.cluster, claim));
+            }
+            Stage::Restore { backup, index } => {
+                assert!(index > head.index, "an index repeats");
+                let successor =
+                    ClusterId::new(u128::from(head.number) * 10 + u128::try_from(at).unwrap());
+                let claim = Claim {
+                    successor,
+                    servers: vec![group.server.clone()],
+                    restores: Some(backup),
+                    index,
+                };
+                group.sent = Some(Sent::Claim(head.cluster, claim));
+            }
+            Stage::Idle => {
+                group.has_moved = false;
+                group.awaits_restore &=
+                    !group.cluster.is_some_and(|cluster| head.is_led_by(cluster));
+            }
+            Stage::Blocked(_) => {}
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn arrive(&mut self, at: usize, sent: Sent) {
+        match sent {
+            Sent::Head(next) => self.create(*next),
+            Sent::Claim(old, claim) => {
+                let successor = claim.successor;
+                let has_won = self.claims.entry(old).or_insert(claim).successor == successor;
+                if self.groups[at].kind == Kind::BlankOf06 && has_won
+                    || self.head().admits(successor)
+                {
+                    self.groups[at].cluster = Some(successor);
+                }
+            }
+        }
+    }
+
+    fn create(&mut self, next: Head) {
+        if next.number == self.stored.number || self.without == Without::Condition {
+            self.stored = Head {
+                number: self.stored.number + 1,
+                ..next
+            };
+        }
+    }
+
+    /// Each cluster that serves and reaches the store completes a round.
+    fn settle(&mut self) {
+        for at in self.reaching_store() {
+            for _ in 0..4 {
+                if self.groups[at].serves() {
+                    self.step(at);
+                }
+            }
+        }
+    }
+
+    fn let_challenge_stand(&mut self) {
+        let Some(challenge) = self.head().challenge else {
+            return;
+        };
+        if self.without != Without::Objection {
+            self.settle();
+        }
+        self.unanswered = Some(challenge.number);
+    }
+
+    /// As the leader's schedule does it.
+    fn back_up(&mut self, at: usize) {
+        let own = self.groups[at].position;
+        let mut head = self.head();
+        if own.is_behind(self.newest.position, own) && self.without != Without::RevertCheck {
+            head.note_revert(FIRST, self.newest.name);
+            self.create(head.clone());
+        }
+        let name = Name::after(Some(self.newest), FIRST, own.index, 0);
+        assert!(
+            name > self.newest.name,
+            "the leader's backup does not count as the newest"
+        );
+        self.has_lost_data |=
+            own.index < self.newest.position.index && head.cluster == FIRST && head.fork.is_none();
+        self.newest = Backup {
+            name,
+            position: own,
+        };
+    }
+
+    /// An operator runs `replace-cluster -force` on a group that waits.
+    fn order(&mut self, at: usize) {
+        let head = self.head();
+        let order = Order {
+            given_to: self.groups[at].server.clone(),
+            cluster: head.cluster,
+            backup: None,
+        };
+        self.create(head.challenged(Some(order)));
+        self.may_order = false;
+    }
+
+    fn steps(&self) -> Vec<Self> {
+        let mut all = vec![after(self, Self::let_challenge_stand)];
+        for at in self.reaching_store() {
+            let group = &self.groups[at];
+            all.push(after(self, |world| world.step(at)));
+            if group.serves()
+                && group.cluster == Some(FIRST)
+                && group.position.index != self.newest.position.index
+            {
+                all.push(after(self, |world| world.back_up(at)));
+            }
+            all.extend(
+                (self.may_order && !group.serves()).then(|| after(self, |world| world.order(at))),
+            );
+        }
+        let original = &self.groups[0];
+        all.extend(
+            original
+                .sent
+                .is_some()
+                .then(|| after(self, |world| world.step(0))),
+        );
+        // The original takes one write, and is then reverted. Only runs with a copy draw that.
+        if original.serves() && self.groups[1].kind == Kind::Copy {
+            let next = if original.position == SNAPSHOT {
+                position(1, 2)
+            } else {
+                position(2, 1)
+            };
+            all.push(after(self, |world| world.groups[0].position = next));
+        }
+        let link = if self.link == Link::Unbroken {
+            Link::Cut
+        } else {
+            Link::Repaired
+        };
+        all.push(after(self, |world| world.link = link));
+        all.retain(|world| world.stored.number <= RECORDS_MAX && world != self);
+        all
+    }
+
+    fn violation(&self) -> Option<&'static str> {
+        if self.link == Link::Unbroken && self.head().has_replaced(FIRST, &self.groups[0].server) {
+            return Some(LIVING_REPLACED);
+        }
+        if self.serving() > 1 && after(self, Self::settle).serving() > 1 {
+            return Some(TWO_CLUSTERS);
+        }
+        self.has_lost_data.then_some(SILENT_LOSS)
+    }
+
+    fn serving(&self) -> usize {
+        self.reaching_store()
+            .filter(|at| self.groups[*at].serves())
+            .count()
+    }
+}
+
+/// The kinds of groups that have served in some order of events.
+fn served(
+    without: Without,
+    others: &[Kind],
+    may_order: bool,
+) -> Result<BTreeSet<Kind>, &'static str> {
+    let worlds = search(
+        World::new(without, others, may_order),
+        World::steps,
+        World::violation,
+    )?;
+    let groups = worlds.iter().flat_map(|world| &world.groups);
+    Ok(groups
+        .filter(|group| group.serves())
+        .map(|group| group.kind)
+        .collect())
+}
+
+#[test]
+fn one_cluster_remains_whatever_is_copied_reverted_or_forced() {
+    for (others, may_order) in [
+        (&[Kind::Copy][..], true),
+        (&[Kind::Blank], true),
+        (&[Kind::Copy, Kind::Blank], false),
+        (&[Kind::Copy, Kind::Copy], false),
+        (&[Kind::Blank, Kind::Blank], true),
+    ] {
+        let all = others.iter().copied().chain([Kind::Original]).collect();
+        assert_eq!(
+            served(Without::Nothing, others, may_order),
+            Ok(all),
+            "{others:?}"
+        );
+    }
+}
+
+/// Such a server can still make a second cluster, which the model does not count.
+#[test]
+fn server_of_0_6_stops_no_living_cluster_and_leads_to_no_further_one() {
+    for other in [Kind::Blank, Kind::Copy] {
+        let served = served(Without::Nothing, &[Kind::BlankOf06, other], false);
+        assert_eq!(served, Ok([Kind::Original, other].into()));
+    }
+}
+
+#[test]
+fn each_rule_is_needed() {
+    for (without, other, violation) in [
+        (Without::Objection, Kind::Blank, LIVING_REPLACED),
+        (Without::Objection, Kind::Copy, LIVING_REPLACED),
+        (Without::Fence, Kind::Blank, TWO_CLUSTERS),
+        (Without::Condition, Kind::Copy, TWO_CLUSTERS),
+        (Without::RevertCheck, Kind::Copy, SILENT_LOSS),
+    ] {
+        assert_eq!(
+            served(without, &[other], false),
+            Err(violation),
+            "{without:?}"
+        );
+    }
+}
