@@ -123,7 +123,11 @@ simulate-disaster SEED:
 simulate-rehearsal SEED:
     cargo run --release -p quorate-simulation -- --rehearsal {{SEED}}
 
-# Run that year with and without cloud.enabled, and fail if the setting makes it worse: just simulate-comparison 7
+# Copy or revert the disks of simulated servers, or let the cloud deny them, and print it line by line: just simulate-fork 2
+simulate-fork SEED:
+    cargo run --release -p quorate-simulation -- --fork {{SEED}}
+
+# Run a year in a scaling group with and without cloud.enabled, and fail if the setting makes it worse: just simulate-comparison 7
 simulate-comparison SEED:
     cargo run --release -p quorate-simulation -- --comparison {{SEED}}
 

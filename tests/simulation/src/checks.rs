@@ -119,6 +119,11 @@ counted! {
         WritesOutlastTheServers,
         ReturnedDisksDoNotServe,
         MovedDisksServe,
+        CopiesDoNotServe,
+        LivingClusterIsNotReplaced,
+        ReplacedClusterStops,
+        SurvivorKeepsItsData,
+        CostIgnoresEarlierClusters,
         // Backups.
         BackupsArePruned,
         ClusterReturns,

@@ -84,7 +84,7 @@ pub fn run(seed: u64) {
         Loss::SuccessorIsLostToo => {
             run.terminate('x');
             run.launch_group('y');
-            let ms = run.world.rng.random_range(3_000..25_000);
+            let ms = run.world.rng.random_range(3_000..40_000);
             run.wait(ms);
             run.terminate('y');
             run.launch_group('z');
@@ -191,7 +191,7 @@ impl Run {
         }
         let any = self.world.server_numbers('y')[self.world.rng.random_range(0..3)];
         let server = self.world.leader('y').unwrap_or(any);
-        self.store().cut_off(self.world.computers[server].ip);
+        self.store().cut_off(vec![self.world.computers[server].ip]);
     }
 
     fn start_two_groups(&mut self) {

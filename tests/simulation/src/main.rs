@@ -7,6 +7,7 @@
 //! `--cloud SEED` runs agents that know their cloud, which announces, lies, lags and throttles.
 //! `--disaster SEED` loses all servers of a cluster that has backups.
 //! `--rehearsal SEED` takes servers through a year in a scaling group.
+//! `--fork SEED` copies or reverts their disks, or lets the cloud deny them.
 //! `--rehearsal-without-cloud SEED` does so without `cloud.enabled`, and `--comparison SEED` compares both.
 //! `simulate --many N [FIRST]` runs all but the fleet and the comparison for many seeds. It also fails if a
 //! fault, a check or a rare branch was never reached, which takes about 120 seeds.
@@ -89,6 +90,7 @@ fn main() -> ExitCode {
         (WITHOUT_CLOUD_FLAG, &[seed]) => {
             checked(seed, output, || rehearsal::run(seed, Cloud::Disabled))
         }
+        ("--fork", &[seed]) => checked(seed, output, || rehearsal::forks::run(seed)),
         ("--comparison", &[seed]) => comparison::run(seed),
         ("--datacenters", &[seed]) => checked(seed, output, wan::run_many),
         ("--fleet", &[clients, seed]) => {
@@ -102,7 +104,7 @@ fn main() -> ExitCode {
 fn usage() -> ExitCode {
     println!(
         "usage: simulate [--quiet | --counts] \
-         [--cloud | --cold | --disaster | --discovery | --rehearsal | --rehearsal-without-cloud | \
+         [--cloud | --cold | --disaster | --discovery | --fork | --rehearsal | --rehearsal-without-cloud | \
          --comparison | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)

@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::checks::Check;
 use crate::coverage::{BRANCHES, Event};
 use crate::disk::DiskEvent;
-use crate::{disaster, season, store, wan, zones};
+use crate::{disaster, rehearsal, season, store, wan, zones};
 
 /// The flag that makes a run print its counts.
 pub const COUNTS_FLAG: &str = "--counts";
@@ -36,13 +36,14 @@ const fn kind(name: &'static str, flag: &'static str, seeds_per_run: u64) -> Kin
 }
 
 /// The short runs come last, so that no core idles while another finishes a long one.
-const KINDS: [Kind; 9] = [
+const KINDS: [Kind; 10] = [
     kind("seasons", "--season", 1),
     kind("runs with twenty datacenters", "--datacenters", 200),
     kind("runs with three datacenters", "--wan", 24),
     kind("years in a scaling group", "--rehearsal", 20),
     kind("runs in a cloud", "--cloud", 20),
     kind("losses of all servers", "--disaster", 10),
+    kind("copies, reverts and wrong clouds", "--fork", 18),
     kind("successions", "--succession", 10),
     kind("starts with failing lookups", "--discovery", 15),
     kind("cold starts", "--cold", 1),
@@ -156,6 +157,7 @@ impl Totals {
             .chain(season::counted())
             .chain(wan::counted())
             .chain(disaster::Loss::names())
+            .chain(rehearsal::forks::Fork::names())
             .chain(store::Failure::names())
             .chain(zones::Fate::names())
             .chain(zones::Trouble::names());

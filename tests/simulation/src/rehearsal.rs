@@ -2,6 +2,7 @@
 //! throughout, and nobody runs a command. Half of the runs are secured.
 
 pub mod comparison;
+pub mod forks;
 #[path = "../../support/scaling_group.rs"]
 mod scaling_group;
 
@@ -67,35 +68,7 @@ struct Run {
 
 /// Runs the year of a seed. Every tenth has ten times the clients.
 pub fn run(seed: u64, cloud: Cloud) {
-    let mut world = World::without_checks();
-    let fastest = world.rng.random_range(5_000..=120_000);
-    let policy = Policy {
-        launches_first: seed % 4 < 2,
-        hook_ms: (!seed.is_multiple_of(3)).then_some(60_000),
-        spot_notice_ms: 120_000,
-        boot_ms: fastest..=world.rng.random_range(fastest..=120_000),
-        abandon_ms: 60_000,
-        shutdown_ms: 10_000,
-    };
-    world.tell(&format!("{policy:?}"));
-    let mut run = Run {
-        cloud,
-        rng: entropy::rng(4),
-        world,
-        vendor: Vendor::default(),
-        security: (seed % 2 == 1).then(|| Security::new(0)),
-        group: Group::new(policy, entropy::rng(3)),
-        computers: BTreeMap::new(),
-        terminated: Vec::new(),
-        changed_at: 0,
-        written: Arc::default(),
-        clusters: Vec::new(),
-    };
-    for _ in 0..if seed % 10 == 9 { 10 } else { 1 } {
-        let client = run.add('a', false);
-        run.world.start(client);
-    }
-    run.operate(&[Operation::Resize(3)]);
+    let mut run = Run::start(seed, cloud, 120_000);
     for _ in 0..OPERATIONS {
         let operations = run.draw();
         run.operate(&operations);
@@ -104,6 +77,40 @@ pub fn run(seed: u64, cloud: Cloud) {
 }
 
 impl Run {
+    /// Starts the clients and three servers. A machine boots within `slowest_ms`.
+    fn start(seed: u64, cloud: Cloud, slowest_ms: u64) -> Self {
+        let mut world = World::without_checks();
+        let fastest = world.rng.random_range(5_000..=slowest_ms);
+        let policy = Policy {
+            launches_first: seed % 4 < 2,
+            hook_ms: (!seed.is_multiple_of(3)).then_some(60_000),
+            spot_notice_ms: 120_000,
+            boot_ms: fastest..=world.rng.random_range(fastest..=slowest_ms),
+            abandon_ms: 60_000,
+            shutdown_ms: 10_000,
+        };
+        world.tell(&format!("{policy:?}"));
+        let mut run = Self {
+            cloud,
+            rng: entropy::rng(4),
+            world,
+            vendor: Vendor::default(),
+            security: (seed % 2 == 1).then(|| Security::new(0)),
+            group: Group::new(policy, entropy::rng(3)),
+            computers: BTreeMap::new(),
+            terminated: Vec::new(),
+            changed_at: 0,
+            written: Arc::default(),
+            clusters: Vec::new(),
+        };
+        for _ in 0..if seed % 10 == 9 { 10 } else { 1 } {
+            let client = run.add('a', false);
+            run.world.start(client);
+        }
+        run.operate(&[Operation::Resize(3)]);
+        run
+    }
+
     fn draw(&mut self) -> Vec<Operation> {
         let size = self.computers.len();
         let count = self.rng.random_range(1..=size.max(1));
@@ -207,11 +214,16 @@ impl Run {
     }
 
     fn attach_disk(&mut self, old: usize) -> usize {
+        let at = self.copy_disk(old);
+        self.world.start(at);
+        at
+    }
+
+    fn copy_disk(&mut self, old: usize) -> usize {
         let role = self.world.computers[old].role.clone();
         let ip = self.world.new_ip();
         let at = self.world.add_from(old, role, ip);
         self.list(at, 'a');
-        self.world.start(at);
         at
     }
 
@@ -339,12 +351,13 @@ impl Run {
     }
 
     /// Sends a request to an agent, and waits for the answer.
-    fn request(&mut self, at: usize, request: &'static str) -> Option<Response> {
+    fn request(&mut self, at: usize, request: &str) -> Option<Response> {
+        let request = request.to_owned();
         let agent = self.world.computers[at].agent()?;
         let token = self.token();
         let (sender, answer) = std::sync::mpsc::channel();
         self.world.computers[at].spawn(async move {
-            drop(sender.send(agent.send(&token, request, "").await));
+            drop(sender.send(agent.send(&token, &request, "").await));
         });
         (0..20).find_map(|_| {
             self.pass(1_000);

@@ -4,9 +4,10 @@
 mod api;
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use quorate::types::ClusterId;
 use quorate_providers::{HttpError, Reply, Request};
 use tokio::time::sleep;
 
@@ -27,37 +28,75 @@ counted! {
 
 /// The bucket. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct Store(Arc<Mutex<(api::Objects, f64)>>, Arc<Mutex<Option<IpAddr>>>);
+pub struct Store(Arc<Mutex<Inner>>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    objects: api::Objects,
+    failing_share: f64,
+    cut_off: Vec<IpAddr>,
+    requests: usize,
+}
 
 impl Store {
-    /// Refuses all requests from one machine.
-    pub fn cut_off(&self, ip: IpAddr) {
-        *self.1.lock().unwrap() = Some(ip);
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        self.0.lock().unwrap()
+    }
+
+    /// Refuses all requests from just these machines.
+    pub fn cut_off(&self, machines: Vec<IpAddr>) {
+        self.inner().cut_off = machines;
     }
 
     /// Sets the share of the requests that fail. At 1, none takes effect.
     pub fn set_failures(&self, share: f64) {
-        self.0.lock().unwrap().1 = share;
+        self.inner().failing_share = share;
     }
 
-    /// How many backups it has.
+    /// How many backups the agents have stored and not deleted.
     pub fn backups(&self) -> usize {
-        let objects = &self.0.lock().unwrap().0;
-        objects.keys().filter(|it| it.ends_with(".backup")).count()
+        let is_backup =
+            |(name, bytes): &(&String, &Vec<u8>)| name.ends_with(".backup") && !bytes.is_empty();
+        self.inner().objects.iter().filter(is_backup).count()
+    }
+
+    /// How many requests have taken effect. A list counts once for each 1,000 objects, as in S3.
+    pub fn requests(&self) -> usize {
+        self.inner().requests
+    }
+
+    /// Adds the folders of clusters that were replaced long ago, each with 30 empty backups.
+    pub fn add_replaced_clusters(&self, count: u128) {
+        let objects = &mut self.inner().objects;
+        for number in 1..=count {
+            let [old, next] = [number, number + 1].map(ClusterId::new);
+            let claim =
+                serde_json::json!({"successor": next.to_string(), "servers": [], "index": 0});
+            objects.insert(
+                format!("dc1/{old}/successor.json"),
+                claim.to_string().into(),
+            );
+            let backup = |index| (format!("dc1/{old}/{index:020}-00000000.backup"), Vec::new());
+            objects.extend((0..30).map(backup));
+        }
     }
 
     fn apply(&self, request: &Request) -> Reply {
-        api::answer(&mut self.0.lock().unwrap().0, request)
+        let mut inner = self.inner();
+        let reply = api::answer(&mut inner.objects, request);
+        let listed = str::from_utf8(&reply.body).map_or(0, |body| body.matches("<Key>").count());
+        inner.requests += 1 + listed / 1_000;
+        reply
     }
 
     /// Answers a request.
     pub async fn send(&self, from: IpAddr, request: Request) -> Result<Reply, HttpError> {
         sleep(Duration::from_millis(rand::random_range(5..100))).await;
-        let is_cut_off = *self.1.lock().unwrap() == Some(from);
+        let is_cut_off = self.inner().cut_off.contains(&from);
         let share = if is_cut_off {
             1.0
         } else {
-            self.0.lock().unwrap().1
+            self.inner().failing_share
         };
         if !rand::random_bool(share) {
             return Ok(self.apply(&request));

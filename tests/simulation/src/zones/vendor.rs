@@ -61,6 +61,8 @@ pub struct Records {
     pub machines: BTreeMap<usize, Record>,
     /// The present trouble, and when it ends.
     pub trouble: Option<(Trouble, u64)>,
+    /// If set, it lists no terminated machine, and may deny a new one for this long.
+    pub forgets_for: Option<Duration>,
     /// The bucket for backups.
     pub store: Store,
 }
@@ -169,7 +171,7 @@ impl Machines for Vendor {
                 let (record, absent) = (
                     &records.machines[&at],
                     MachineState::Absent {
-                        lag: Duration::ZERO,
+                        lag: records.forgets_for.unwrap_or_default(),
                     },
                 );
                 Ok(match trouble {
@@ -179,6 +181,7 @@ impl Machines for Vendor {
                     Some(Trouble::TerminatesClients) if !record.is_server => {
                         MachineState::Terminated
                     }
+                    _ if record.is_terminated && records.forgets_for.is_some() => absent,
                     // One cloud lists terminated machines, and the others do not.
                     _ if record.is_terminated => [absent, MachineState::Terminated][at % 2],
                     _ => MachineState::Exists,
