@@ -336,7 +336,7 @@ impl Observed {
             return Ok(write(next));
         }
         // A recovery by hand has named this cluster as the successor without asking the store.
-        let is_named = serves && !is_replaced && self.released.contains(&head.cluster);
+        let is_named = !is_replaced && self.released.contains(&head.cluster);
         if is_named || self.order(head).is_some() {
             self.await_silence(head)?;
             return self.declare_lost(head, None, Vec::new());
@@ -447,6 +447,7 @@ impl Observed {
 
     /// The challenge begins at the cloud's first "gone", so that both waits overlap.
     fn confirm(&self, head: &Head, report: CloudReport) -> Step<()> {
+        require(self.answer != Answer::Objection, Cause::Objection)?;
         let cause = match report {
             CloudReport::Exists(why) | CloudReport::Unknown(why) => {
                 return Err(Stage::Blocked(Cause::Doubt(why)));

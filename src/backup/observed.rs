@@ -100,7 +100,7 @@ pub(crate) enum Answer {
     Pending,
     /// A leader that reaches the store would have objected by now.
     Silence,
-    /// A leader of the listed servers has objected, so the cloud is wrong about them.
+    /// A leader of the listed servers has objected, so the cloud or the operator was wrong about them.
     Objection,
 }
 

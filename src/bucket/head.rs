@@ -65,7 +65,7 @@ impl Bucket {
                 Err(BucketError::Damaged(_)) => head.servers.clear(),
                 // Earlier versions do not renew the list, so it may have been archived.
                 Err(_) if head.leader.is_none() && head.phase == Phase::Serving => {
-                    head.servers.clear()
+                    head.servers.clear();
                 }
                 Err(error) => return Err(error),
             }

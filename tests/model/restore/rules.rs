@@ -1,5 +1,7 @@
 //! Decisions that do not depend on an order of events.
 
+use quorate::types::ClusterId;
+
 use super::decide::{Cause, Stage, decide};
 use super::head::{Fork, Head};
 use super::observed::{Answer, CloudReport, Observed, Peer, Role};
@@ -124,4 +126,28 @@ fn leader_that_is_overwritten_in_its_term_disputes_the_head_until_an_operator_co
     assert_eq!(decide(&leading(head.clone())), Stage::Idle);
     head.confirm(FIRST);
     assert_eq!(written(&leading(head)).fork, Some(Fork::Confirmed));
+}
+
+#[test]
+fn cluster_that_was_recovered_by_hand_on_a_new_machine_needs_no_second_command() {
+    let mut seen = about_to_take_over();
+    let role = Role::Leader(leader(1, position(2, 5)));
+    let recovered = seen.member.insert(member(role, &seen.own, position(2, 5)));
+    recovered.cluster = ClusterId::new(2);
+    recovered.has_moved = true;
+    assert!(matches!(decide(&seen), Stage::Blocked(_)));
+    seen.released.insert(FIRST);
+    seen.head = Some(written(&seen));
+    assert!(matches!(decide(&seen), Stage::Succeed(_)));
+}
+
+#[test]
+fn objection_is_named_even_without_a_cloud() {
+    let cloud = Some(CloudReport::Unknown(String::new()));
+    let seen = Observed {
+        answer: Answer::Objection,
+        cloud,
+        ..about_to_take_over()
+    };
+    assert_eq!(decide(&seen), Stage::Blocked(Cause::Objection));
 }

@@ -246,14 +246,13 @@ impl Challenges {
         }
     }
 
-    /// An objection to an operator's order, or to another group, says nothing about this server's cloud.
+    /// Only an objection to a takeover that this server wanted counts against it.
     fn note(&mut self, stage: &Stage, observed: &Observed) {
         let is_waiting = matches!(stage, Stage::Blocked(Cause::Confirming { .. }))
             || matches!(observed.cloud, Some(CloudReport::OtherMachines(_)));
         if let Some(head) = &observed.head
             && is_waiting
             && head.challenge.is_some()
-            && head.order().is_none()
         {
             self.awaited = Some(head.servers.clone());
         }
