@@ -12,7 +12,7 @@ use crate::agent::peers::datacenters::{self, Datacenters};
 use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
 use crate::agent::server::identity::Starting;
 use crate::agent::server::{recover, rejoin_age, removed};
-use crate::bootstrap::Safety;
+use crate::bootstrap::{Predecessors, Safety};
 use crate::config::{AclConfig, AgentConfig, BootstrapSafety, Config};
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
@@ -78,6 +78,10 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
         prepare(dir, starting)
     });
     let raft_id = prepared.await?;
+    // A recovery may have just recorded the cluster that it replaces.
+    base.membership
+        .add_predecessors(Predecessors::default())
+        .await?;
     let ledger_store = open_ledger(base).await?;
     if ledger_store.ledger().raft_cluster().is_some() {
         let (max, clock) = (config.server_rejoin_age_max, Arc::clone(&base.clock));

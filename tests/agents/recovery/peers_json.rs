@@ -186,3 +186,14 @@ async fn blank_server_rejects_peers_json() {
         .logged("refused to recover cluster with no initial state")
         .await;
 }
+
+#[tokio::test]
+async fn peers_json_of_minority_names_its_predecessor_without_another_restart() {
+    let world = World::new();
+    let (mut servers, shown, cluster) = three(&world).await;
+    let text = json!([entry(&shown, "n1")]).to_string();
+    std::fs::write(raft_file(&world, 1, "peers.json"), text).unwrap();
+    servers[0].restart();
+    servers[0].led().await;
+    assert_eq!(servers[0].stat("quorate", "replaces").await, cluster);
+}
