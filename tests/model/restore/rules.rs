@@ -38,7 +38,7 @@ fn neither_a_blank_server_nor_a_survivor_gives_a_cluster_up_in_doubt() {
                     .as_mut()
                     .unwrap()
                     .sources
-                    .push("production".into())
+                    .push("production".into());
             },
             Cause::OtherSources,
         ),

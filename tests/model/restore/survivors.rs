@@ -89,12 +89,12 @@ impl World {
         let mut all = vec![after(self, Self::restore)];
         for at in 0..LOGS.len() {
             all.push(after(self, |world| {
-                world.backups.extend(world.uploading[at].take())
+                world.backups.extend(world.uploading[at].take());
             }));
         }
         for at in self.those(Survivor::Running) {
             all.push(after(self, |world| {
-                world.survivors[at] = Survivor::Terminated
+                world.survivors[at] = Survivor::Terminated;
             }));
             all.extend(
                 self.uploading[at]
