@@ -61,6 +61,10 @@ async fn missed_key_rotation_is_reported_and_fixable() {
     let world = World::new();
     let [mut first, mut second, mut third] = three(&world, [3; 3], [WRONG; 3]);
     first.write("before", "1").await;
+    // Two servers can commit the write while another is still in the bootstrap.
+    for agent in [&first, &second, &third] {
+        ready(agent).await;
+    }
     let id = third.node_id().await;
     third.kill().await;
     for (n, agent) in [(1, &mut first), (2, &mut second)] {
