@@ -11,6 +11,12 @@ use rustls::{AlertDescription, CertificateError, Error};
 /// starts with this code.
 const CODE: &str = "tls-mismatch";
 
+/// The reasons for which a wrong clock rejects a certificate. [`Fault`] is released, and holds them as text.
+const EXPIRED: &str = "it has expired; renew it, or correct the clock";
+const NOT_YET_VALID: &str = "it is not valid yet; correct the clock";
+const OUT_OF_DATE_THERE: &str =
+    "it is expired or not yet valid by the other agent's clock; renew it, or correct the clock";
+
 /// Why a connection failed because of TLS.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -78,6 +84,14 @@ impl Fault {
         inner.downcast_ref::<Error>().map(Self::of)
     }
 
+    /// Whether a certificate was rejected for its dates.
+    pub(crate) fn is_about_dates(&self) -> bool {
+        let (Self::Theirs(reason) | Self::Ours(reason)) = self else {
+            return false;
+        };
+        [EXPIRED, NOT_YET_VALID, OUT_OF_DATE_THERE].contains(&reason.as_str())
+    }
+
     /// Parses the `reason` that a peer gave for rejecting an RPC. Returns `None` unless `reason` is
     /// a TLS failure formatted by [`Self::as_refusal`].
     pub fn of_refusal(reason: &str) -> Option<Self> {
@@ -136,10 +150,7 @@ fn of_alert(alert: AlertDescription) -> Fault {
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "it is signed by a CA that the other agent does not trust"
         }
-        AlertDescription::CertificateExpired => {
-            "it is expired or not yet valid by the other agent's clock; renew it, or correct the \
-             clock"
-        }
+        AlertDescription::CertificateExpired => OUT_OF_DATE_THERE,
         AlertDescription::BadCertificate => {
             "it has the wrong name or is damaged; a server's certificate must be for \
              server.<datacenter>.consul"
@@ -168,12 +179,8 @@ fn certificate(why: &CertificateError) -> String {
             expected.to_str(),
             names(presented)
         ),
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "it has expired; renew it, or correct the clock".to_owned()
-        }
-        CertificateError::NotValidYetContext { .. } => {
-            "it is not valid yet; correct the clock".to_owned()
-        }
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => EXPIRED.to_owned(),
+        CertificateError::NotValidYetContext { .. } => NOT_YET_VALID.to_owned(),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "it was issued for another purpose: a client certificate cannot be used by a server"
                 .to_owned()

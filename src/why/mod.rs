@@ -32,6 +32,10 @@ use std::time::Duration;
 
 use crate::types::{ClusterId, NodeId, Reason};
 
+/// The remedy if a certificate is rejected for its dates.
+pub(crate) const CHECK_CLOCKS: &str = "Compare `date` on this machine and on the servers, and correct \
+    the wrong clock; the agent then recovers by itself. If the clocks are right, renew the certificate.";
+
 /// Explains why an agent is or is not ready, with a reason code and a message for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Said {

@@ -26,6 +26,8 @@ pub(crate) struct Signs {
     pub(crate) awaited: Option<Awaited>,
     /// Whether this server's certificate comes from a secret file.
     pub(crate) has_secret_file: bool,
+    /// Whether the last failed handshake was due to the dates of a certificate.
+    pub(crate) has_wrong_dates: bool,
     /// Whether this agent has no gossip key, no certificate and no way to enrol.
     pub(crate) lacks_credentials: bool,
     /// Why this server could not write its bootstrap record.

@@ -31,6 +31,11 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         servers: servers.collect(),
         reported: inputs.why.reported.borrow().clone(),
         has_secret_file: inputs.tls.secret().is_some(),
+        has_wrong_dates: inputs
+            .tls
+            .troubles(Duration::MAX)
+            .first()
+            .is_some_and(|trouble| trouble.fault.is_about_dates()),
         lacks_credentials: inputs.joiner.is_none()
             && inputs.gossip.keys().is_none()
             && inputs.tls.has_no_ca(),

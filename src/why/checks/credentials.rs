@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::types::{Reason, short_list};
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Problem, Said, Signs, WarningCode, words};
+use crate::why::{CHECK_CLOCKS, Facts, Problem, Said, Signs, WarningCode, words};
 
 /// Servers turn away a client without credentials in several ways, and only its enrolment tells why.
 /// A failed renewal is only a warning while the old credentials work.
@@ -135,6 +135,8 @@ fn refusal_problem(said: Said, facts: &Facts, signs: &Signs) -> Problem {
     let is_mismatch = matches!(said.reason, Reason::TlsMismatch | Reason::KeyMismatch);
     if is_mismatch && signs.lacks_credentials {
         Problem::with_remedy(said, add_credentials(facts, &signs.name))
+    } else if said.reason == Reason::TlsMismatch && signs.has_wrong_dates {
+        Problem::with_remedy(said, CHECK_CLOCKS.to_owned())
     } else if is_mismatch && signs.has_secret_file {
         let remedy = compare_secret_files(&said, facts, &signs.name);
         Problem::caused_by(said, WarningCode::SecureJoinDiffers, remedy)
