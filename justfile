@@ -135,6 +135,10 @@ simulate-comparison SEED:
 simulate-fleet CLIENTS SEED:
     cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}
 
+# Replace the simulated clients of a group with a lasting token, and count the provider's calls: just simulate-churn 500 60 0
+simulate-churn CLIENTS MINUTES SEED:
+    cargo run --release -p quorate-simulation -- --quiet --churn {{CLIENTS}} {{MINUTES}} {{SEED}}
+
 # Run three simulated datacenters with faults between them, and print it line by line: just simulate-wan 7
 simulate-wan SEED:
     cargo run --release -p quorate-simulation -- --wan {{SEED}}

@@ -9,5 +9,5 @@ retry_join = ["provider=aws tag_key=role tag_value=prod-server"]
 # After a restart, also try the known members, in case the cloud's API is down.
 rejoin_after_leave = true
 
-# If the servers have a secret file: a join token from `quorate secure-join token create`.
-#secure_join { token_file = "/etc/quorate/join.token" }
+# If the servers have a secret file: the token from `quorate secure-join lasting-token`.
+#secure_join { token_file = "/etc/quorate/web.token" }

@@ -23,6 +23,7 @@ mod join;
 mod keygen;
 mod keyring;
 mod kv;
+mod lasting_token;
 mod leave;
 mod live;
 mod lock;

@@ -50,7 +50,7 @@ pub(super) enum SecretFile {
 pub(super) struct Place {
     /// The secret file; - is standard input and output
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub(super) file: PathBuf,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -124,7 +124,7 @@ impl Place {
         self.file == Path::new("-")
     }
 
-    fn read(&self, world: &mut World) -> Result<ClusterSecret, Failure> {
+    pub(super) fn read(&self, world: &mut World) -> Result<ClusterSecret, Failure> {
         let read = if self.is_stream() {
             ClusterSecret::read(&mut world.stdin)
         } else {
@@ -155,7 +155,7 @@ impl Place {
 }
 
 /// Writes the whole file or nothing. A new file has mode 0600; a replaced one keeps mode and owner.
-fn save(path: &Path, text: &str, replaces: bool) -> io::Result<()> {
+pub(super) fn save(path: &Path, text: &str, replaces: bool) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt as _, fchown};
     let path = if replaces {
         path.canonicalize()?

@@ -8,6 +8,7 @@ use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
+use super::lasting_token::LastingToken;
 use super::secret_file::SecretFile;
 use super::{Failure, World, rotation, table};
 use crate::http::{Client, ClientError};
@@ -19,6 +20,13 @@ const TOKENS: &str = "/v1/secure-join/tokens";
 pub(super) enum SecureJoin {
     #[command(flatten)]
     File(SecretFile),
+    /// Create a token that admits a group of machines for years, and print its rule for the servers
+    ///
+    /// The token works only from the group's addresses. This command needs no agent.
+    #[command(
+        after_help = "Example:\n  quorate secure-join lasting-token -group=web -network=10.0.0.0/24 -dns cluster.secret"
+    )]
+    LastingToken(LastingToken),
     #[command(flatten)]
     Cluster(Cluster),
 }
@@ -124,26 +132,33 @@ pub(super) struct Create {
     #[arg(long, value_name = "PREFIX", value_parser = NonEmptyStringValueParser::new())]
     node_prefix: Option<String>,
 
-    /// Let the node register this service from its configuration files; may be repeated
-    #[arg(long = "service", value_name = "NAME")]
-    services: Vec<String>,
-
-    /// Add the ACL policy with this name to the node's token; may be repeated
-    #[arg(long = "policy", value_name = "NAME")]
-    policies: Vec<String>,
-
-    /// Let the node answer DNS queries for all services and nodes
-    #[arg(long)]
-    dns: bool,
+    #[command(flatten)]
+    grants: Grants,
 
     #[command(flatten)]
     agent: AgentOptions,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Grants {
+    /// Let the node register this service from its configuration files; may be repeated
+    #[arg(long = "service", value_name = "NAME")]
+    pub(super) services: Vec<String>,
+
+    /// Add the ACL policy with this name to the node's token; may be repeated
+    #[arg(long = "policy", value_name = "NAME")]
+    pub(super) policies: Vec<String>,
+
+    /// Let the node answer DNS queries for all services and nodes
+    #[arg(long)]
+    pub(super) dns: bool,
 }
 
 impl SecureJoin {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::File(command) => command.run(world).await,
+            Self::LastingToken(command) => command.run(world),
             Self::Cluster(command) => command.run(world).await,
         }
     }
@@ -224,7 +239,7 @@ impl Create {
     fn body(&self) -> Value {
         let mut body = json!({
             "TTL": self.ttl, "Uses": self.uses, "Node": self.node, "NodePrefix": self.node_prefix,
-            "Services": self.services, "Policies": self.policies, "DNS": self.dns,
+            "Services": self.grants.services, "Policies": self.grants.policies, "DNS": self.grants.dns,
         });
         // Agents of version 0.3 refuse the last three.
         if let Some(fields) = body.as_object_mut() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::Texts;
+use super::{Texts, TokenRule};
 use crate::acl::{NodeRights, Secret};
 use crate::types::{JoinTokenText, Loose, LooseError};
 
@@ -43,7 +43,7 @@ pub(crate) struct AutoConfig {
 pub(crate) struct SecureJoin {
     pub(crate) enabled: bool,
     pub(crate) ca_digests: CaDigests,
-    /// Whether the client has no `node_name`, and so takes the name that its rule gives.
+    /// Whether the client has no `node_name`, and so takes the name that the servers offer.
     pub(crate) takes_name: bool,
     pub(crate) platform: Option<Platform>,
     pub(crate) audience: Option<String>,
@@ -61,15 +61,19 @@ pub(crate) struct SecureJoin {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CaDigests(pub(crate) Vec<[u8; 32]>);
 
+/// Parses SHA-256 digests that are separated by commas.
+pub(super) fn parse_digests(text: &str) -> Option<Vec<[u8; 32]>> {
+    let digest = |word: &str| {
+        let digits = word.trim().strip_prefix("sha256:")?;
+        let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes());
+        <[u8; 32]>::try_from(bytes.ok()?).ok()
+    };
+    text.split(',').map(digest).collect()
+}
+
 impl CaDigests {
-    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
-        let digest = |word: &str| {
-            let digits = word.trim().strip_prefix("sha256:")?;
-            let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes());
-            <[u8; 32]>::try_from(bytes.ok()?).ok()
-        };
-        let digests: Option<Vec<_>> = text.split(',').map(digest).collect();
-        digests.map(Self).ok_or(
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+        parse_digests(text).map(Self).ok_or(
             "is not sha256: and 64 hex digits; `quorate secure-join show ca-digest` prints it",
         )
     }
@@ -122,6 +126,19 @@ impl SecureJoin {
 
     pub(super) const fn admits_nodes(&self) -> bool {
         self.allow_tokens || !self.rules.is_empty()
+    }
+
+    pub(crate) fn platform_rules(&self) -> impl Iterator<Item = &PlatformRule> {
+        self.rules.iter().filter_map(JoinRule::of_platform)
+    }
+
+    pub(crate) fn token_rules(&self) -> impl Iterator<Item = &TokenRule> {
+        self.rules.iter().filter_map(JoinRule::of_token)
+    }
+
+    /// Whether a rule admits the machines of a provider's list.
+    pub(crate) fn lists_machines(&self) -> bool {
+        self.token_rules().any(|rule| rule.machines.is_some())
     }
 }
 
@@ -230,23 +247,87 @@ pub(crate) fn is_platform_audience(audience: &str) -> bool {
 
 /// An entry of `secure_join.rules`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct JoinRule {
+pub(crate) enum JoinRule {
+    Platform(PlatformRule),
+    Token(TokenRule),
+}
+
+impl JoinRule {
+    pub(crate) fn parse(block: Value) -> Result<Self, String> {
+        let block = Loose::new(block).map_err(|error| error.to_string())?;
+        if !block.has("platform") && TokenRule::FIELDS.iter().any(|name| block.has(name)) {
+            return TokenRule::parse(block).map(Self::Token);
+        }
+        PlatformRule::parse(block).map(Self::Platform)
+    }
+
+    pub(crate) const fn of_platform(&self) -> Option<&PlatformRule> {
+        match self {
+            Self::Platform(rule) => Some(rule),
+            Self::Token(_) => None,
+        }
+    }
+
+    pub(super) const fn of_token(&self) -> Option<&TokenRule> {
+        match self {
+            Self::Platform(_) => None,
+            Self::Token(rule) => Some(rule),
+        }
+    }
+
+    pub(crate) const fn rights(&self) -> &NodeRights {
+        match self {
+            Self::Platform(rule) => &rule.rights,
+            Self::Token(rule) => &rule.rights,
+        }
+    }
+
+    /// What the records of the rule's nodes know it by.
+    pub(crate) fn id(&self) -> String {
+        match self {
+            Self::Platform(rule) => rule.id(),
+            Self::Token(rule) => rule.group.clone(),
+        }
+    }
+
+    /// Stands for all fields except the grants, so that servers can compare their rules.
+    pub(crate) fn conditions(&self) -> String {
+        match self {
+            Self::Platform(rule) => rule.id(),
+            Self::Token(rule) => rule.conditions(),
+        }
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Self::Platform(rule) => rule.describe(),
+            Self::Token(rule) => format!("lasting token group={}", rule.group),
+        }
+    }
+}
+
+/// Takes a text out of a rule. An empty one would lift its condition, or choose another issuer.
+pub(super) fn rule_field(block: &mut Loose, name: &str) -> Result<String, String> {
+    match (block.has(name), block.text(name)) {
+        (true, Ok(text)) if text.trim().is_empty() => {
+            Err(format!("`{name}` is empty; give it a value, or remove it"))
+        }
+        (_, text) => text.map_err(|error| error.to_string()),
+    }
+}
+
+/// A rule that admits the machines with a cloud identity.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PlatformRule {
     pub(crate) platform: Platform,
     pub(crate) rights: NodeRights,
     fields: BTreeMap<&'static str, String>,
 }
 
-impl JoinRule {
-    pub(crate) fn parse(block: Value) -> Result<Self, String> {
-        let mut block = Loose::new(block).map_err(|error| error.to_string())?;
+impl PlatformRule {
+    fn parse(mut block: Loose) -> Result<Self, String> {
         let rights = NodeRights::take_from(&mut block)?;
-        // An empty field would lift its condition, or choose another issuer.
-        let mut text = |name| match (block.has(name), block.text(name)) {
-            (true, Ok(text)) if text.trim().is_empty() => {
-                Err(format!("`{name}` is empty; give it a value, or remove it"))
-            }
-            (_, text) => text.map_err(|error| error.to_string()),
-        };
+        let mut text = |name| rule_field(&mut block, name);
         let platform = Platform::parse(&text("platform")?);
         let platform = platform.map_err(|reason| format!("`platform` {reason}"))?;
         let names = [

@@ -42,6 +42,7 @@ mod template;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tls;
+mod token_rule;
 
 pub use crate::types::duration::parse_unsigned as parse_duration;
 pub use crate::types::parse_switch;
@@ -54,7 +55,8 @@ pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};
 pub(crate) use enrolment::{
-    Authorization, EnrolmentConfig, JoinRule, Platform, ProofKind, SecureJoin,
+    Authorization, CaDigests, EnrolmentConfig, JoinRule, Platform, PlatformRule, ProofKind,
+    SecureJoin,
 };
 pub use error::{ConfigError, ConfigErrors};
 pub use explain::{Explained, explain};
@@ -70,6 +72,7 @@ pub use services::{Definitions, ScriptChecks, UiConfig};
 pub use settings::{Group, Kind, SETTINGS, Setting};
 pub use telemetry::TelemetryConfig;
 pub use tls::{TlsBlock, TlsBlocks, TlsExtras};
+pub(crate) use token_rule::TokenRule;
 
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 //! `validate` refuses them. An agent only warns: earlier versions started with them, and the other
 //! rules of the file may be in use.
 
-use super::enrolment::{JoinRule, Platform, SecureJoin};
+use super::enrolment::{Platform, PlatformRule, SecureJoin};
 use crate::types::NodeId;
 
 /// The id of Azure Resource Manager. Microsoft's other well-known ids have zeros in the middle.
@@ -38,7 +38,7 @@ fn is_for_cloud(audience: &str) -> bool {
 impl SecureJoin {
     /// What cannot work or is unsafe, each with what to write instead.
     pub(super) fn flaws(&self) -> Vec<(String, String)> {
-        let rules = self.rules.iter().filter_map(|rule| {
+        let rules = self.platform_rules().filter_map(|rule| {
             let text = format!("secure_join.rules: {} can never match", rule.describe());
             Some((text, rule.flaw()?))
         });
@@ -47,7 +47,7 @@ impl SecureJoin {
             let text = "secure_join.audience cannot be used in Azure".to_owned();
             (text, format!("write {AZURE_AUDIENCE}"))
         });
-        let risky = self.rules.iter().filter(|rule| {
+        let risky = self.platform_rules().filter(|rule| {
             rule.platform == Platform::Kubernetes && rule.get("audience").is_some_and(is_for_cloud)
         });
         let risky = risky.map(|rule| {
@@ -63,7 +63,7 @@ impl SecureJoin {
     }
 }
 
-impl JoinRule {
+impl PlatformRule {
     /// What to write instead, if no proof can match this rule.
     pub(crate) fn flaw(&self) -> Option<String> {
         if self
@@ -141,7 +141,7 @@ fn right_form(platform: Platform, field: &str, value: &str) -> Option<String> {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::*;
+    use crate::config::JoinRule;
 
     const ID: &str = "6f1c2b3a-9d4e-4f50-8a61-7b2c3d4e5f60";
 
@@ -156,9 +156,16 @@ mod tests {
             _ => json!({"namespace": "shop", "service_account": "a.b", "audience": "quorate"}),
         };
         rule["platform"] = platform.into();
-        assert_eq!(JoinRule::parse(rule.clone()).unwrap().flaw(), None);
+        assert_eq!(
+            JoinRule::parse(rule.clone())
+                .unwrap()
+                .of_platform()
+                .unwrap()
+                .flaw(),
+            None
+        );
         rule[field] = value.into();
-        JoinRule::parse(rule).unwrap().flaw()
+        JoinRule::parse(rule).unwrap().of_platform().unwrap().flaw()
     }
 
     #[test]

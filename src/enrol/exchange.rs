@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use rand::seq::SliceRandom as _;
 use rcgen::{KeyPair, SigningKey as _};
 use tokio::time::{Instant, timeout};
 
+use super::ListedMachine;
 use super::issuer::TIMEOUT;
 use super::message::{self, Proof, Request};
 use super::proof::{self, read_token};
@@ -21,8 +23,9 @@ use super::response::{self, Grant, Reply, Response};
 use crate::acl::Secret;
 use crate::config::{AgentConfig, ProofKind};
 use crate::host::{Host, Stream};
-use crate::tls::Tls;
+use crate::tls::{Channel, Tls};
 use crate::types::{Address, Announcement, JoinTokenText, NodeName, Reason};
+use crate::why::CHECK_CLOCKS;
 
 /// Timeout for a TCP connection, and for the handshake on it. It allows one lost packet.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,8 +33,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The handshake has the first packets that fill a frame.
 const STALLED: &str = "the port accepts connections, but this one stalled; if that lasts, large \
     packets may be lost, so compare the MTU (`ping -M do -s 1472 ADDRESS`)";
-pub(super) const NO_TOKEN: &str = "Write a token from `quorate secure-join token create` into that file, and let \
-    the agent's user read it. The agent keeps trying.";
+pub(super) const NO_TOKEN: &str = "Write the group's lasting token, or one from `quorate secure-join token \
+    create`, into that file, and let the agent's user read it. The agent keeps trying.";
 pub(super) const NO_IDENTITY: &str = "This machine has no cloud identity to show. Attach its instance profile, \
     managed identity or service account, and let the agent reach the metadata service; in Kubernetes, \
     mount the projected token. Outside a cloud, use a join token.";
@@ -53,6 +56,8 @@ pub(crate) struct JoinFailure {
     pub(crate) remedy: Option<String>,
     /// The name under which a rule would admit this machine.
     pub(super) offered_name: Option<Box<NodeName>>,
+    /// When the leader will read its list of machines again, if the outcome depends on that.
+    pub(crate) retry_after: Option<Duration>,
 }
 
 impl JoinFailure {
@@ -65,6 +70,7 @@ impl JoinFailure {
             is_refusal: false,
             remedy: None,
             offered_name: None,
+            retry_after: None,
         }
     }
 
@@ -77,6 +83,22 @@ impl JoinFailure {
         self.remedy = Some(remedy.to_owned());
         self
     }
+}
+
+/// Who asks to enrol.
+pub(super) struct Applicant {
+    pub(super) own: Announcement,
+    pub(super) key: KeyPair,
+    /// The public key of the credentials that it has for another name.
+    pub(super) former_key: Option<Vec<u8>>,
+    /// As [`Client::join_token`] returns it.
+    pub(super) token: Result<Option<JoinTokenText>, String>,
+}
+
+/// What an admitted node receives.
+pub(super) struct Enrolled {
+    pub(super) grant: Grant,
+    pub(super) machine: Option<ListedMachine>,
 }
 
 /// How a request gets to the leader.
@@ -121,11 +143,9 @@ impl Client {
     /// Tries the servers in the order in which they accept a connection.
     pub(super) async fn enrol(
         &self,
-        key: &[u8],
-        own: &Announcement,
+        applicant: &Applicant,
         mut servers: Vec<SocketAddr>,
-    ) -> Result<Grant, JoinFailure> {
-        let key = KeyPair::try_from(key).map_err(JoinFailure::local)?;
+    ) -> Result<Enrolled, JoinFailure> {
         servers.shuffle(&mut rand::rng());
         let dial = |addr| async move { (addr, Instant::now(), self.connect(addr).await) };
         let dials = stream::iter(servers).map(dial);
@@ -140,17 +160,19 @@ impl Client {
                 silent.push(addr);
                 continue;
             };
-            let mut failure = match self.ask_leader((addr, stream), &key, own).await {
-                Ok(grant) => return Ok(grant),
+            let mut failure = match self.ask_leader((addr, stream), applicant).await {
+                Ok(enrolled) => return Ok(enrolled),
                 Err(failure) => failure,
             };
             failure.error = format!("enrol at {addr}: {}", failure.error);
             failure.server = Some(addr);
-            // Another server would lead to the same leader.
-            if matches!(
-                failure.reason,
-                Reason::Credentials | Reason::DiscoveryFailed
-            ) {
+            // Another server would lead to the same leader. But each must learn of a client without a token.
+            if applicant.token.is_ok()
+                && matches!(
+                    failure.reason,
+                    Reason::Credentials | Reason::DiscoveryFailed
+                )
+            {
                 return Err(failure);
             }
             worst.take_if(|it| it.reason == Reason::PeersUnreachable);
@@ -179,10 +201,9 @@ impl Client {
     async fn ask_leader(
         &self,
         (server, stream): (SocketAddr, Stream),
-        key: &KeyPair,
-        own: &Announcement,
-    ) -> Result<Grant, JoinFailure> {
-        let mut reply = self.ask(stream, key, own, Route::Direct).await?;
+        applicant: &Applicant,
+    ) -> Result<Enrolled, JoinFailure> {
+        let mut reply = self.ask(stream, applicant, Route::Direct).await?;
         if let Response::Redirect(leader) = reply.response {
             let silent =
                 || JoinFailure::new(Reason::NoLeader, format!("the leader {leader} is silent"));
@@ -193,19 +214,30 @@ impl Client {
                     Route::Relayed,
                 ),
             };
-            reply = self.ask(stream, key, own, route).await?;
+            reply = self.ask(stream, applicant, route).await?;
             if route == Route::Relayed && matches!(reply.response, Response::Redirect(_)) {
                 return Err(silent());
             }
         }
         let failure = match reply.response {
-            Response::Granted(grant) => return Ok(*grant),
+            Response::Granted(grant) => {
+                return Ok(Enrolled {
+                    grant: *grant,
+                    machine: reply.machine,
+                });
+            }
             Response::Redirect(_) | Response::NoLeader | Response::Pending => {
                 JoinFailure::new(Reason::NoLeader, "the servers have no leader")
             }
             Response::Unavailable(reason) => JoinFailure::new(Reason::DiscoveryFailed, reason),
             Response::OtherName(name, reason) => {
-                let error = format!("refused: {reason}; a rule admits it as {name}");
+                let is_former = applicant.former_key.is_some() && self.kind == ProofKind::JoinToken;
+                let offer = if is_former {
+                    "it can go on"
+                } else {
+                    "a rule admits it"
+                };
+                let error = format!("refused: {reason}; {offer} as {name}");
                 JoinFailure {
                     offered_name: Some(Box::new(name)),
                     ..JoinFailure::new(Reason::Credentials, error)
@@ -218,6 +250,7 @@ impl Client {
         };
         Err(JoinFailure {
             remedy: reply.remedy,
+            retry_after: reply.retry_after,
             ..failure
         })
     }
@@ -225,23 +258,29 @@ impl Client {
     async fn ask(
         &self,
         stream: Stream,
-        key: &KeyPair,
-        own: &Announcement,
+        applicant: &Applicant,
         route: Route,
     ) -> Result<Reply, JoinFailure> {
         let broken =
             |error: &dyn ToString| JoinFailure::new(Reason::PeersUnreachable, error.to_string());
         let stalled = |_| broken(&STALLED);
-        let token = self
-            .join_token()
-            .await
-            .map_err(|error| JoinFailure::local(error).with_remedy(NO_TOKEN))?;
+        let token = match &applicant.token {
+            Ok(token) => token,
+            Err(error) => {
+                let introduction = Box::pin(self.introduce(stream, applicant));
+                let _repeated_at_the_next_attempt = timeout(HANDSHAKE_TIMEOUT, introduction).await;
+                return Err(JoinFailure::local(error).with_remedy(NO_TOKEN));
+            }
+        };
         let mut pins = self.config.enrolment.secure_join.ca_digests.0.clone();
         pins.extend(token.as_ref().map(|it| it.pin));
         let dial = self.tls.dial_enrolment(stream, pins);
         let channel = timeout(HANDSHAKE_TIMEOUT, dial).await.map_err(stalled)?;
         let mut channel = channel.map_err(|fault| match fault {
             crate::tls::Fault::Interrupted => broken(&fault),
+            _ if fault.is_about_dates() => {
+                JoinFailure::new(Reason::TlsMismatch, fault).with_remedy(CHECK_CLOCKS)
+            }
             _ => JoinFailure::new(Reason::TlsMismatch, fault),
         })?;
         let proof = match token {
@@ -251,6 +290,34 @@ impl Client {
                 .await
                 .map_err(|error| JoinFailure::local(error).with_remedy(NO_IDENTITY))?,
         };
+        let exchange = timeout(TIMEOUT, async {
+            self.send(&mut channel, applicant, proof, route).await?;
+            response::receive(&mut channel.stream, channel.has_heartbeats).await
+        });
+        exchange.await.map_err(stalled)?.map_err(|it| broken(&it))
+    }
+
+    /// Tells a server that this host is a client, which the bootstrap need not wait for. Without a token
+    /// the server cannot be authenticated, so the request has no proof, and the answer is ignored.
+    async fn introduce(&self, stream: Stream, applicant: &Applicant) -> Option<()> {
+        let mut channel = self.tls.dial_unverified(stream).await.ok()?;
+        let sent = self.send(&mut channel, applicant, Proof::Key, Route::Direct);
+        sent.await.ok()?;
+        // Closing sooner could reset the connection before the server has read the request.
+        message::receive_body(&mut channel.stream)
+            .await
+            .ok()
+            .map(drop)
+    }
+
+    async fn send(
+        &self,
+        channel: &mut Channel,
+        applicant: &Applicant,
+        proof: Proof,
+        route: Route,
+    ) -> io::Result<()> {
+        let Applicant { own, key, .. } = applicant;
         let signature = key.sign(&message::signed_text(&channel.challenge));
         let (encrypt, config) = (
             &self.config.enrolment.auto_encrypt,
@@ -261,22 +328,19 @@ impl Client {
             node_id: own.node_id,
             cluster: own.cluster,
             public_key: key.public_key_raw().to_vec(),
-            signature: signature.map_err(JoinFailure::local)?,
+            signature: signature.map_err(io::Error::other)?,
             dns_names: [&*encrypt.dns_san, &config.dns_sans].concat(),
             addresses: [&*encrypt.ip_san, &config.ip_sans].concat(),
             proof,
         };
-        let exchange = timeout(TIMEOUT, async {
-            let message = (
-                &request,
-                own.generation,
-                own.gossip_addr.ip(),
-                route == Route::Relayed,
-            );
-            message::send(&mut channel.stream, &message).await?;
-            response::receive(&mut channel.stream, channel.has_heartbeats).await
-        });
-        exchange.await.map_err(stalled)?.map_err(|it| broken(&it))
+        let message = (
+            &request,
+            own.generation,
+            own.gossip_addr.ip(),
+            route == Route::Relayed,
+            &applicant.former_key,
+        );
+        message::send(&mut channel.stream, &message).await
     }
 
     /// `None` also if the token's file is gone: a node that is enrolled needs only its key.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use data_encoding::HEXLOWER;
+use quorate_providers::Io;
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
@@ -15,6 +16,7 @@ use tracing::{debug, info, warn};
 
 use super::decide::{self, Holder, Origin};
 use super::duties::Records;
+use super::lasting::GroupMember;
 use super::majority::{Comparison, Digests};
 use super::message::{self, Proof, Request};
 use super::refusals::{Refusal, Refusals};
@@ -32,7 +34,7 @@ use crate::host::{Clock, LogLimiter, lock};
 use crate::login::Failure;
 use crate::raft::{Freshness, Raft};
 use crate::state::enrolment::{
-    Admission, Basis, Change, Digest, Method, NO_RECORD, NodeCa, Record, Replacement, refusal,
+    Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record, Replacement, refusal,
 };
 use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
 use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
@@ -103,6 +105,7 @@ pub(crate) struct Issuer {
     pub(super) gossip: Gossip,
     pub(super) clock: Arc<Clock>,
     pub(super) tls: Tls,
+    pub(super) io: Io,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
     pub(super) refusals: Mutex<LogLimiter<String>>,
@@ -116,17 +119,19 @@ pub(crate) struct Issuer {
 
 /// Whom the servers admit. A reload replaces it.
 #[derive(Debug)]
-pub(super) struct Policy {
-    pub(super) settings: EnrolmentConfig,
-    pub(super) rules: Rules,
+pub(crate) struct Policy {
+    pub(crate) settings: EnrolmentConfig,
+    pub(crate) rules: Rules,
 }
 
 /// The connection and the process that a request comes from.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct Caller {
-    addr: SocketAddr,
+    /// As the server that accepted the connection saw it. The caller cannot state it.
+    pub(super) addr: SocketAddr,
     /// Unknown for clients of version 0.3.
     generation: Option<u64>,
+    pub(super) former_key: Option<Vec<u8>>,
 }
 
 impl From<NodeError> for Denial {
@@ -144,8 +149,8 @@ impl From<NodeError> for Denial {
 impl Issuer {
     /// Creates the issuer. If the settings admit nodes, `tls` accepts them from now on.
     pub(crate) fn new(
-        settings: EnrolmentConfig,
-        rules: Rules,
+        policy: Policy,
+        io: Io,
         raft: Raft,
         gossip: Gossip,
         clock: Arc<Clock>,
@@ -153,7 +158,8 @@ impl Issuer {
         predecessors: watch::Receiver<Predecessors>,
     ) -> Result<Arc<Self>, tls::TlsError> {
         let issuer = Arc::new(Self {
-            policy: ArcSwap::from_pointee(Policy { settings, rules }),
+            policy: ArcSwap::from_pointee(policy),
+            io,
             predecessors,
             raft,
             gossip,
@@ -239,9 +245,10 @@ impl Issuer {
             let received = timeout(REQUEST_TIMEOUT, message::receive_request(&mut stream));
             let (request, additions) = received.await??;
             self.note_joiner(&request, from.ip(), additions.advertised);
-            let caller = Caller {
+            let caller = &Caller {
                 addr: from,
                 generation: additions.generation,
+                former_key: additions.former_key,
             };
             let response = Box::pin(async {
                 let reply = self.respond(server, &request, &challenge, caller).await;
@@ -269,7 +276,7 @@ impl Issuer {
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
-        caller: Caller,
+        caller: &Caller,
     ) -> Reply {
         let mut view = self.raft.view();
         let led = timeout(LEADER_WAIT, view.wait_for(|view| view.leader.is_some())).await;
@@ -292,12 +299,27 @@ impl Issuer {
             return Response::NoLeader.into();
         }
         match self.enrol(server, request, challenge, caller).await {
-            Ok(grant) => {
+            Ok(reply) => {
                 lock(&self.refused_nodes).forget(&request.name, request.node_id);
-                Response::Granted(Box::new(grant)).into()
+                reply
             }
-            Err(denial) => self.report_denial(request, caller, denial),
+            Err(mut denial) => {
+                denial.other_name = denial
+                    .other_name
+                    .or_else(|| self.former_name(request, caller));
+                self.report_denial(request, caller, denial)
+            }
         }
+    }
+
+    /// The name under which a renamed machine can go on, because its join token is spent. A copy of a
+    /// running machine gets none.
+    fn former_name(&self, request: &Request, caller: &Caller) -> Option<NodeName> {
+        let former = self.former_record(caller)?;
+        let is_free = self.holder(&former.name, request, caller, &former.method) == Holder::Nobody;
+        let is_valid =
+            former.method == Method::JoinToken && !former.is_revoked && self.renews(&former);
+        (is_free && is_valid).then_some(former.name)
     }
 
     /// The warning about the nodes that this server has lately refused as the leader.
@@ -311,21 +333,18 @@ impl Issuer {
         refused_nodes.warning()
     }
 
-    /// Counts, logs and remembers a denial, and returns what the joiner learns of it.
-    fn report_denial(&self, request: &Request, caller: Caller, denial: Denial) -> Reply {
+    /// Counts, logs and remembers a denial.
+    fn note_denial(&self, request: &Request, caller: &Caller, denial: &Denial) {
         let Denial {
-            failure,
-            detail,
-            other_name,
-            lacks_quorum,
-            remedy,
+            failure, detail, ..
         } = denial;
-        if !lacks_quorum {
+        if !denial.lacks_quorum {
             lock(&self.refused_nodes).note(Refusal {
                 name: request.name.clone(),
                 node_id: request.node_id,
+                other_name: denial.other_name.clone(),
                 error: format!("{failure} (from {})", caller.addr.ip()),
-                remedy: remedy.clone(),
+                remedy: denial.remedy.clone(),
                 at: Instant::now(),
             });
         }
@@ -335,14 +354,26 @@ impl Issuer {
             let (member, error) = (request.name.as_str(), failure.to_string());
             warn!(target: "agent.server", member, addr = %caller.addr, error, detail, "node not enrolled");
         }
+    }
+
+    /// Returns what the joiner learns of a denial.
+    fn report_denial(&self, request: &Request, caller: &Caller, denial: Denial) -> Reply {
+        if !denial.is_waiting {
+            self.note_denial(request, caller, &denial);
+        }
         // Clients of version 0.3 cannot read a name.
-        let response = match (failure, other_name.filter(|_| caller.generation.is_some())) {
+        let other_name = denial.other_name.filter(|_| caller.generation.is_some());
+        let response = match (denial.failure, other_name) {
             (Failure::Refused(reason), Some(name)) => Response::OtherName(name, reason),
             (Failure::Refused(reason), None) => Response::Refused(reason),
-            (Failure::Unavailable(_), _) if lacks_quorum => Response::NoLeader,
+            (Failure::Unavailable(_), _) if denial.lacks_quorum => Response::NoLeader,
             (Failure::Unavailable(reason), _) => Response::Unavailable(reason),
         };
-        Reply { response, remedy }
+        Reply {
+            remedy: denial.remedy,
+            retry_after: denial.retry_after,
+            ..response.into()
+        }
     }
 
     async fn enrol(
@@ -350,15 +381,15 @@ impl Issuer {
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
-        caller: Caller,
-    ) -> Result<Grant, Denial> {
+        caller: &Caller,
+    ) -> Result<Reply, Denial> {
         check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
         let refuse = |reason| refuse(reason, request.name.as_str());
         // Before the rules, which would offer a new name once its platform calls it otherwise.
         if self.is_revoked(request) {
             return Err(refuse(refusal::REVOKED));
         }
-        let (admitted, basis) = self.verify(server, request, challenge).await?;
+        let (admitted, basis) = Box::pin(self.verify(server, request, challenge, caller)).await?;
         let has_token = admitted.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
         let (now_ms, method) = (self.clock.now_ms(), admitted.method.clone());
@@ -388,7 +419,11 @@ impl Issuer {
         let holder = |name: &NodeName| self.holder(name, request, caller, &method);
         let origin = self.origin(request, &self.gossip.own());
         let replaced = decide::admit(state.enrolment(), &mut admission, origin, holder);
-        let replaced = replaced.map_err(refuse)?;
+        let mut replaced = replaced.map_err(refuse)?;
+        // A renewal would neither spend the new join token nor take its grants.
+        if matches!(basis, Basis::JoinToken(_)) {
+            replaced.extend(self.renewable_record(request));
+        }
         if self.is_server(request.name.as_str()) {
             let remedy = "Set another `node_name` on the client, and restart it.";
             return Err(refused("a server has this name").with_remedy(remedy));
@@ -435,20 +470,16 @@ impl Issuer {
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
+        caller: &Caller,
     ) -> Result<(Admitted, Basis), Denial> {
         let (name, policy) = (request.name.as_str(), self.policy.load_full());
-        let plain = |method| Admitted {
-            method,
-            instance: String::new(),
-            proof: None,
-        };
         let admitted = match &request.proof {
             Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
                 let rights = server.authorize(&ApiCaller::with_token(token))?;
                 let verdict = rights.require(Resource::Node, Level::Write, name);
                 let remedy = format!("Give {name} an agent token that may write its node.");
                 verdict.map_err(|denial| refused(denial.to_string()).with_remedy(remedy))?;
-                plain(Method::AutoEncrypt)
+                Method::AutoEncrypt.into()
             }
             Proof::AclToken(_) => return Err(not_enabled("auto_encrypt.allow_tls")),
             Proof::Platform {
@@ -463,50 +494,21 @@ impl Issuer {
                 };
                 self.verify_anywhere(server, proof).await?
             }
-            _ if let Some(admitted) = self.by_record(request) => {
-                return Ok((admitted, Basis::Record));
+            Proof::JoinToken(secret) => {
+                return self.verify_token(request, sha256(secret), caller).await;
+            }
+            _ if let Some(record) = self.renewable_record(request) => {
+                return Ok((record.into(), Basis::Record));
             }
             Proof::Key => return Err(refuse(NO_RECORD, name)),
-            Proof::JoinToken(secret) if policy.settings.secure_join.allow_tokens => {
-                let (keys, state) = (self.token_keys(sha256(secret)), self.raft.shared_state());
-                let is_stored = |key: &&Digest| state.enrolment().has_token(key);
-                // The state refuses a key that it does not have.
-                let key = keys.iter().find(is_stored).or_else(|| keys.first());
-                let basis = Basis::JoinToken(key.copied().unwrap_or_default());
-                return Ok((plain(Method::JoinToken), basis));
-            }
-            Proof::JoinToken(_) => return Err(not_enabled("secure_join.allow_tokens")),
             Proof::IntroToken(jwt) => policy.rules.check_intro(jwt, name).await?,
         };
         Ok((admitted, Basis::Verified))
     }
 
-    /// The keys under which a join token with this digest counts, starting with that for a new token.
-    pub(super) fn token_keys(&self, digest: Digest) -> Vec<Digest> {
-        let secret = self.tls.secret();
-        secret.map_or_else(|| vec![digest], |it| it.token_keys(digest))
-    }
-
     fn is_revoked(&self, request: &Request) -> bool {
         let state = self.raft.shared_state();
         state.enrolment().is_key_revoked(&request.public_key)
-    }
-
-    /// Admits a node whose proof works only once by the key in its record.
-    fn by_record(&self, request: &Request) -> Option<Admitted> {
-        let state = self.raft.shared_state();
-        let record = state.enrolment().record(request.name.as_str())?;
-        let policy = self.policy.load();
-        let is_enabled = match record.method {
-            Method::JoinToken => policy.settings.secure_join.allow_tokens,
-            Method::AutoConfig => policy.settings.auto_config.authorization.is_some(),
-            Method::AutoEncrypt | Method::Platform(_) => false,
-        };
-        (is_enabled && record.public_key == request.public_key).then(|| Admitted {
-            method: record.method.clone(),
-            instance: record.instance.clone(),
-            proof: None,
-        })
     }
 
     pub(super) fn is_server(&self, name: &str) -> bool {
@@ -528,7 +530,7 @@ impl Issuer {
         }
     }
 
-    fn holder(&self, name: &NodeName, request: &Request, caller: Caller, by: &Method) -> Holder {
+    fn holder(&self, name: &NodeName, request: &Request, caller: &Caller, by: &Method) -> Holder {
         let (named, state) = (self.gossip.named(name.as_str()), self.raft.shared_state());
         let record = state.enrolment().record(name.as_str());
         // With `auto_encrypt` the joiner has the gossip key, and needs no enrolment to be a member.
@@ -560,7 +562,7 @@ impl Issuer {
         }
     }
 
-    fn grant(&self, request: &Request, ca: &NodeCa) -> Result<Grant, Denial> {
+    fn grant(&self, request: &Request, ca: &NodeCa) -> Result<Reply, Denial> {
         let state = self.raft.shared_state();
         let record = state.enrolment().record(request.name.as_str());
         let record = record.filter(|it| it.public_key == request.public_key && !it.is_revoked);
@@ -584,7 +586,7 @@ impl Issuer {
         let servers = servers.filter(|it| it.says.server().is_some());
         // Without ACLs that deny, `auto_encrypt` admits anyone.
         let gets_secrets = record.method != Method::AutoEncrypt;
-        Ok(Grant {
+        let grant = Grant {
             certificate: certificate.map_err(|error| refused(error.to_string()))?,
             lifetime_ms,
             server_cas: self.tls.server_cas(),
@@ -593,6 +595,10 @@ impl Issuer {
             token: token
                 .and_then(Object::token)
                 .map(|it| it.secret.expose().to_owned()),
+        };
+        Ok(Reply {
+            machine: GroupMember::of(record).and_then(|member| member.machine),
+            ..Response::Granted(Box::new(grant)).into()
         })
     }
 

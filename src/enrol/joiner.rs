@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use rcgen::KeyPair;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::backoff::Backoff;
 use super::decide::{Credentials, Occasion, proves};
-use super::exchange::{Client, JoinFailure};
-use super::stored::StoredCredentials;
+use super::exchange::{Applicant, Client, Enrolled, JoinFailure};
+use super::stored::{Context, StoredCredentials, sources_digest};
 use crate::acl::Secret;
 use crate::api::enrolment::Operation;
 use crate::config::ProofKind;
@@ -87,6 +88,17 @@ impl Joiner {
         let name = self.client.config.node_name.to_string();
         let digests = cas.iter().map(|ca| sha256(ca)).collect();
         Some(Operation::HasOtherCas(name, digests))
+    }
+
+    /// Whether this client has another token, or other join sources, than at its last renewal.
+    pub(crate) async fn has_new_settings(&self) -> bool {
+        // An enrolment that is under way has not stored its context yet.
+        let _turn = self.turn.lock().await;
+        let token = self.client.join_token().await.ok().flatten();
+        let last = self.stored.context.borrow().clone();
+        let is_new = token.is_some_and(|token| last.token != Some(sha256(&token.secret)))
+            || last.sources != sources_digest(&self.client.config);
+        is_new && self.stored.gets_keys() && self.stored.is_enrolled()
     }
 
     /// Enrols, unless that is done, at the hosts of the gossip addresses `targets`.
@@ -212,7 +224,7 @@ impl Joiner {
                  {name} to theirs, and restart it. If it is from another CA, and `retry_join` finds \
                  another cluster, correct that tag or list. Otherwise the token is from another \
                  cluster, or from before a rotation: create one on these servers with `quorate \
-                 secure-join token create`.",
+                 secure-join token create` or `lasting-token`.",
                 config.datacenter
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
@@ -256,8 +268,18 @@ impl Joiner {
             .key()
             .await
             .map_err(|error| JoinFailure::local(error).with_remedy(DISK_REMEDY))?;
-        let own = gossip.own();
-        let grant = client.enrol(&key, &own, servers).await?;
+        let applicant = Applicant {
+            own: gossip.own(),
+            key: KeyPair::try_from(key).map_err(JoinFailure::local)?,
+            former_key: self
+                .stored
+                .former_key
+                .clone()
+                .filter(|_| !self.stored.is_enrolled()),
+            token: client.join_token().await,
+        };
+        let Enrolled { grant, machine } = client.enrol(&applicant, servers).await?;
+        let Applicant { own, token, .. } = applicant;
         // A renewal must not undo a keyring operation that has reached this agent first.
         let primary = grant.gossip_keys.as_ref().map(Keys::own);
         let has = |key| {
@@ -280,6 +302,12 @@ impl Joiner {
             gossip.adopt_keys(keys);
             gossip.store_keys().await;
         }
+        let context = Context {
+            token: token.ok().flatten().map(|token| sha256(&token.secret)),
+            sources: sources_digest(&client.config),
+            machine,
+        };
+        self.stored.set_context(context).await;
         info!(target: "agent", "{message}");
         // The servers' gossip ports may differ from this agent's.
         if is_joining && client.kind == ProofKind::IntroToken {

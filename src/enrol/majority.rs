@@ -60,7 +60,10 @@ pub(super) struct Comparison {
 impl Issuer {
     pub(super) fn digests(&self) -> Digests {
         let settings = &self.policy.load().settings.secure_join;
-        let rules = settings.rules.iter().map(|it| json!([it.id(), it.rights]));
+        let rules = settings
+            .rules
+            .iter()
+            .map(|it| json!([it.conditions(), it.rights()]));
         let all = json!([settings.allow_tokens, rules.collect::<Vec<_>>()]);
         Digests {
             rules: HEXLOWER.encode(&sha256(all.to_string().as_bytes())),

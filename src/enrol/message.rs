@@ -7,6 +7,7 @@
 use std::io;
 use std::net::IpAddr;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
@@ -39,23 +40,29 @@ pub(crate) struct Additions {
     pub(crate) advertised: Option<IpAddr>,
     /// Whether it has failed to reach the leader. Since version 0.5.
     pub(crate) needs_relay: bool,
+    /// The public key with which its data directory was enrolled under another name. Since version 0.7.
+    pub(crate) former_key: Option<Vec<u8>>,
 }
 
 pub(crate) async fn receive_request(
     from: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<(Request, Additions)> {
     let body = receive_body(from).await?;
-    let (request, rest) = postcard::take_from_bytes(&body).map_err(io::Error::other)?;
-    let (generation, rest) = postcard::take_from_bytes(rest).ok().unzip();
-    let (advertised, rest) = rest
-        .and_then(|it| postcard::take_from_bytes(it).ok())
-        .unzip();
+    let (request, mut rest) = postcard::take_from_bytes(&body).map_err(io::Error::other)?;
     let additions = Additions {
-        generation,
-        advertised,
-        needs_relay: rest.is_some_and(|it| postcard::from_bytes(it) == Ok(true)),
+        generation: take_addition(&mut rest),
+        advertised: take_addition(&mut rest),
+        needs_relay: take_addition(&mut rest).unwrap_or_default(),
+        former_key: take_addition(&mut rest).flatten(),
     };
     Ok((request, additions))
+}
+
+/// Takes the next of the values that later versions have appended to a message, if it is there.
+pub(crate) fn take_addition<T: DeserializeOwned>(bytes: &mut &[u8]) -> Option<T> {
+    let (value, rest) = postcard::take_from_bytes(std::mem::take(bytes)).ok()?;
+    *bytes = rest;
+    Some(value)
 }
 
 /// Why a joiner should be admitted.

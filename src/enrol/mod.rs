@@ -14,8 +14,11 @@ mod backoff;
 mod decide;
 mod duties;
 mod exchange;
+mod inventory;
 mod issuer;
 mod joiner;
+mod lasting;
+mod machine_list;
 mod majority;
 mod message;
 mod platform;
@@ -31,13 +34,18 @@ mod status;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 pub(crate) use backoff::Backoff;
 pub(crate) use exchange::{AgentToken, Client, JoinFailure};
-pub(crate) use issuer::{Issuer, Server};
+pub(crate) use issuer::{Issuer, Policy, Server};
 pub(crate) use joiner::Joiner;
+pub(crate) use lasting::GroupMember;
+pub(crate) use machine_list::{ListedMachine, MachineList};
 pub(crate) use majority::Digests;
 pub(crate) use rehearsal::NoToken;
 pub(crate) use rules::Rules;
 pub(crate) use status::Status;
-pub(crate) use stored::{StoredCredentials, former_name, has_enrolled, unused_enrolment};
+pub(crate) use stored::{
+    StoredCredentials, former_name, has_enrolled, has_same_sources, unused_enrolment,
+};

@@ -19,6 +19,8 @@ const GENERAL_ADVICE: &str = "No specific remedy is known. Run `quorate prefligh
 pub(super) struct Refusal {
     pub(super) name: NodeName,
     pub(super) node_id: NodeId,
+    /// The name that it was offered instead.
+    pub(super) other_name: Option<NodeName>,
     pub(super) error: String,
     pub(super) remedy: Option<String>,
     pub(super) at: Instant,
@@ -39,8 +41,11 @@ impl Refusals {
 
     /// A repair may have changed the node's name or its id.
     pub(super) fn forget(&mut self, name: &NodeName, node_id: NodeId) {
-        self.0
-            .retain(|refusal| refusal.name != *name && refusal.node_id != node_id);
+        self.0.retain(|refusal| {
+            refusal.name != *name
+                && refusal.other_name.as_ref() != Some(name)
+                && refusal.node_id != node_id
+        });
     }
 
     /// Names the nodes that still try, with the cause and the remedy for the last one.
@@ -73,6 +78,7 @@ mod tests {
         Refusal {
             name: format!("n{number}").parse().unwrap(),
             node_id: NodeId::new(number.into()),
+            other_name: None,
             error: "no".to_owned(),
             remedy: Some(format!("remedy {number}")),
             at: Instant::now(),

@@ -60,6 +60,19 @@ impl Client {
 }
 
 impl Rules {
+    /// Reads the list of each rule with `machines`, and says what each group admits.
+    pub(crate) async fn read_lists(&self, io: &Io) -> Result<Vec<String>, Warning> {
+        let mut lines = Vec::new();
+        for group in &self.token_groups {
+            let name = &group.rule.group;
+            lines.push(match group.complete_list(io).await {
+                Some(list) => format!("machines listed for the group {name}: {}", list?.len()),
+                None => format!("the group {name} needs no lookup"),
+            });
+        }
+        Ok(lines)
+    }
+
     /// Contacts each service that verifies proofs, and returns the names of their platforms.
     pub(crate) async fn reach_verifiers(&self, io: &Io) -> Result<Vec<&'static str>, Warning> {
         let mut calls = Vec::new();

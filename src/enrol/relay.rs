@@ -21,7 +21,7 @@ use crate::api::enrolment::Operation;
 pub(super) async fn relay(
     server: &impl Server,
     leader: SocketAddr,
-    enrolment: (&Request, &[u8; 32], Caller),
+    enrolment: (&Request, &[u8; 32], &Caller),
 ) -> Option<Reply> {
     let operation = Operation::Relay(pack(&enrolment).as_str().into());
     let json = server.ask_leader(leader, operation).await?;
@@ -38,7 +38,7 @@ impl Issuer {
     ) -> Result<Value, NodeError> {
         let malformed = || NodeError::Invalid("the relayed enrolment is malformed".to_owned());
         let (request, challenge, caller) = unpack(relayed.expose()).ok_or_else(malformed)?;
-        let response = self.respond(server, &request, &challenge, caller).await;
+        let response = self.respond(server, &request, &challenge, &caller).await;
         Ok(pack(&response).into())
     }
 }
@@ -49,5 +49,8 @@ fn pack(message: &impl Serialize) -> String {
 }
 
 fn unpack<T: DeserializeOwned>(text: &str) -> Option<T> {
-    postcard::from_bytes(&BASE64.decode(text.as_bytes()).ok()?).ok()
+    let mut bytes = BASE64.decode(text.as_bytes()).ok()?;
+    // Servers before version 0.7 send no `Caller::former_key`. This byte stands for `None`.
+    bytes.push(0);
+    postcard::from_bytes(&bytes).ok()
 }

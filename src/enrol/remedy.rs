@@ -4,9 +4,14 @@ use super::decide::{CLIENTS_HELD, OTHER_CLUSTER};
 use super::rules::{Denial, refused};
 use crate::config::Platform;
 use crate::login::Failure;
-use crate::state::enrolment::{NO_RECORD, refusal};
+use crate::state::enrolment::{Digest, NO_RECORD, refusal};
 
 const RELOAD: &str = "and run `quorate reload` on each. The client keeps trying.";
+
+pub(super) const AWAIT_LIST: &str = "Nothing is needed. The leader pauses between two lookups to spare \
+    the provider's quota, and this agent asks again.";
+pub(super) const SHARED_ADDRESS: &str = "Give each machine an address of its own, or correct the \
+    provider's list. The client keeps trying.";
 
 /// Refuses the node `name` for one of the reasons that the state or `decide` gives.
 pub(super) fn refuse(reason: &'static str, name: &str) -> Denial {
@@ -58,6 +63,37 @@ pub(super) fn refuse(reason: &'static str, name: &str) -> Denial {
         _ => return refused(reason),
     };
     refused(reason).with_remedy(remedy)
+}
+
+/// Refuses a token that is neither stored nor in a rule. Both kinds of token look the same.
+pub(super) fn unknown_token(name: &str, digest: &Digest) -> Denial {
+    let mut denial = refuse(refusal::TOKEN_UNKNOWN, name);
+    let for_join_token = denial.remedy.take().unwrap_or_default();
+    let digest = data_encoding::HEXLOWER.encode(digest);
+    denial.with_remedy(format!(
+        "If {name} has a lasting token, no rule has its digest sha256:{digest:.8}...: give {name} the \
+         current token of its group, or give all servers the rule of this one, {RELOAD} Otherwise it \
+         needs a new join token. {for_join_token}"
+    ))
+}
+
+/// For a caller with a lasting token whose address is not in `networks`.
+pub(super) fn add_network(group: &str) -> String {
+    format!(
+        "If this machine belongs to the group {group}, add its range to that rule's `networks` on all \
+         servers, {RELOAD} If it belongs to another group, give it that group's token. If you do not \
+         know it, replace the token."
+    )
+}
+
+/// For a caller with a lasting token whose address is not in the list of `machines`.
+pub(super) fn list_machine(group: &str) -> String {
+    format!(
+        "If this machine belongs to the group {group}, give it the tag or entry that the rule's \
+         `machines` asks for; `quorate discover -explain` with that string shows what is listed. It \
+         must call from a listed address, without NAT, and keeps trying. If it belongs to another group, \
+         give it that group's token. If you do not know it, replace the token."
+    )
 }
 
 /// Refuses a method of enrolment that is switched off.

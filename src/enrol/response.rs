@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use super::message;
+use super::ListedMachine;
+use super::message::{self, take_addition};
 use crate::gossip::Keys;
 
 /// How often a server tells a joiner that it is still working.
@@ -33,19 +34,27 @@ pub(crate) enum Response {
     Pending,
 }
 
-/// A response, and since version 0.6 the remedy for a refusal. Earlier versions ignore the bytes
-/// after the response.
+/// A response, with what later versions have added. Earlier versions ignore the bytes after the response.
 #[derive(Serialize)]
 pub(super) struct Reply {
     pub(super) response: Response,
+    /// The remedy for a refusal. Since version 0.6.
     pub(super) remedy: Option<String>,
+    /// What a provider's list says about the admitted machine. Since version 0.7.
+    pub(super) machine: Option<ListedMachine>,
+    /// The time until the leader reads that list again. Since version 0.7.
+    pub(super) retry_after: Option<Duration>,
 }
 
 impl Reply {
     pub(super) fn decode(bytes: &[u8]) -> io::Result<Self> {
-        let (response, rest) = postcard::take_from_bytes(bytes).map_err(io::Error::other)?;
-        let remedy = postcard::from_bytes(rest).unwrap_or_default();
-        Ok(Self { response, remedy })
+        let (response, mut rest) = postcard::take_from_bytes(bytes).map_err(io::Error::other)?;
+        Ok(Self {
+            response,
+            remedy: take_addition(&mut rest).flatten(),
+            machine: take_addition(&mut rest).flatten(),
+            retry_after: take_addition(&mut rest).flatten(),
+        })
     }
 }
 
@@ -54,6 +63,8 @@ impl From<Response> for Reply {
         Self {
             response,
             remedy: None,
+            machine: None,
+            retry_after: None,
         }
     }
 }
@@ -120,9 +131,17 @@ mod tests {
         let reply = Reply {
             response: Response::Refused("a".to_owned()),
             remedy: Some("b".to_owned()),
+            machine: Some(ListedMachine {
+                provider: "p".to_owned(),
+                id: "i".to_owned(),
+                zone: "z".to_owned(),
+            }),
+            retry_after: Some(Duration::from_secs(4)),
         };
         let bytes = postcard::to_stdvec(&reply).unwrap();
-        assert_eq!(bytes, b"\x04\x01a\x01\x01b");
+        assert_eq!(bytes, b"\x04\x01a\x01\x01b\x01\x01p\x01i\x01z\x01\x04\0");
+        assert_eq!(Reply::decode(&bytes).unwrap().machine, reply.machine);
+        assert_eq!(Reply::decode(&bytes[..6]).unwrap().remedy, reply.remedy);
         assert_eq!(Reply::decode(&bytes).unwrap().remedy, reply.remedy);
         assert!(matches!(
             postcard::from_bytes(&bytes),

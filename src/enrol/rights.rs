@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tracing::info;
 
-use super::{Issuer, Server};
+use super::{GroupMember, Issuer, Server};
 use crate::acl::{Kind, Links, NodeRights, Object};
 use crate::api::NodeError;
-use crate::config::JoinRule;
+use crate::config::{JoinRule, PlatformRule};
 use crate::state::State;
 use crate::state::acl::{Acls, Change};
 use crate::state::enrolment::{Basis, Enrolment, Record};
@@ -31,13 +31,14 @@ impl<'a> Index<'a> {
             return Some(state.granted(record, basis).cloned().unwrap_or_default());
         };
         let (_, rule) = self.0.iter().find(|(own, _)| Some(own.as_str()) == id)?;
-        Some(rule.rights.clone())
+        Some(rule.rights().clone())
     }
 
     /// The rules that may admit a node at its next renewal. Only a proof can tell which one does.
-    fn candidates(&self, record: &Record) -> impl Iterator<Item = &'a JoinRule> {
+    fn candidates(&self, record: &Record) -> impl Iterator<Item = &'a PlatformRule> {
         let claims = record.method.rule().map(|(claims, _)| claims);
-        self.0.iter().map(|(_, rule)| *rule).filter(move |it| {
+        let rules = self.0.iter().filter_map(|&(_, rule)| rule.of_platform());
+        rules.filter(move |it| {
             Some(it.describe().as_str()) == claims && it.may_name(record.name.as_str())
         })
     }
@@ -178,7 +179,7 @@ impl Issuer {
         let rules = Index::new(&policy.settings.secure_join.rules);
         state.enrolment().record(name).is_some_and(|it| {
             rules.rights_of(&state, it, Basis::Record).is_none()
-                && rules.candidates(it).next().is_some()
+                && (rules.candidates(it).next().is_some() || GroupMember::of(it).is_some())
         })
     }
 

@@ -1,14 +1,17 @@
 //! Verifies a proof, and matches its claims and the requested name with the servers' rules.
 
+use std::time::Duration;
+
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::lasting::TokenGroup;
 use super::proof::AUDIENCE;
 use super::remedy;
-use crate::config::{Authorization, EnrolmentConfig, JoinRule, Platform, azure_application};
+use crate::config::{Authorization, EnrolmentConfig, Platform, PlatformRule, azure_application};
 use crate::login::{Claims, Failure, Verifier};
-use crate::state::enrolment::{Digest, Method};
+use crate::state::enrolment::{Digest, Method, Record};
 use crate::tls::sha256;
 use crate::types::NodeName;
 
@@ -24,6 +27,27 @@ pub(super) struct Admitted {
     pub(super) proof: Option<Digest>,
 }
 
+/// For a proof that names no machine.
+impl From<Method> for Admitted {
+    fn from(method: Method) -> Self {
+        Self {
+            method,
+            instance: String::new(),
+            proof: None,
+        }
+    }
+}
+
+/// For a renewal by the key in the record.
+impl From<Record> for Admitted {
+    fn from(record: Record) -> Self {
+        Self {
+            instance: record.instance,
+            ..record.method.into()
+        }
+    }
+}
+
 /// Why a joiner is not admitted.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Denial {
@@ -37,6 +61,12 @@ pub(super) struct Denial {
     pub(super) lacks_quorum: bool,
     /// What heals it, if the cause is known.
     pub(super) remedy: Option<String>,
+    /// Whether nothing is wrong, and the joiner only waits for the next list of its group.
+    #[serde(skip)]
+    pub(super) is_waiting: bool,
+    /// The time until that list.
+    #[serde(skip)]
+    pub(super) retry_after: Option<Duration>,
 }
 
 impl Denial {
@@ -54,6 +84,8 @@ impl From<Failure> for Denial {
             other_name: None,
             lacks_quorum: false,
             remedy: None,
+            is_waiting: false,
+            retry_after: None,
         }
     }
 }
@@ -67,6 +99,7 @@ pub(crate) struct Rules {
     /// Rules with equal settings share a verifier, so that a proof is verified once.
     pub(super) groups: Vec<Group>,
     pub(super) intro: Option<(Verifier, Authorization)>,
+    pub(super) token_groups: Vec<TokenGroup>,
 }
 
 #[derive(Debug)]
@@ -74,7 +107,7 @@ pub(super) struct Group {
     pub(super) platform: Platform,
     config: Value,
     pub(super) verifier: Verifier,
-    rules: Vec<JoinRule>,
+    rules: Vec<PlatformRule>,
 }
 
 impl Rules {
@@ -82,7 +115,7 @@ impl Rules {
     /// A rule of `secure_join` cannot be used.
     pub(crate) fn new(settings: &EnrolmentConfig) -> Result<Self, String> {
         let mut groups: Vec<Group> = Vec::new();
-        for rule in &settings.secure_join.rules {
+        for rule in settings.secure_join.platform_rules() {
             // Loading the configuration has warned about it.
             if rule.platform == Platform::Azure && rule.flaw().is_some() {
                 continue;
@@ -109,12 +142,22 @@ impl Rules {
             });
             Some((verifier.ok()?, it))
         });
-        Ok(Self { groups, intro })
+        let token_rules = settings.secure_join.token_rules();
+        Ok(Self {
+            groups,
+            intro,
+            token_groups: token_rules.map(TokenGroup::new).collect(),
+        })
+    }
+
+    pub(super) fn token_group(&self, name: &str) -> Option<&TokenGroup> {
+        let mut groups = self.token_groups.iter();
+        groups.find(|group| group.rule.group == name)
     }
 
     /// Like [`Self::new`], but skips the rules whose files only a server may have.
     pub(crate) fn validate(settings: &EnrolmentConfig) -> Result<(), String> {
-        settings.secure_join.rules.iter().try_for_each(|rule| {
+        settings.secure_join.platform_rules().try_for_each(|rule| {
             verifier_config(rule).map_or(Ok(()), |config| verifier(rule, &config).map(drop))
         })
     }
@@ -203,12 +246,12 @@ fn digest_of(jwt: &str) -> Digest {
     sha256(signed.as_bytes())
 }
 
-fn invalid(rule: &JoinRule, reason: &str) -> String {
+fn invalid(rule: &PlatformRule, reason: &str) -> String {
     format!("secure_join.rules: {}: {reason}", rule.describe())
 }
 
 /// Creates a rule's verifier, and checks that the rule's `name` uses only its claims.
-fn verifier(rule: &JoinRule, (kind, config): &(&str, Value)) -> Result<Verifier, String> {
+fn verifier(rule: &PlatformRule, (kind, config): &(&str, Value)) -> Result<Verifier, String> {
     let verifier = Verifier::for_enrolment(kind, config).map_err(|it| invalid(rule, &it))?;
     let mut blank = verifier.blank_claims();
     for claim in rule.platform.claims().iter().chain(&["instance_name"]) {
@@ -227,7 +270,7 @@ fn read(path: &str) -> Result<String, String> {
 }
 
 /// Accepts tokens of version 1 and 2. The latter have only the application's id as their audience.
-fn azure_config(rule: &JoinRule, audience: &str) -> Result<Value, String> {
+fn azure_config(rule: &PlatformRule, audience: &str) -> Result<Value, String> {
     let tenant = rule.get("tenant").unwrap_or_default().to_lowercase();
     let public = [
         format!("https://sts.windows.net/{tenant}/"),
@@ -241,7 +284,7 @@ fn azure_config(rule: &JoinRule, audience: &str) -> Result<Value, String> {
 }
 
 /// The type and configuration of the auth method that verifies proofs for a rule.
-fn verifier_config(rule: &JoinRule) -> Result<(&'static str, Value), String> {
+fn verifier_config(rule: &PlatformRule) -> Result<(&'static str, Value), String> {
     let audience = rule.get("audience").unwrap_or(AUDIENCE);
     let jwt = |issuer: &str, mappings: Value| {
         json!({
@@ -356,14 +399,14 @@ impl Identity {
     }
 
     /// The name that `rule` gives to this identity, if it admits it.
-    fn name_by(&self, rule: &JoinRule) -> Option<NodeName> {
+    fn name_by(&self, rule: &PlatformRule) -> Option<NodeName> {
         let name = self.claims.interpolate(&rule.name_template()).ok()?;
         let name = self.mismatch(rule, &name).is_none().then_some(name)?;
         name.parse().ok()
     }
 
     /// Says what keeps `rule` from admitting this identity as the node `name`.
-    fn mismatch(&self, rule: &JoinRule, name: &str) -> Option<String> {
+    fn mismatch(&self, rule: &PlatformRule, name: &str) -> Option<String> {
         let differs = |claim: &str, wanted: Option<&str>| {
             let (own, wanted) = (self.claims.get(claim), wanted.unwrap_or_default());
             let is_azure = self.platform == Platform::Azure;

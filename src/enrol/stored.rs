@@ -4,14 +4,16 @@ use std::sync::Mutex;
 
 use rcgen::KeyPair;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use tracing::warn;
 
+use super::ListedMachine;
 use super::response::Grant;
 use crate::config::{AgentConfig, ProofKind};
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::{Key, Keys};
 use crate::host::lock;
-use crate::tls::{Issued, Tls};
+use crate::tls::{Issued, Tls, sha256};
 use crate::types::{NodeId, NodeName};
 use crate::why::Warning;
 
@@ -20,6 +22,18 @@ const RECORD: &str = "enrolment";
 /// The record with the key for the next enrolment, while [`RECORD`] has credentials that are of no
 /// use: they are for a former name, or the servers refuse them.
 const NEXT_RECORD: &str = "enrolment-next";
+/// The record with the [`Context`]. It is apart from [`RECORD`], whose format is released.
+const CONTEXT_RECORD: &str = "enrolment-context";
+
+/// The circumstances of the last enrolment or renewal. Losing them costs only another renewal.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Context {
+    /// The digest of the token that was shown.
+    pub(super) token: Option<[u8; 32]>,
+    /// See [`sources_digest`].
+    pub(super) sources: Option<[u8; 32]>,
+    pub(crate) machine: Option<ListedMachine>,
+}
 
 /// What is stored. The key is stored before it is sent, so that a lost response locks nobody out.
 #[derive(Clone, Serialize, Deserialize)]
@@ -47,7 +61,10 @@ pub(crate) struct StoredCredentials {
     tls: [Tls; 2],
     now: Mutex<Stored>,
     /// The name of stored credentials that this run cannot use.
-    pub(super) former: Option<NodeName>,
+    pub(crate) former: Option<NodeName>,
+    /// Their public key, if they are for another name.
+    pub(super) former_key: Option<Vec<u8>>,
+    pub(crate) context: watch::Sender<Context>,
     is_certificate_only: bool,
 }
 
@@ -61,6 +78,24 @@ pub(crate) fn former_name(dir: &DataDir, name: &NodeName) -> Option<NodeName> {
 /// Whether a server has issued credentials to the client with this data directory. Does blocking I/O.
 pub(crate) fn has_enrolled(dir: &std::path::Path) -> bool {
     DataDir::peek::<Stored>(dir, RECORD).is_some_and(|stored| stored.held.is_some())
+}
+
+/// The digest of the entries of `retry_join` and `start_join`; `None` if there are none.
+pub(super) fn sources_digest(config: &AgentConfig) -> Option<[u8; 32]> {
+    let entries = config.retry_join.iter().chain(config.start_join.iter());
+    let text = entries.collect::<Vec<_>>().join("\n");
+    (!text.is_empty()).then(|| sha256(text.as_bytes()))
+}
+
+/// Whether this client has enrolled with the join sources that it has now. If so, it is still meant for
+/// that cluster, even if those sources no longer find it.
+pub(crate) async fn has_same_sources(dir: &DataDir, config: &AgentConfig) -> bool {
+    let sources = config.enrolment.proof_kind().and(sources_digest(config));
+    sources.is_some() && dir.work(load_context).await.sources == sources
+}
+
+fn load_context(dir: &DataDir) -> Context {
+    dir.load(CONTEXT_RECORD).ok().flatten().unwrap_or_default()
 }
 
 /// The warning for a client that has enrolled, but has no setting that says so any more. Does
@@ -111,6 +146,10 @@ impl StoredCredentials {
             .held
             .take_if(|it| it.is_certificate_only != is_certificate_only);
         let unused = last.filter(|_| stored.held.is_none());
+        let renamed = unused
+            .as_ref()
+            .filter(|last| last.held.is_some() && !last.name.is_same(name));
+        let former_key = renamed.and_then(|last| KeyPair::try_from(last.key.as_slice()).ok());
         let (former, unused) = unused.and_then(|it| Some((it.name, it.held?))).unzip();
         // The servers are the same, and their CA may be newer than the configured one.
         if let Some(Held { grant, .. }) = unused {
@@ -122,6 +161,8 @@ impl StoredCredentials {
             tls: [tls.clone(), https.clone()],
             now: Mutex::new(stored.clone()),
             former,
+            former_key: former_key.map(|key| key.public_key_raw().to_vec()),
+            context: watch::Sender::new(dir.work(load_context).await),
             is_certificate_only,
         };
         credentials.apply(stored)?;
@@ -216,6 +257,18 @@ impl StoredCredentials {
         self.apply(stored)
     }
 
+    pub(super) async fn set_context(&self, context: Context) {
+        if self.context.send_replace(context.clone()) == context {
+            return;
+        }
+        let written = self
+            .dir
+            .work(move |dir| dir.store(CONTEXT_RECORD, &context));
+        if let Err(error) = written.await {
+            warn!(target: "agent", error = describe(&error), "cannot store the enrolment's context");
+        }
+    }
+
     fn apply(&self, stored: Stored) -> Result<(), String> {
         if let Some(Held { grant, .. }) = &stored.held {
             let issued = Issued {
@@ -238,4 +291,18 @@ impl StoredCredentials {
 fn describe(error: &DataDirError) -> String {
     let cause = std::error::Error::source(error);
     cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn bytes_of_the_context_are_pinned() {
+        let context = super::Context {
+            token: Some([7; 32]),
+            sources: Some([8; 32]),
+            machine: None,
+        };
+        let wanted = [[1].as_slice(), &[7; 32], &[1], &[8; 32], &[0]].concat();
+        assert_eq!(postcard::to_stdvec(&context).unwrap(), wanted);
+    }
 }

@@ -3,6 +3,8 @@
 use quorate_providers::{MachineId, MachineState, OwnCloud, Place};
 
 use super::{Check, Finding, Subject, patiently};
+use crate::config::ProofKind;
+use crate::enrol::MachineList;
 use crate::types::{chain, short_list};
 
 pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
@@ -17,11 +19,45 @@ pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
         Err(_) if config.zone.is_some() && config.provider.is_none() => {
             vec![Check::Place.skipped("the zone comes from locality.zone")]
         }
+        Err(_)
+            if config.provider.is_none()
+                && let Some(finding) = Box::pin(by_list(subject)).await =>
+        {
+            vec![finding]
+        }
         Err(error) => {
             let remedy = "Set `cloud.provider`. Outside the clouds, set `locality.zone`, or remove `cloud.enabled`.";
             vec![Check::Place.failed(chain(&error)).advising(remedy)]
         }
     }
+}
+
+/// Looks for this machine in a provider's list. Returns `None` if no list applies.
+async fn by_list(subject: &Subject) -> Option<Finding> {
+    let enrolment = &subject.config.enrolment;
+    if !subject.is_server() {
+        let has_token = enrolment.proof_kind() == Some(ProofKind::JoinToken);
+        return has_token.then(|| Check::Place.unknown("the servers tell it at the enrolment"));
+    }
+    let address = subject.config.advertise_addr;
+    let removes_clients = enrolment.secure_join.lists_machines();
+    let mut finding = removes_clients.then(|| Check::Place.skipped("retry_join has no provider"));
+    for query in &subject.queries {
+        finding = Some(match MachineList::read(query, &subject.io).await {
+            Ok(ref list) if let [own] = list.at(address) => {
+                let own = &own.machine;
+                let detail = format!("{} of {}, in the zone {:?}", own.id, own.provider, own.zone);
+                return Some(Check::Place.passed(detail));
+            }
+            Ok(_) => Check::Place
+                .failed(format!(
+                    "retry_join does not list one running machine at {address}"
+                ))
+                .advising("Give this machine the servers' tag, or set `locality.zone`."),
+            Err(error) => Check::Place.failed_with(&error),
+        });
+    }
+    finding
 }
 
 async fn ask(subject: &Subject, cloud: &OwnCloud) -> Vec<Finding> {

@@ -59,10 +59,16 @@ async fn verifiers(subject: &Subject) -> Finding {
         Ok(rules) => rules,
         Err(error) => return Check::Enrolment.failed(error),
     };
-    match rules.reach_verifiers(&subject.io).await {
-        Ok(names) if names.is_empty() => Check::Enrolment.skipped("secure_join.rules is not set"),
-        Ok(names) => {
-            Check::Enrolment.passed(format!("reaches the verifier for {}", names.join(", ")))
+    let io = &subject.io;
+    match tokio::try_join!(rules.reach_verifiers(io), rules.read_lists(io)) {
+        Ok((names, lines)) if names.is_empty() && lines.is_empty() => {
+            Check::Enrolment.skipped("secure_join.rules is not set")
+        }
+        Ok((names, mut lines)) => {
+            if !names.is_empty() {
+                lines.push(format!("reaches the verifier for {}", names.join(", ")));
+            }
+            Check::Enrolment.passed(lines.join("; "))
         }
         Err(warning) => Check::Enrolment
             .failed(warning.line)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring::digest::{SHA256, digest};
 use rustls::client::Resumption;
-use rustls::{ClientConfig, ConnectionCommon, version};
+use rustls::{ClientConfig, ConfigBuilder, ConnectionCommon, WantsVerifier, version};
 use tokio_rustls::TlsConnector;
 
 use super::verify::Verifier;
@@ -48,6 +48,17 @@ pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
     out
 }
 
+fn failed(reason: &str) -> Fault {
+    Fault::Handshake(reason.to_owned())
+}
+
+fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Fault> {
+    let ring = Arc::new(rustls::crypto::ring::default_provider());
+    ClientConfig::builder_with_provider(ring)
+        .with_protocol_versions(&[&version::TLS13])
+        .map_err(|error| failed(&error.to_string()))
+}
+
 impl Tls {
     /// Starts TLS for an enrolment. The server needs a certificate for its role from a CA that this
     /// agent trusts. Or it presents the CA that has signed it, and whose digest is in `pins`.
@@ -61,11 +72,7 @@ impl Tls {
     ) -> Result<Channel, Fault> {
         let pins: Vec<_> = pins.into_iter().collect();
         let material = self.material.load_full();
-        let failed = |reason: &str| Fault::Handshake(reason.to_owned());
-        let ring = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(ring)
-            .with_protocol_versions(&[&version::TLS13])
-            .map_err(|error| failed(&error.to_string()))?;
+        let builder = builder()?;
         let builder = match (&material.roots, pins.is_empty()) {
             (Some(roots), true) => builder.with_root_certificates(Arc::clone(roots)),
             (roots, false) => builder
@@ -73,10 +80,29 @@ impl Tls {
                 .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pins, roots.clone()))),
             (None, true) => return Err(failed("this agent has no ca_file")),
         };
-        let mut config = builder.with_no_client_auth();
+        self.open_channel(builder.with_no_client_auth(), stream)
+            .await
+    }
+
+    /// Like [`Self::dial_enrolment`], but accepts any server. Nothing secret may be sent on it, and no
+    /// answer may be believed.
+    pub(crate) async fn dial_unverified(&self, stream: Stream) -> Result<Channel, Fault> {
+        let verifier = Arc::new(Verifier::AnyCertificate);
+        let builder = builder()?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
+        self.open_channel(builder.with_no_client_auth(), stream)
+            .await
+    }
+
+    async fn open_channel(
+        &self,
+        mut config: ClientConfig,
+        stream: Stream,
+    ) -> Result<Channel, Fault> {
         config.resumption = Resumption::disabled();
         config.alpn_protocols = protocols();
-        let name = material.server_name.clone();
+        let name = self.material.load().server_name.clone();
         let name = name.ok_or_else(|| failed("the datacenter and domain make no host name"))?;
         let stream = TlsConnector::from(Arc::new(config))
             .connect(name, stream)

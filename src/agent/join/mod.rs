@@ -21,6 +21,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
@@ -39,7 +40,9 @@ use crate::datadir::DataDir;
 use crate::enrol::Joiner;
 use crate::gossip::{Gossip, Roster};
 use crate::host::Host;
-use crate::join::{Action, Actions, Engine, Event, Notice, Outcome, Policy, SourceId, Token};
+use crate::join::{
+    Action, Actions, Engine, Event, Notice, Outcome, Policy, SourceId, Token, Window,
+};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::types::{Address, chain};
@@ -103,6 +106,8 @@ struct Detail {
     was_throttled: bool,
     /// Whether a pause ended because a listed address began to accept connections.
     has_answered: bool,
+    /// When the leader has asked this client to try its enrolment again.
+    retry_after: Option<Duration>,
 }
 
 /// Joins other agents, and looks for them again whenever needed, until the agent stops.
@@ -133,6 +138,8 @@ pub(crate) struct JoinDriver {
     was_alone: bool,
     servers_before: usize,
     memory: StoredAddresses,
+    /// The [`Detail::retry_after`] of the result that is being handled. It replaces the backoff.
+    retry_after: Option<Duration>,
 }
 
 /// Chooses the retry intervals and limits that this agent uses for joining.
@@ -193,6 +200,7 @@ impl JoinDriver {
             leaderless: Some(Instant::now()),
             was_alone: true,
             servers_before: 0,
+            retry_after: None,
         }
     }
 
@@ -249,6 +257,7 @@ impl JoinDriver {
             if let Some(hosts) = detail.hosts.take() {
                 self.files.note(source, hosts);
             }
+            self.retry_after = detail.retry_after;
             if detail.was_throttled {
                 self.engine.note_throttled(source);
             }
@@ -293,7 +302,11 @@ impl JoinDriver {
                     spare_members,
                 } => self.join(source, token, addresses, spare_members),
                 Action::Sleep { token, window } => {
-                    let pause = work::random_delay(window);
+                    let asked = self.retry_after.take().map(|from| Window {
+                        from,
+                        to: from.mul_f64(1.2),
+                    });
+                    let pause = work::random_delay(asked.unwrap_or(window));
                     self.tracker.note_backoff(token.source(), pause);
                     // In a large fleet, gossip tells of a server's return.
                     let probed = token.source().filter(|_| !self.engine.shares_lookups());

@@ -55,6 +55,7 @@ impl World {
             joined: BTreeSet::new(),
             leaderless: Some(Instant::now()),
             was_alone: true,
+            retry_after: None,
             servers_before: 0,
         };
         driver.handle(Event::Started);

@@ -253,6 +253,7 @@ fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
         error,
         server,
         silent,
+        retry_after,
         ..
     } = failure;
     let refused = (reason != Reason::PeersUnreachable).then(|| Refused {
@@ -264,6 +265,7 @@ fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
         error: Some(error),
         refused: Some(refused.into_iter().collect()),
         silent: Some(silent),
+        retry_after,
         ..Detail::default()
     };
     let failure = Failure {

@@ -36,7 +36,8 @@ use crate::bootstrap::Predecessors;
 use crate::config::{AgentConfig, Config, Mode, ProofKind};
 use crate::datadir::{DataDir, Home};
 use crate::enrol::{
-    Client, Issuer, Joiner, Rules, StoredCredentials, former_name, unused_enrolment,
+    Client, Issuer, Joiner, Policy, Rules, StoredCredentials, former_name, has_same_sources,
+    unused_enrolment,
 };
 use crate::gossip::Gossip;
 use crate::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
@@ -46,7 +47,7 @@ use crate::serve::backups::{BackupStatus, Stores};
 use crate::serve::local::Local;
 use crate::services::Services;
 use crate::tls::Tls;
-use crate::types::{ClusterId, NodeId, chain};
+use crate::types::{ClusterId, NodeId, NodeName, chain};
 use crate::why::WarningCode;
 
 /// The components that both servers and clients set up first.
@@ -127,8 +128,11 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         let clock = Arc::clone(&base.clock);
         let predecessors = base.membership.watch_predecessors();
         Issuer::new(
-            config.enrolment.clone(),
-            rules,
+            Policy {
+                settings: config.enrolment.clone(),
+                rules,
+            },
+            io.clone(),
             raft,
             gossip.clone(),
             clock,
@@ -317,13 +321,18 @@ async fn open_base(
 ) -> Result<Base, AgentError> {
     let (node_id, now_ms) = (config.node_id, host.now_ms());
     let derives_id = node_id.is_none() && !config.disable_host_node_id;
-    let (rejoins, mode) = (config.rejoin_after_leave, config.mode);
+    let rejoins = config.rejoin_after_leave || has_same_sources(&dir, config).await;
+    let mode = config.mode;
     let kind = config.enrolment.proof_kind();
     // With `auto_encrypt` a client joins gossip before it has enrolled.
     let may_renew_id = node_id.is_none() && kind.is_some_and(|it| it != ProofKind::AclToken);
     let name = config.node_name.clone();
     let read = dir.work(move |dir| {
-        let node_id = match derives_id.then(crate::config::host_node_id).flatten() {
+        let derived = derives_id.then(crate::config::host_node_id).flatten();
+        if mode == Mode::Client && node_id.is_none() {
+            unless_disk_full(renew_id_of_clone(dir, &name, derived), mode)?;
+        }
+        let node_id = match derived {
             // The joiner stores it once a server has accepted the new name.
             _ if may_renew_id && former_name(dir, &name).is_some() => {
                 NodeId::random(rand::random())
@@ -369,6 +378,24 @@ async fn open_base(
         former,
         remembered,
     })
+}
+
+/// Gives a client a new node id if its data directory has never joined a cluster, and was used under
+/// another name. That is so in each clone of a template in which the agent has run.
+fn renew_id_of_clone(
+    dir: &DataDir,
+    name: &NodeName,
+    derived: Option<NodeId>,
+) -> Result<(), AgentError> {
+    const RECORD: &str = "name-before-join";
+    let earlier: Option<NodeName> = dir.load(RECORD).ok().flatten();
+    if earlier.as_ref() == Some(name) || Membership::remembered(dir)?.is_some() {
+        return Ok(());
+    }
+    if earlier.is_some() {
+        dir.store_node_id(derived.unwrap_or_else(|| NodeId::random(rand::random())))?;
+    }
+    Ok(dir.store(RECORD, name)?)
 }
 
 /// Lets a client start although its disk is full, so that its machine keeps DNS and the API. A

@@ -11,8 +11,9 @@ use crate::config::{JoinSource, Mode};
 use crate::types::chain;
 
 settings! {
-    /// Read this machine's zone and instance id from the cloud, and act on termination notices.
-    /// Servers also remove the members whose machines are terminated. Set it on all agents.
+    /// Read this machine's zone and instance id from the cloud or the provider's list, and act on
+    /// termination notices. Servers also remove the members whose machines are terminated. Set it
+    /// on all agents.
     "cloud.enabled" => cloud.enabled, default("false");
 
     /// The cloud of this machine: aws, azure, gce or k8s. By default it is detected.

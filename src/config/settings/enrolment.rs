@@ -65,16 +65,17 @@ settings! {
     "secure_join.token" => enrolment.secure_join.token = |it| it.parse(str::parse::<JoinTokenText>),
         flag("join-token"), secret, never_empty;
 
-    /// File with a join token. It is read at each attempt, and may be deleted after the first join.
+    /// File with a join token or a lasting token. A new token in it takes effect without a restart.
     "secure_join.token_file" => enrolment.secure_join.token_file, flag("join-token-file"),
         never_empty;
 
     /// On servers: admit clients that have a join token.
     "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false"), reloaded;
 
-    /// On servers: the cloud identities that may join, such as { platform = "aws", account =
-    /// "123456789012", role = "web" }. A rule may also list the services that its clients may
-    /// register and the ACL policies that they get, and allow their DNS lookups with dns.
+    /// On servers: who may join. A rule names a cloud identity, such as { platform = "aws", account =
+    /// "123456789012", role = "web" }, or is printed by `quorate secure-join lasting-token`. It may
+    /// also list the services that its clients may register and the ACL policies that they get, and
+    /// allow their DNS lookups with dns.
     "secure_join.rules" => enrolment.secure_join.rules = rules, reloaded, nested;
 
     /// On servers: how long the certificates of clients are valid. The default and maximum is 72h.
@@ -197,14 +198,31 @@ fn certificate_ttl(it: &mut Reader<'_>) -> Option<Duration> {
 }
 
 fn rules(it: &mut Reader<'_>) -> Option<Vec<JoinRule>> {
-    let rules = it.elements()?.iter().filter_map(|block| {
-        let rule = JoinRule::parse(serde_json::to_value(block).unwrap_or_default());
-        it.accept(
-            block,
-            rule.map_err(|reason| format!("is invalid: {reason}")),
-        )
-    });
-    Some(rules.collect())
+    let mut rules = Vec::new();
+    for block in it.elements()? {
+        let rule = rule(it, serde_json::to_value(block).unwrap_or_default(), &rules);
+        rules.extend(it.accept(block, rule.map_err(|why| format!("is invalid: {why}"))));
+    }
+    Some(rules)
+}
+
+fn rule(reader: &mut Reader<'_>, block: Value, earlier: &[JoinRule]) -> Result<JoinRule, String> {
+    let parsed = JoinRule::parse(block)?;
+    if let Some(rule) = parsed.of_token() {
+        let mut earlier = earlier.iter().filter_map(JoinRule::of_token);
+        if let Some(other) = earlier.find(|other| other.clashes_with(rule)) {
+            return Err(format!(
+                "it repeats the name or a token of the group {}; to replace a token, put both \
+                 digests into one `token_digest`, with a comma between them",
+                other.group
+            ));
+        }
+        if let Some(machines) = &rule.machines {
+            super::cloud::check_query(reader, machines.expose())
+                .map_err(|why| format!("`machines`: {}", mask::phrase(&why, machines.expose())))?;
+        }
+    }
+    Ok(parsed)
 }
 
 fn authorization(it: &mut Reader<'_>) -> Option<Authorization> {
@@ -226,8 +244,10 @@ pub(super) fn check(it: &mut Reader<'_>) {
     ignore_unusable(it);
     let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
     let settings = &mut it.config.enrolment;
+    let kind = settings.proof_kind();
     settings.secure_join.takes_name =
-        settings.proof_kind() == Some(ProofKind::Platform) && it.merged.text("node_name").is_none();
+        matches!(kind, Some(ProofKind::Platform | ProofKind::JoinToken))
+            && it.merged.text("node_name").is_none();
     let settings = &it.config.enrolment;
     let has_ca = tls.ca_file.is_some() || !settings.secure_join.ca_digests.0.is_empty();
     for (text, instead) in settings.secure_join.flaws() {
@@ -240,7 +260,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
              set acl.default_policy to deny",
         );
     }
-    let (kind, admits) = (settings.proof_kind(), settings.secure_join.admits_nodes());
+    let admits = settings.secure_join.admits_nodes();
     let has_two_methods = settings.auto_config.enabled && kind != Some(ProofKind::IntroToken);
     let conflicts = [
         (

@@ -2,7 +2,7 @@
 
 use super::{
     Admission, Basis, CAS_MAX, Change, Class, Decision, Digest, Enrolment, EnrolmentCommand,
-    JoinToken, PROOFS_MAX, Record, Replacement, TOKENS_MAX,
+    JoinToken, PROOFS_MAX, Record, Replacement, SINCE_0_7, TOKENS_MAX,
 };
 use crate::acl::Kind;
 use crate::state::map::changed_keys;
@@ -216,7 +216,8 @@ impl State {
     pub(crate) fn expired_enrolment(&self, now_ms: u64) -> Expired {
         let it = &self.enrolment;
         let stale = |class| it.oldest(class).take_while(|it| it.is_stale(now_ms));
-        let stale = stale(Class::ByProof).chain(stale(Class::ByKey));
+        let by_key = stale(Class::ByKey).take_while(|_| self.version < Some(SINCE_0_7));
+        let stale = stale(Class::ByProof).chain(by_key);
         let names = stale.map(|it| it.name.as_str().to_lowercase());
         let tokens = it.tokens.iter().filter(|(_, it)| it.expires_ms <= now_ms);
         Expired {

@@ -98,8 +98,13 @@ impl Enrolment {
 
     /// Whether a record with this key is revoked, under whatever name.
     pub(crate) fn is_key_revoked(&self, public_key: &[u8]) -> bool {
-        let mut found = self.candidates(&[public_key]);
-        found.any(|it| it.is_revoked && it.public_key == public_key)
+        self.of_key(public_key).any(|record| record.is_revoked)
+    }
+
+    /// The records with this key.
+    pub(crate) fn of_key<'a>(&'a self, public_key: &'a [u8]) -> impl Iterator<Item = &'a Record> {
+        let found = self.candidates(&[public_key]);
+        found.filter(move |record| record.public_key == public_key)
     }
 
     /// The record whose ACL token has this accessor.

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::map::{changed_keys, reindex_on_load};
 use crate::acl::{NodeRights, Object};
+use crate::state::Version;
 use crate::state::counted::CountedMap;
 use crate::types::{NodeId, NodeName};
 pub(crate) use index::Class;
@@ -28,7 +29,7 @@ const DAY_MS: u64 = 86_400_000;
 const CA_OVERLAP_MS: u64 = 3 * DAY_MS;
 /// How long a record outlasts its last renewal, if its node can enrol again with a new proof.
 const RECORD_MS: u64 = 4 * DAY_MS;
-/// The same if the record is all that lets the node back in.
+/// The same before [`SINCE_0_7`], if the record is all that lets the node back in.
 const RECORD_BY_KEY_MS: u64 = 30 * DAY_MS;
 /// Maximum number of records, ten times the largest cluster that was tested.
 pub(crate) const RECORDS_MAX: usize = 50_000;
@@ -38,6 +39,10 @@ const TOKENS_MAX: usize = 10_000;
 const CAS_MAX: usize = 8;
 /// How many proofs a record remembers. A node renews every two days, and proofs last one at most.
 const PROOFS_MAX: usize = 8;
+
+/// From this cluster version on, the record of a node that renews by its key does not expire, and a new
+/// join token can change a node's grants.
+pub(crate) const SINCE_0_7: Version = Version::new(0, 7);
 
 /// The refusal of a node that has only its key, and no record.
 pub(crate) const NO_RECORD: &str = "this node is not enrolled, and has no token to enrol with";
@@ -304,7 +309,9 @@ impl Enrolment {
         let is_renewal = old.is_some_and(|old| old.is_renewed_by(new));
         // First, so that a caller without a valid token learns nothing about names.
         match admission.basis {
-            Basis::JoinToken(digest) if !is_renewal => self.check_token(&digest, new)?,
+            Basis::JoinToken(digest) if !is_renewal => {
+                self.check_token(&digest, new.name.as_str(), new.renewed_ms)?;
+            }
             Basis::Record if !is_renewal => return Err(NO_RECORD),
             Basis::Verified | Basis::JoinToken(_) | Basis::Record => {}
         }
@@ -336,18 +343,14 @@ impl Enrolment {
         admission.check_name_is_free()
     }
 
-    fn check_token(&self, digest: &Digest, record: &Record) -> Decision {
+    /// Whether a join token admits a node of this name.
+    pub(crate) fn check_token(&self, digest: &Digest, name: &str, now_ms: u64) -> Decision {
         let token = self.tokens.get(digest);
         let token = token.ok_or(refusal::TOKEN_UNKNOWN)?;
-        if record.renewed_ms >= token.expires_ms {
+        if now_ms >= token.expires_ms {
             return Err(refusal::TOKEN_EXPIRED);
         }
-        match record
-            .name
-            .as_str()
-            .to_lowercase()
-            .strip_prefix(&token.name)
-        {
+        match name.to_lowercase().strip_prefix(&token.name) {
             Some(rest) if token.is_prefix || rest.is_empty() => Ok(()),
             _ => Err(refusal::TOKEN_FOR_OTHER_NAME),
         }

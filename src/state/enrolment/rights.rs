@@ -21,6 +21,7 @@ impl State {
     /// The rights that join tokens give the node of a record, which `basis` is about to write.
     pub(crate) fn granted(&self, record: &Record, basis: Basis) -> Option<&NodeRights> {
         let former = self.enrolment.record(record.name.as_str());
+        let former = former.filter(|_| !matches!(basis, Basis::JoinToken(_)));
         self.granted.of(record, basis, former)
     }
 
@@ -50,6 +51,8 @@ impl Granted {
         if let Change::AddGrantingToken(digest, _, rights) = change {
             self.tokens.insert(*digest, rights.clone());
         } else if let Change::Replace(it) | Change::ReplaceWithId(it, _) = change {
+            // A node that replaces its own record takes the rights of its new token.
+            let former = former.filter(|former| !it.replaced.contains(former));
             let (it, name) = (
                 &it.admission,
                 it.admission.record.name.as_str().to_lowercase(),

@@ -166,6 +166,17 @@ fn record_and_token_of_departed_node_are_deleted() {
 }
 
 #[test]
+fn record_that_renews_by_key_stays_once_all_servers_run_0_7() {
+    let mut state = State::default().after(&Command::RaiseVersion(SINCE_0_7));
+    admit(&mut state, "cloud", 1, |_| {}).unwrap();
+    admit(&mut state, "jwt", 2, |new| {
+        new.record.method = Method::AutoConfig;
+    })
+    .unwrap();
+    assert_eq!(state.expired_enrolment(400 * DAY_MS).nodes, ["cloud"]);
+}
+
+#[test]
 fn replaced_ca_is_trusted_for_three_days() {
     let mut state = State::default();
     for (created_ms, is_first) in [(0, true), (1, true), (DAY_MS, false)] {

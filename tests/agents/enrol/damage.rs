@@ -24,7 +24,7 @@ const DAMAGES: [(&str, Damage); 4] = [
 /// Lets an agent without a leader refuse at once.
 const IMPATIENT: &str = "-hcl=performance { rpc_hold_timeout = \"10ms\" }";
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         let target = to.join(entry.file_name());

@@ -10,10 +10,12 @@ mod damage;
 #[cfg(feature = "aws")]
 mod disaster;
 mod keys;
+mod lasting;
 mod life;
 mod mistakes;
 mod pages;
 mod platforms;
+mod returning;
 mod rights;
 mod rotation;
 pub(super) mod secret;

@@ -93,9 +93,9 @@ impl Deployment {
 
     /// Starts a server. A replacement needs nothing else.
     pub(crate) fn server(&self, n: u8) -> Agent {
-        let files = ["server.hcl", "rule.hcl"].map(|name| flag(&self.world.path(name)));
+        let files = ["server.hcl", "rule.hcl", "web.hcl"].map(|name| flag(&self.world.path(name)));
         self.world
-            .agent(n, &[&files[0], &files[1], STEADY, SOON, EAGER])
+            .agent(n, &[&files[0], &files[1], &files[2], STEADY, SOON, EAGER])
     }
 
     /// Starts a client with the service `api`, whose configuration is public and has no node name.
@@ -450,6 +450,7 @@ async fn server_signs_a_new_certificate_as_its_clock_advances() {
     };
     let trusting = client(2, &format!("{other},{digest}"));
     says(&trusting, "tls-mismatch", "expired").await;
+    trusting.logged("correct the wrong clock").await;
     std::fs::remove_file(is_wrong).unwrap();
     // Only a server that has passed the check gets a proof to refuse.
     trusting.logged("no rule is for k8s").await;

@@ -235,8 +235,5 @@ async fn secured_cluster_is_replaced_without_a_backup_or_its_gossip_key() {
         .replace_cluster("All servers are lost, and there is no backup")
         .await;
     deployment.resolves(5, "api.service.consul", 5).await;
-    deployment
-        .run("quorate secure-join token create -service=web -dns > join.token")
-        .await;
     deployment.serves().await;
 }

@@ -2,6 +2,7 @@
 //! servers that are currently visible to the calling computer. At times it throttles. It is also
 //! the metadata service of a machine that has an identity.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -96,11 +97,19 @@ impl Http for Cloud {
             sleep(Duration::from_millis(thinks)).await;
             let (is_throttled, now) = (self.net.is_throttled(), self.net.now());
             self.net.quota(|quota| quota.count(self.ip, now));
+            let pairs: BTreeMap<_, _> = request.url.query_pairs().collect();
             let (status, body) = if is_throttled {
                 let error = r#"{"error":{"code":"rate_limit_exceeded","message":"limit reached"}}"#;
                 (429, error.to_owned())
             } else if crate::discovery::lookup_fails(&self.net, self.ip).await {
                 (503, String::new())
+            } else if pairs
+                .get("label_selector")
+                .is_some_and(|label| label == "web")
+            {
+                let number = pairs.get("page").map_or(1, |page| page.parse().unwrap());
+                let page = self.net.lookups(|lookups| lookups.group.page(number));
+                page.map_or((503, String::new()), |page| (200, page.to_string()))
             } else if request.url.path() == "/v1/servers" {
                 (200, page(&self.net.view(self.ip)))
             } else {

@@ -31,6 +31,8 @@ pub struct Lookups {
     pub outage: Option<Outage>,
     /// Whether names also resolve to each machine's [`second_address`].
     pub is_dual_stack: bool,
+    /// The clients that the API lists for a label.
+    pub group: crate::churn::Group,
     /// The failed lookups of each computer.
     failed: BTreeMap<IpAddr, u64>,
 }

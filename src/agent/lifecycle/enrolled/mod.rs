@@ -26,6 +26,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How often a client asks for its rights while nothing is refused. 10,000 clients then send 17
 /// requests a second.
 const RIGHTS_INTERVAL: Duration = Duration::from_mins(10);
+/// How often a client looks for a new token in its file.
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause before a client gives up a given name under which it never enrolled. A restart resets
 /// the backoff of its joins, which reaches its default maximum within this time.
 const RENAME_PAUSE: Duration = Duration::from_mins(1);
@@ -57,6 +59,9 @@ pub(super) struct Keeper {
     question: Option<Backoff>,
     /// Whether the leader has other CAs or another rule, or does not know the token.
     is_outdated: bool,
+    /// Whether the servers have yet to see a new token or new join sources, and when to look again.
+    has_new_settings: bool,
+    settings_due: Instant,
     /// When the certificate was last known to be good.
     trusted_at: Instant,
     renewal: Backoff,
@@ -79,6 +84,8 @@ impl Keeper {
             servers: Vec::new(),
             question: None,
             is_outdated: false,
+            has_new_settings: false,
+            settings_due: Instant::now(),
             trusted_at: Instant::now(),
             renewal: Backoff::default(),
             rename_at: None,
@@ -93,6 +100,7 @@ impl Keeper {
             if self.is_served() {
                 Box::pin(self.ask_for_rights()).await;
                 Box::pin(self.ask_for_changes()).await;
+                self.look_for_new_settings().await;
             }
             self.renew().await;
             self.take_name().await;
@@ -182,6 +190,13 @@ impl Keeper {
         Some(())
     }
 
+    async fn look_for_new_settings(&mut self) {
+        if Instant::now() >= self.settings_due {
+            self.settings_due = Instant::now() + SETTINGS_INTERVAL;
+            self.has_new_settings = self.joiner.has_new_settings().await;
+        }
+    }
+
     /// Renews the credentials when they are due, outdated or refused.
     async fn renew(&mut self) {
         // While any server accepts the certificate, a refusal is the fault of another server.
@@ -197,6 +212,7 @@ impl Keeper {
         let has = |is: fn(&Fault) -> bool| !is_served && troubles.iter().any(|it| is(&it.fault));
         let is_rejected = has(|it| matches!(it, Fault::Ours(_)));
         let is_doubtful = self.is_outdated
+            || self.has_new_settings
             || is_rejected
             || has(|it| matches!(it, Fault::Theirs(_)))
             || self.inherited.is_some() && self.parts.access.tokens.is_issued_refused();
@@ -206,7 +222,11 @@ impl Keeper {
         };
         self.renewal.attempt();
         match renewed {
-            Ok(()) => (self.is_outdated, self.trusted_at) = (false, Instant::now()),
+            Ok(()) => {
+                self.is_outdated = false;
+                self.has_new_settings = false;
+                self.trusted_at = Instant::now();
+            }
             Err(failure) if is_rejected && self.is_final(&failure) => {
                 Box::pin(self.withdraw()).await;
             }
@@ -263,7 +283,12 @@ impl Keeper {
             warn!(target: "agent", error = %chain(&error), "cannot store the node name, will retry");
             return;
         }
-        info!(target: "agent", member = %name, "taking the node name that the servers' rule gives");
+        if self.joiner.stored.former.as_ref() == Some(&name) {
+            warn!(target: "agent", member = %name,
+                "the host has a new name, but this node keeps its enrolled one; to rename it, set node_name and give it a new token");
+        } else {
+            info!(target: "agent", member = %name, "taking the node name that the servers' rule gives");
+        }
         let _already_ending = parts.end.try_send(End::Restart);
     }
 }

@@ -4,6 +4,7 @@
 //!
 //! What a member says about itself is read from its own catalog entry, and affects only that member.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use tracing::{info, warn};
 
 use super::{Parts, asked_pause, trouble};
 use crate::cloud::{Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report};
+use crate::enrol::{GroupMember, MachineList};
 use crate::gossip::Roster;
 use crate::host::every;
 use crate::raft::{Freshness, Raft};
@@ -32,6 +34,8 @@ const EFFECT: &str = "The leader keeps trying, and removes no member on a doubt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Cause {
     Terminated,
+    /// The list of its group lacks it. A list may be filtered, so the node keeps its enrolment.
+    Unlisted,
     Timeout,
 }
 
@@ -44,6 +48,8 @@ struct Sweeper<'a> {
     doubted: Option<NodeId>,
     /// The state in which the last nodes that are no members were found.
     seen: Arc<State>,
+    /// The groups with failed members whose last list was not complete.
+    unread: BTreeMap<String, Warning>,
 }
 
 /// Runs on every server, so that a new leader knows since when a member is failed.
@@ -57,6 +63,7 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
         inquiry: Inquiry::default(),
         doubted: None,
         seen: Arc::default(),
+        unread: BTreeMap::new(),
     };
     let (mut tick, mut seen) = (every(TICK), Roster::default());
     loop {
@@ -81,6 +88,7 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
         if leads && sweeper.inquiry.failed(now).next().is_some() {
             Box::pin(sweeper.sweep(cloud)).await;
         } else {
+            sweeper.unread.clear();
             parts.why.warnings.set(WarningCode::CloudLookupFailed, None);
         }
     }
@@ -112,10 +120,12 @@ impl Sweeper<'_> {
         let overdue = self.inquiry.failed(self.began.elapsed()).filter(is_overdue);
         let overdue: Vec<_> = overdue.map(|(node, _)| node).collect();
         self.remove_all(overdue, Cause::Timeout).await;
+        let unlisted = self.ask_lists(cloud).await;
+        self.remove_all(unlisted, Cause::Unlisted).await;
         if let Some(cloud) = cloud {
             let gone = self.ask(cloud).await;
             self.remove_all(gone, Cause::Terminated).await;
-        } else {
+        } else if !self.parts.config.cloud.enabled {
             let mut failed = self.inquiry.failed(self.began.elapsed());
             let instance = failed.find_map(|(node, _)| state.node_meta(node, META_INSTANCE));
             let warning = instance.map(|instance| {
@@ -129,6 +139,83 @@ impl Sweeper<'_> {
                 .warnings
                 .set(WarningCode::CloudLookupFailed, warning);
         }
+    }
+
+    /// The failed members that a list has admitted, and that `cloud` cannot be asked about. They are
+    /// sorted by group, and each has the id of its machine.
+    fn listed_members(
+        &self,
+        cloud: Option<&OwnCloud>,
+    ) -> BTreeMap<String, BTreeMap<NodeId, String>> {
+        let state = self.raft.shared_state();
+        let mut groups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        for (node, _) in self.inquiry.failed(self.began.elapsed()) {
+            if cloud.is_none_or(|cloud| state.node_meta(node, META_CLOUD) != Some(cloud.name()))
+                && let Some(name) = state.name_of_node(node)
+                && let Some(member) = state.enrolment().record(&name).and_then(GroupMember::of)
+                && let Some(machine) = member.machine
+            {
+                let group = groups.entry(member.group.to_owned()).or_default();
+                group.insert(node, machine.id);
+            }
+        }
+        groups
+    }
+
+    /// Reads the lists that are due, and returns the members that two complete ones have lacked.
+    async fn ask_lists(&mut self, cloud: Option<&OwnCloud>) -> Vec<NodeId> {
+        let parts = self.parts;
+        let Some(local) = parts.router.local().filter(|_| parts.config.cloud.enabled) else {
+            return Vec::new();
+        };
+        let groups = self.listed_members(cloud);
+        let due = self.inquiry.due(self.began.elapsed());
+        let was_warning = !self.unread.is_empty();
+        self.unread.retain(|group, _| groups.contains_key(group));
+        let mut gone = Vec::new();
+        for (group, members) in groups {
+            if due.iter().any(|node| members.contains_key(node))
+                && let Some(listing) = local.issuer().list_group(&group).await
+            {
+                gone.extend(self.judge_by_list(listing.as_deref().ok(), members));
+                self.unread.remove(&group);
+                self.unread.extend(listing.err().map(|why| (group, why)));
+            }
+        }
+        let warning = self.unread.first_key_value().map(|(group, why)| {
+            let line = format!(
+                "the machines of the group {group} cannot be listed: {}",
+                why.line
+            );
+            Warning::new(line, format!("{} {EFFECT}", why.advice))
+        });
+        // The warning may also be that of the server's own cloud.
+        if was_warning || warning.is_some() {
+            parts
+                .why
+                .warnings
+                .set(WarningCode::CloudLookupFailed, warning);
+        }
+        gone
+    }
+
+    fn judge_by_list(
+        &mut self,
+        list: Option<&MachineList>,
+        members: BTreeMap<NodeId, String>,
+    ) -> Vec<NodeId> {
+        let now = self.began.elapsed();
+        let gone = members.into_iter().filter(|(node, id)| {
+            let report = match list {
+                Some(list) if list.has(id) => Report::Exists,
+                Some(_) => Report::Gone {
+                    lag: Duration::ZERO,
+                },
+                None => Report::Unknown,
+            };
+            self.inquiry.is_gone_after(now, *node, report)
+        });
+        gone.map(|(node, _)| node).collect()
     }
 
     /// Runs a round if one is due, and returns the members whose machines are gone.
@@ -249,7 +336,7 @@ impl Sweeper<'_> {
             forgotten.map_err(|error| error.to_string())?;
         }
         let reason = match cause {
-            Cause::Terminated => "terminated",
+            Cause::Terminated | Cause::Unlisted => "terminated",
             Cause::Timeout => "advertise_reconnect_timeout",
         };
         let instance = state.node_meta(node, META_INSTANCE);

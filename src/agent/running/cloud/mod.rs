@@ -5,6 +5,7 @@
 
 mod census;
 mod failed;
+mod listed;
 mod notices;
 
 pub(super) use failed::report;
@@ -120,14 +121,13 @@ impl OwnMachine {
 pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
     let config = &parts.config.cloud;
     let mut cloud = None;
-    // A machine that has its zone from the settings need not be in a cloud.
+    let mut no_cloud = None;
     if config.enabled {
         match OwnCloud::find(&io, config.provider.as_deref(), &queries).await {
             Ok(found) => cloud = Some(found),
-            Err(_) if config.zone.is_some() && config.provider.is_none() => {}
+            Err(error) if config.provider.is_none() => no_cloud = Some(chain(&error)),
             Err(error) => {
-                let advice = "Set `cloud.provider` if this machine is in AWS, Azure, Google Cloud or \
-                              Kubernetes. Elsewhere, set `locality.zone`, or remove `cloud.enabled`.";
+                let advice = "Correct or remove `cloud.provider`.";
                 let warning = Warning::new(chain(&error), advice);
                 parts
                     .why
@@ -143,6 +143,8 @@ pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
                 notices::run(&parts, cloud),
                 census::run(&parts)
             );
+        } else if let Some(no_cloud) = &no_cloud {
+            listed::learn_place(&parts, &io, &queries, no_cloud).await;
         }
     };
     tokio::join!(
@@ -155,12 +157,7 @@ async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
     let mut place = Place::default();
     for failures in 0.. {
         let read = cloud.place(&mut place).await;
-        if place != parts.machine.location().place {
-            info!(target: "agent.cloud", cloud = cloud.name(), region = place.region, zone = place.zone,
-                instance = place.machine.id, "learnt the place of this machine");
-            let location = Location::new(&parts.config.cloud, cloud.name(), place.clone());
-            parts.machine.location.store(location.into());
-            parts.services.look_again();
+        if publish_place(parts, cloud.name(), &place) {
             let (cloud, MachineId { scope, id }) = (cloud.name().to_owned(), place.machine.clone());
             let machine = Some(Machine { cloud, scope, id }).filter(|it| !it.id.is_empty());
             *lock(&parts.backups.machine) = machine;
@@ -182,6 +179,19 @@ async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
         )
         .await;
     }
+}
+
+/// Puts a place into the node's metadata, and returns whether it is new.
+fn publish_place(parts: &Parts, cloud: &str, place: &Place) -> bool {
+    if *place == parts.machine.location().place {
+        return false;
+    }
+    info!(target: "agent.cloud", cloud, region = place.region, zone = place.zone,
+        instance = place.machine.id, "learnt the place of this machine");
+    let location = Location::new(&parts.config.cloud, cloud, place.clone());
+    parts.machine.location.store(location.into());
+    parts.services.look_again();
+    true
 }
 
 /// The pause that the cloud has asked for.

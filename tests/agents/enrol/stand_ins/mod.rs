@@ -5,6 +5,7 @@ mod aws;
 mod kubernetes;
 #[cfg(feature = "aws")]
 mod opentofu;
+mod proxmox;
 #[cfg(feature = "aws")]
 mod spot;
 mod stores;

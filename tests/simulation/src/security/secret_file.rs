@@ -33,6 +33,25 @@ impl Security {
         *self.files.management_token.lock().unwrap() = self.show("management-token");
     }
 
+    /// Creates a lasting token, and returns the argument for the servers and that for the clients.
+    pub fn lasting_token(&self, machines: &str) -> (String, String) {
+        let path = self.file("web.token");
+        let out = path.to_str().unwrap();
+        let rule = self.secure_join(&[
+            "lasting-token",
+            "-group=web",
+            "-machines",
+            machines,
+            "-out",
+            out,
+        ]);
+        let token = std::fs::read_to_string(path).unwrap();
+        (
+            format!("--hcl={rule}"),
+            format!("--join-token={}", token.trim()),
+        )
+    }
+
     /// A part of the file, such as `gossip-key`.
     pub fn show(&self, part: &str) -> String {
         self.secure_join(&["show", part])

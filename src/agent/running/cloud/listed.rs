@@ -1,0 +1,83 @@
+//! Learns this machine's zone and id from a provider's list, where the machine cannot ask its cloud.
+//!
+//! A list may be filtered and still look complete. So the backups never learn of such a machine, and
+//! no list confirms that a server is gone.
+
+use std::time::Duration;
+
+use quorate_providers::{Io, Place, Query};
+use tokio::time::sleep;
+
+use super::{Parts, asked_pause, publish_place, trouble};
+use crate::enrol::{Joiner, ListedMachine, MachineList};
+use crate::why::{Warning, WarningCode};
+
+/// The first and the longest pause while the list lacks this server. A new machine is listed late.
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+const LONGEST_PAUSE: Duration = Duration::from_mins(2);
+
+const ADVICE: &str = "Set `cloud.provider` if this machine is in AWS, Azure, Google Cloud or \
+    Kubernetes. Elsewhere, a server needs a provider in `retry_join` that lists it, and a client a \
+    lasting token whose rule has `machines`. Or set `locality.zone`, or remove `cloud.enabled`.";
+
+/// `no_cloud` says why the machine's own cloud cannot be asked.
+pub(super) async fn learn_place(parts: &Parts, io: &Io, queries: &[Query], no_cloud: &str) {
+    if let Some(joiner) = &parts.joiner {
+        follow_enrolment(parts, joiner, no_cloud).await;
+    } else if parts.raft.is_some() && !queries.is_empty() {
+        find_server(parts, io, queries).await;
+    } else if !parts.config.enrolment.secure_join.lists_machines() {
+        // A server with such a rule needs the setting to remove terminated clients.
+        report(parts, Err(Warning::new(no_cloud, ADVICE)));
+    }
+}
+
+async fn follow_enrolment(parts: &Parts, joiner: &Joiner, no_cloud: &str) {
+    let mut changes = joiner.stored.context.subscribe();
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        let machine = changes.borrow_and_update().machine.clone();
+        if !joiner.stored.awaits_keys() {
+            report(parts, machine.ok_or_else(|| Warning::new(no_cloud, ADVICE)));
+        }
+    }
+}
+
+async fn find_server(parts: &Parts, io: &Io, queries: &[Query]) {
+    let address = parts.config.advertise_addr;
+    let mut pause = FIRST_PAUSE;
+    loop {
+        let line = format!("no provider in `retry_join` lists one running machine at {address}");
+        let mut warning = Warning::new(line, ADVICE);
+        for query in queries {
+            pause = pause.max(quorate_providers::pace(query).interval);
+            match MachineList::read(query, io).await {
+                Ok(ref list) if let [own] = list.at(address) => {
+                    return report(parts, Ok(own.machine.clone()));
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    let what = "the place of this machine cannot be read";
+                    warning = trouble(what, &error, "The agent keeps trying.");
+                    pause = pause.max(asked_pause(&error));
+                }
+            }
+        }
+        report(parts, Err(warning));
+        sleep(pause).await;
+        pause = (pause * 2).min(LONGEST_PAUSE);
+    }
+}
+
+fn report(parts: &Parts, found: Result<ListedMachine, Warning>) {
+    if let Ok(machine) = &found {
+        let mut place = Place::default();
+        place.zone.clone_from(&machine.zone);
+        place.machine.id.clone_from(&machine.id);
+        publish_place(parts, &machine.provider, &place);
+    }
+    // A machine that has its zone from the settings need not be listed.
+    let warning = found.err().filter(|_| parts.config.cloud.zone.is_none());
+    let warnings = &parts.why.warnings;
+    warnings.set(WarningCode::CloudPlaceUnknown, warning);
+}
