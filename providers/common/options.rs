@@ -174,24 +174,11 @@ pub(crate) fn parse_base(lookup: Lookup<'_>, text: &str) -> Result<Url, ResolveE
 pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
     // `value` also falls back to the vendor's environment variable, if the provider defines one.
     let given = |key| lookup.value(key);
-    // Accept upper- and lowercase variable names (`HTTPS_PROXY`, `https_proxy`), as curl and Go do.
-    let variable = |upper: &str| {
-        let environment = lookup.io.environment();
-        environment
-            .value(upper)
-            .or_else(|| environment.value(&upper.to_lowercase()))
-    };
-    let all = || variable("ALL_PROXY");
+    let usual = Route::from_environment(lookup.io.environment());
     Ok(Route {
-        https_proxy: given("proxy")
-            .or_else(|| variable("HTTPS_PROXY"))
-            .or_else(all),
-        http_proxy: given("proxy")
-            .or_else(|| variable("HTTP_PROXY"))
-            .or_else(all),
-        no_proxy: given("no_proxy")
-            .or_else(|| variable("NO_PROXY"))
-            .unwrap_or_default(),
+        https_proxy: given("proxy").or(usual.https_proxy),
+        http_proxy: given("proxy").or(usual.http_proxy),
+        no_proxy: given("no_proxy").unwrap_or(usual.no_proxy),
         roots_pem: roots(lookup).await?,
         identity: identity(lookup).await?,
     })

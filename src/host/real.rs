@@ -23,6 +23,12 @@ const RECEIVE_BUFFER_BYTES: usize = 2 * 1024 * 1024;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Real;
 
+/// The name of the interface that has `ip`.
+pub(crate) fn interface_of(ip: IpAddr) -> Option<String> {
+    let mut interfaces = if_addrs::get_if_addrs().ok()?.into_iter();
+    Some(interfaces.find(|interface| interface.ip() == ip)?.name)
+}
+
 impl Host for Real {
     fn addresses(&self) -> Vec<IpAddr> {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();

@@ -1,7 +1,6 @@
 //! Sends the requests of the verifiers: limited in time and size, and without redirects.
 
 use std::error::Error;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,8 +23,6 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Fetcher {
     /// `None` stands for the roots of the operating system.
     roots: Option<RootCertStore>,
-    /// Whether the proxy of the environment is bypassed, as Go does for loopback.
-    is_direct: bool,
     client: OnceCell<Client>,
 }
 
@@ -38,17 +35,14 @@ pub(super) fn url(name: &str, text: &str) -> Result<Url, Invalid> {
 
 impl Fetcher {
     /// Trusts the certificates in `pem`, or those of the operating system if it is empty.
-    pub(super) fn new(target: Option<&Url>, pem: &str) -> Result<Self, Invalid> {
+    pub(super) fn new(pem: &str) -> Result<Self, Invalid> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
         if roots.is_empty() && !pem.is_empty() {
             return Err("the CA certificate is not a certificate in PEM format".into());
         }
-        let host = target.and_then(Url::host_str).unwrap_or_default();
-        let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
         Ok(Self {
             roots: Some(roots).filter(|roots| !roots.is_empty()),
-            is_direct: host == "localhost" || address.is_ok_and(|address| address.is_loopback()),
             client: OnceCell::new(),
         })
     }
@@ -73,12 +67,8 @@ impl Fetcher {
         let builder = Client::builder()
             .tls_backend_preconfigured(tls)
             .redirect(Policy::none())
+            .proxy(reqwest::Proxy::custom(crate::host::proxy_for))
             .timeout(TIMEOUT);
-        let builder = if self.is_direct {
-            builder.no_proxy()
-        } else {
-            builder
-        };
         Ok(builder.build()?)
     }
 

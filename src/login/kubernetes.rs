@@ -48,7 +48,7 @@ impl Kubernetes {
         }
         let host = fetch::url("Config.Host", &host)?;
         Ok(Self {
-            fetcher: Fetcher::new(Some(&host), &ca)?,
+            fetcher: Fetcher::new(&ca)?,
             host,
             reviewer,
         })

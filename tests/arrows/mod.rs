@@ -142,6 +142,7 @@ const KNOW_PROVIDERS: &[&str] = &[
     "cli",
     "config",
     "enrol",
+    "host",
     "preflight",
     "serve",
 ];

@@ -11,6 +11,7 @@ mod exec;
 mod files;
 mod http;
 mod multicast;
+mod proxy;
 mod real_http;
 mod tls;
 
@@ -87,7 +88,7 @@ impl Io {
         }
     }
 
-    /// Lets lookups in AWS, Azure and Google Cloud also find the machines that are stopped or
+    /// Lets lookups in AWS, Azure, Google Cloud and plug-ins also find the machines that are stopped or
     /// starting: all that could still run an agent.
     #[must_use]
     pub const fn with_stopped_machines(mut self) -> Self {

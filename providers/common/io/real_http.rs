@@ -8,11 +8,10 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{CONTENT_TYPE, HOST};
 use reqwest::redirect::Policy;
-use reqwest::{Client, NoProxy, Proxy, Response};
+use reqwest::{Client, Proxy, Response};
 use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 
@@ -139,15 +138,12 @@ impl RealHttp {
 
 /// Names the proxy that a request takes, without its password, and the settings that can choose it.
 fn proxy_for(request: &Request) -> Option<String> {
-    let (proxy, variable) = match request.url.scheme() {
-        "https" => (request.route.https_proxy.as_ref()?, "HTTPS_PROXY"),
-        _ => (request.route.http_proxy.as_ref()?, "HTTP_PROXY"),
+    let variable = match request.url.scheme() {
+        "https" => "HTTPS_PROXY",
+        _ => "HTTP_PROXY",
     };
-    // reqwest decides with the same matcher, but does not tell its decision.
-    let matcher = Matcher::builder().all(proxy).no(&request.route.no_proxy);
-    let url = request.url.as_str().parse().ok()?;
-    let taken = matcher.build().intercept(&url)?;
-    let address = taken.uri().authority()?;
+    let proxy = request.route.proxy_for(&request.url)?;
+    let address = proxy.authority().rsplit('@').next()?;
     Some(format!(
         "{address} (from {variable}, ALL_PROXY or the key `proxy`)"
     ))
@@ -214,15 +210,12 @@ fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
         .user_agent(concat!("quorate-providers/", env!("CARGO_PKG_VERSION")))
         .no_proxy();
     let invalid = |what, error| tls::wrong(what, &causes(error));
-    let except = || NoProxy::from_string(&route.no_proxy);
-    if let Some(url) = &route.https_proxy {
-        let proxy = Proxy::https(url).map_err(|error| invalid("the proxy", error))?;
-        builder = builder.proxy(proxy.no_proxy(except()));
+    // An invalid proxy must not lead to a direct connection.
+    for url in route.https_proxy.iter().chain(&route.http_proxy) {
+        Proxy::all(url).map_err(|error| invalid("the proxy", error))?;
     }
-    if let Some(url) = &route.http_proxy {
-        let proxy = Proxy::http(url).map_err(|error| invalid("the proxy", error))?;
-        builder = builder.proxy(proxy.no_proxy(except()));
-    }
+    let route = route.clone();
+    builder = builder.proxy(Proxy::custom(move |url| route.proxy_for(url)));
     builder.build().map_err(|error| invalid("the route", error))
 }
 

@@ -25,7 +25,7 @@ pub use cause::{AccessError, ClientError};
 use liveness::Liveness;
 pub use plain::plain_http;
 pub(super) use url::encode_path;
-use url::{Target, host_and_port, is_loopback, parse_address};
+use url::{Target, host_and_port, parse_address};
 
 use crate::tls;
 
@@ -181,13 +181,10 @@ impl Client {
         };
         let mut builder = reqwest::Client::builder()
             .tls_backend_preconfigured(tls)
+            .proxy(reqwest::Proxy::custom(crate::host::proxy_for))
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
-        // As in Go's client, connections within the machine never use a proxy.
-        if is_loopback(&base) {
-            builder = builder.no_proxy();
-        }
         if let Some(path) = &socket {
             builder = builder.unix_socket(path.as_path());
         }

@@ -1,6 +1,5 @@
 //! Builds request URLs from agent addresses and KV keys.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -53,13 +52,6 @@ pub(super) fn host_and_port(url: &Url) -> String {
     port.map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
 }
 
-/// Whether the agent is on this machine.
-pub(super) fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let ip: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
-    host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
-}
-
 /// Percent-encodes a path. If any segment is `.` or `..`, the slashes are encoded too, so that URL
 /// parsing doesn't resolve those segments.
 pub(in crate::http) fn encode_path(path: &str) -> String {
@@ -76,21 +68,6 @@ pub(in crate::http) fn encode_path(path: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn loopback_addresses_are_recognised() {
-        for (address, wanted) in [
-            ("127.0.0.1:8500", true),
-            ("http://127.1.2.3", true),
-            ("[::1]:8500", true),
-            ("localhost:8500", true),
-            ("10.0.0.5:8500", false),
-            ("localhost.example.org", false),
-        ] {
-            let url = parse_address(address, false).unwrap().base;
-            assert_eq!(is_loopback(&url), wanted, "{address}");
-        }
-    }
 
     #[test]
     fn requested_tls_is_never_downgraded() {

@@ -44,7 +44,7 @@ impl Aws {
             tags: config.texts("IAMEntityTags")?,
             server_id: config.text("ServerIDHeaderValue")?,
             more_headers: config.texts("AllowedSTSHeaderValues")?,
-            fetcher: Fetcher::new(sts.as_ref(), "")?,
+            fetcher: Fetcher::new("")?,
             sts,
             iam,
         };

@@ -48,7 +48,7 @@ impl Trust {
         let issuers = issuers.iter().map(|it| fetch::url("issuer", it));
         let issuers: Vec<Url> = issuers.collect::<Result<_, _>>()?;
         Ok(Self {
-            fetcher: Fetcher::new(issuers.first(), pem)?,
+            fetcher: Fetcher::new(pem)?,
             roots: OnceCell::new(),
             issuers,
             kept: Mutex::default(),

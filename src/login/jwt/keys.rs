@@ -80,7 +80,7 @@ impl Keys {
         };
         let url = fetch::url(name, url)?;
         Ok(Self::Fetched(Box::new(Remote {
-            fetcher: Fetcher::new(Some(&url), &config.text(ca)?)?,
+            fetcher: Fetcher::new(&config.text(ca)?)?,
             url,
             is_discovery: !discovery.is_empty(),
             cached: ArcSwapOption::empty(),

@@ -1,14 +1,13 @@
 //! HTTP checks: status 2xx is passing, 429 a warning, anything else critical.
 
 use std::error::Error;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use reqwest::header::{
     ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, USER_AGENT,
 };
 use reqwest::redirect::Policy;
-use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Url};
+use reqwest::{Client, ClientBuilder, Method, Proxy, RequestBuilder, Url};
 use tokio::time::{Instant, timeout};
 
 use super::output::Tail;
@@ -16,6 +15,7 @@ use super::socket::describe_error;
 use super::tls::Connector;
 use super::{Outcome, address};
 use crate::definition::HttpProbe;
+use crate::host::proxy_for;
 use crate::types::Health;
 
 /// Maximum number of headers in a response. The library's 100 would fail a healthy service.
@@ -28,6 +28,33 @@ pub(super) async fn run(
     time_limit: Duration,
     max: usize,
 ) -> Outcome {
+    let mut outcome = exchange(http, tls, time_limit, max).await;
+    if outcome.health != Health::Passing
+        && let Some(proxy) = proxy_of(http)
+    {
+        let address = proxy.authority().rsplit('@').next().unwrap_or_default();
+        outcome.output = format!(
+            "Through the proxy {address} (see NO_PROXY): {}",
+            outcome.output
+        );
+    }
+    outcome
+}
+
+/// The proxy of a check's first request. `NO_PROXY` may name its host or its TLS server name.
+fn proxy_of(http: &HttpProbe) -> Option<Url> {
+    let (mut url, _) = parse_url(&http.url).ok()?;
+    if is_renamed(http, &url) && proxy_for(&url).is_some() {
+        url.set_host(Some(&http.tls.server_name)).ok()?;
+    }
+    proxy_for(&url)
+}
+
+fn is_renamed(http: &HttpProbe, url: &Url) -> bool {
+    !http.tls.server_name.is_empty() && url.scheme() == "https"
+}
+
+async fn exchange(http: &HttpProbe, tls: &Connector, time_limit: Duration, max: usize) -> Outcome {
     let method = if http.method.is_empty() {
         "GET"
     } else {
@@ -74,6 +101,7 @@ pub(super) fn client_builder(tls: &Connector, skips_verify: bool) -> Result<Clie
         .pool_max_idle_per_host(0)
         .http1_max_headers(HEADERS_MAX)
         .http1_title_case_headers()
+        .http1_ignore_invalid_headers_in_responses(true)
         .http1_allow_spaces_after_header_name_in_responses(true)
         .http1_allow_obsolete_multiline_headers_in_responses(true))
 }
@@ -110,16 +138,17 @@ async fn request(
     if http.keeps_redirects {
         builder = builder.redirect(Policy::none());
     }
-    // As in Consul, requests to the local machine don't go through a proxy.
-    if is_local(host) {
-        builder = builder.no_proxy();
-    }
     let mut headers = HeaderMap::new();
     headers.insert(USER_AGENT, HeaderValue::from_static("Consul Health Check"));
     headers.insert(ACCEPT, HeaderValue::from_static("text/plain, text/*, */*"));
     // Some servers mark the end of the body only by closing the connection.
     headers.insert(CONNECTION, HeaderValue::from_static("close"));
-    let is_renamed = !http.tls.server_name.is_empty() && url.scheme() == "https";
+    let is_renamed = is_renamed(http, &url);
+    builder = if is_renamed && proxy_of(http).is_none() {
+        builder.no_proxy()
+    } else {
+        builder.proxy(Proxy::custom(proxy_for))
+    };
     if is_renamed || address::is_wildcard(host) {
         let port = url.port_or_known_default().unwrap_or(443);
         let found = address::resolve_host(host, port).await;
@@ -150,11 +179,6 @@ async fn request(
     let client = builder.build().map_err(|error| cause(&error))?;
     let request = client.request(method, url).headers(headers);
     Ok(request.body(http.body.clone()))
-}
-
-fn is_local(host: &str) -> bool {
-    let is_local = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
-    address::server_name(host) == "localhost" || host.parse().is_ok_and(is_local)
 }
 
 /// The URL without its password.

@@ -73,6 +73,7 @@ async fn malformed_headers_and_an_endless_body_do_not_fail_a_check() {
     for rest in [
         "Content-Type : text/plain\r\nContent-Length: 2\r\n\r\nok",
         "X-Long: a\r\n b\r\nContent-Length: 2\r\n\r\nok",
+        "App Version: 1\r\nContent-Length: 2\r\n\r\nok",
         "\r\nok",
         &format!("{}\r\nok", "X-Many: a\r\n".repeat(150)),
     ] {
