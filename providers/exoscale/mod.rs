@@ -94,7 +94,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         machine::check_region(&rest, "zone", zone)?;
         let rest = rest.at_endpoint(&format!("https://api-{zone}.exoscale.com"))?;
         let rest = rest.knowing(&signer.secret).signed_by(signer.clone());
-        match read_zone(&rest.within(share), seen).await {
+        match read_zone(&rest.within(share), zone, seen).await {
             Ok(()) => {}
             // A pool is in only one of the zones.
             Err(error) if error.kind() == Kind::Absent => absent.push(error),
@@ -105,7 +105,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     absent.pop().filter(|_| is_nowhere).map_or(Ok(()), Err)
 }
 
-async fn read_zone(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+async fn read_zone(rest: &Rest<'_>, zone: &str, seen: &mut Seen) -> Result<(), ResolveError> {
     let lookup = rest.lookup();
     let list: reply::List = rest.get(OPERATION, "v2/instance").json().await?;
     let members = group::members(
@@ -117,7 +117,7 @@ async fn read_zone(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError>
     let mut instances = Vec::new();
     for machine in list.instances {
         let of_machine = machine.networks();
-        let instance = group::tagged(lookup.query, machine.instance());
+        let instance = group::tagged(lookup.query, machine.instance(zone));
         let instance = group::restrict(members.as_deref(), instance);
         if instance.dropped.is_none() {
             networks.extend(of_machine);

@@ -62,11 +62,12 @@ impl Machine {
     }
 
     /// The instance with its public addresses, marked as excluded if it is not running.
-    pub(super) fn instance(self) -> Instance {
+    pub(super) fn instance(self, zone: &str) -> Instance {
         let public = [self.public_ip, self.ipv6_address].into_iter();
         let public = public.filter_map(|text| text?.parse().ok());
         Instance {
             id: Some(self.id),
+            zone: Some(zone.to_owned()),
             name: self.name,
             dropped: not_running(&self.state, "running"),
             state: Some(self.state),

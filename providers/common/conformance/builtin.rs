@@ -40,6 +40,22 @@ async fn addresses(sample: &Sample) -> Result<Vec<String>, String> {
         .map_err(|error| error.to_string())
 }
 
+/// What a provider makes of its recorded responses; empty if it has none.
+pub(crate) async fn recorded_instances(provider: &str) -> Vec<crate::Instance> {
+    let mut instances = Vec::new();
+    for sample in samples(provider).into_iter().filter(Sample::has_pages) {
+        let (outcome, _) = resolve(&sample, &format!("endpoint=http://{HOST}")).await;
+        instances.extend(
+            outcome
+                .unwrap()
+                .seen
+                .into_iter()
+                .map(|(instance, _)| instance),
+        );
+    }
+    instances
+}
+
 /// The samples that have successful responses, with their queries.
 fn all() -> impl Iterator<Item = (Sample, Query)> {
     let samples = PROVIDERS

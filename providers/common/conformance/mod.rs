@@ -28,7 +28,7 @@
 
 mod bad;
 #[cfg(test)]
-mod builtin;
+pub(crate) mod builtin;
 mod cancel;
 mod pages;
 mod sample;

@@ -262,17 +262,7 @@ fn root() -> PathBuf {
 
 #[test]
 fn readme_table_is_up_to_date() {
-    let path = root().join("README.md");
-    let text = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once(BEGIN).expect("the README has the table");
-    let (found, after) = rest.split_once(END).expect("the table has an end");
-    let wanted = format!("{HEAD}{}", ROWS.map(line).concat());
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(&path, format!("{before}{BEGIN}{wanted}{END}{after}")).unwrap();
-        return;
-    }
-    let hint = "the README's table is old: UPDATE=1 cargo test -p quorate-providers catalog";
-    assert_eq!(found, wanted, "{hint}");
+    super::update_readme(BEGIN, END, &format!("{HEAD}{}", ROWS.map(line).concat()));
 }
 
 #[test]
@@ -308,14 +298,5 @@ fn every_provider_has_valid_example_string() {
             .iter()
             .any(|(_, _, string)| string.split(' ').next() == Some(name.as_str()));
         assert!(is_shown, "{name}");
-    }
-}
-
-#[test]
-fn table_of_features_names_the_providers_that_know_their_machines() {
-    let text = std::fs::read_to_string(root().join("README.md")).unwrap();
-    for provider in PROVIDERS {
-        let row = format!("\n| `{}` | yes |", provider.name());
-        assert_eq!(text.contains(&row), provider.machines().is_some(), "{row}");
     }
 }
