@@ -53,7 +53,7 @@ pub trait Machines: fmt::Debug + Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// How many machines one call of [`Self::states`] may ask about.
+    /// How many machines one call of [`Self::states`] may ask about; 0 if it cannot answer at all.
     fn batch_max(&self) -> usize {
         ONE_BY_ONE_MAX
     }

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use crate::common::cloud::{MachineAnswer, MachineId, Machines, Notice, Place};
 use crate::common::machine::{Facts, recognise};
-use crate::{Io, Kind, Limits, Lookup, PROVIDERS, Provider, Query, ResolveError, find, tables};
+use crate::{Io, Kind, Limits, Lookup, PROVIDERS, Provider, Query, ResolveError, find, providers};
 
 /// The time limit of each call.
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -23,7 +23,8 @@ pub struct OwnCloud {
 }
 
 impl OwnCloud {
-    /// Chooses the cloud that is `named`, such as `aws`, or else the one that this machine's
+    /// Chooses the cloud that is `named`, such as `aws`, or else the first plug-in in `queries`
+    /// that knows about machines, or else the cloud that this machine's
     /// firmware and variables show. It sends no request. The first of `queries` for that cloud
     /// supplies credentials and an endpoint; without one, the machine's own are used.
     ///
@@ -38,29 +39,36 @@ impl OwnCloud {
             ResolveError::new(Kind::Query, "auto", "recognise the cloud").with("cause", cause)
         };
         let facts = Facts::read(io).await;
-        let name = named.or_else(|| recognise(&facts).map(|(cloud, _)| cloud.word()));
+        let providers = providers();
+        let plugin = queries.iter().map(Query::provider).find(|name| {
+            find(name, PROVIDERS).is_none()
+                && find(name, &providers)
+                    .and_then(Provider::machines)
+                    .is_some()
+        });
+        let name = named
+            .or(plugin)
+            .or_else(|| recognise(&facts).map(|(cloud, _)| cloud.word()));
         let name = name.ok_or_else(|| {
             refused(&format!(
                 "no cloud was detected on this machine ({})",
                 facts.shown()
             ))
         })?;
-        let pairs = |name: &str| vec![("provider".to_owned(), name.to_owned())];
         // A replacement needs no provider, which this build may lack.
-        let (machines, name) = match &io.machines {
-            Some(machines) => (Some(Arc::clone(machines)), "auto"),
-            None => (find(name, PROVIDERS).and_then(Provider::machines), name),
-        };
-        let machines = machines.ok_or_else(|| {
+        let name = if io.machines.is_some() { "auto" } else { name };
+        let provider = find(name, &providers);
+        let machines = io
+            .machines
+            .clone()
+            .or_else(|| provider.and_then(Provider::machines));
+        let (provider, machines) = provider.zip(machines).ok_or_else(|| {
             refused(&format!(
-                "this build knows nothing about the machines of {name}"
+                "this build knows nothing about the machines of {name}, and no plug-in does"
             ))
         })?;
-        let query = match queries.iter().find(|it| it.provider() == name) {
-            Some(query) => query.clone(),
-            None => Query::from_pairs(pairs(name), &tables(PROVIDERS))
-                .map_err(|error| ResolveError::query("auto", error))?,
-        };
+        let query = queries.iter().find(|query| query.provider() == name);
+        let query = query.cloned().unwrap_or_else(|| Query::bare(provider));
         Ok(Self {
             machines,
             query,

@@ -162,6 +162,15 @@ impl Query {
         }
     }
 
+    /// A query without any key, not even the required ones.
+    pub(crate) fn bare(provider: &dyn crate::Provider) -> Self {
+        Self {
+            provider: provider.name(),
+            keys: provider.keys(),
+            values: BTreeMap::new(),
+        }
+    }
+
     /// Builds a query from parsed pairs, and validates them. `tables` lists each provider's name
     /// and the keys that it accepts.
     pub(crate) fn from_pairs(

@@ -1,6 +1,6 @@
 //! Asks the cloud for this machine's place and notices, and on a server about machines.
 
-use quorate_providers::{MachineId, MachineState, OwnCloud, Place};
+use quorate_providers::{MachineId, MachineState, OwnCloud, PROVIDERS, Place};
 
 use super::{Check, Finding, Subject, patiently};
 use crate::config::ProofKind;
@@ -98,6 +98,9 @@ async fn notices(subject: &Subject, cloud: &OwnCloud, place: &Place) -> Finding 
 }
 
 async fn machines(cloud: &OwnCloud, own: &MachineId) -> Finding {
+    if cloud.machines().batch_max() == 0 {
+        return Check::Machines.skipped(format!("{} has no call `states`", cloud.name()));
+    }
     let invented = invented(cloud.name(), own);
     match cloud.states(own, &[own.clone(), invented]).await.as_deref() {
         Err(error) | Ok([Err(error), ..] | [_, Err(error)]) => Check::Machines.failed_with(error),
@@ -118,7 +121,10 @@ async fn machines(cloud: &OwnCloud, own: &MachineId) -> Finding {
 fn invented(cloud: &str, own: &MachineId) -> MachineId {
     let other_digit = |letter: char| if letter.is_ascii_digit() { '0' } else { letter };
     let mut id: String = own.id.chars().map(other_digit).collect();
-    if id == own.id {
+    if PROVIDERS.iter().all(|provider| provider.name() != cloud) {
+        // A plug-in's ids may be so short that a similar one exists. Its protocol names this one.
+        "999999999".clone_into(&mut id);
+    } else if id == own.id {
         id.push('1');
     }
     let scope = match (cloud, own.scope.rsplit_once('/')) {

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::common::list::or_empty;
 use crate::{ADDRESS_KEYS, About, Key, Need, decode_text, is_plain};
 
 /// The version of the protocol.
@@ -30,6 +31,9 @@ pub(super) struct Description {
     /// The variables that the program needs.
     #[serde(default)]
     pub(super) environment: Vec<String>,
+    /// The optional calls that the program answers. Later versions may know more of them.
+    #[serde(default, deserialize_with = "or_empty")]
+    pub(super) calls: Vec<String>,
 }
 
 /// Unknown fields are refused here, because a misspelt `secret` would show the value.

@@ -6,6 +6,7 @@
 
 mod check;
 mod description;
+mod machines;
 mod plugin;
 mod secrets;
 #[cfg(test)]

@@ -3,22 +3,27 @@
 use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::description::{Description, PROTOCOL, leak, message};
+use super::machines::{NOTICES, PLACE, STATES};
 use super::secrets::{BYTES_MIN, Scrubber};
 use crate::common::list::{self, Entry, or_empty};
 use crate::exec::run::{self, with_exit_status, with_last_line};
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, ExecError, Io, Keys, Kind, Limits, Lookup, Output, Pace,
-    Provider, ResolveError, Secret, Seen, is_secret,
+    ADDRESS_KEYS, About, BoxFuture, ExecError, Instance, Io, Keys, Kind, Limits, Lookup, Machines,
+    Output, Pace, Provider, ResolveError, Secret, Seen, is_secret,
 };
 
 const DESCRIBE: &str = "describe the plug-in";
-const RESOLVE: &str = "run the plug-in";
+const RUN: &str = "run the plug-in";
+
+pub(super) const RESOLVE: &str = "resolve";
 
 const START_HINT: &str = "the file exists; it must be executable, and a script's first line must be `#!` and an \
                           installed interpreter, without a byte order mark or a Windows line ending";
@@ -32,7 +37,7 @@ const DESCRIBE_LIMITS: Limits = Limits {
     body_bytes: 64 << 10,
 };
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Plugin {
     name: &'static str,
     program: String,
@@ -41,13 +46,28 @@ pub(super) struct Plugin {
     /// The keys that the program gets, and whether each is required.
     pub(super) inputs: Vec<(&'static str, bool)>,
     environment: Vec<String>,
+    calls: Vec<String>,
+}
+
+/// A complete or partial answer.
+pub(super) struct Reply<T> {
+    pub(super) body: T,
+    /// Why the answer is partial.
+    pub(super) gap: Option<ResolveError>,
 }
 
 #[derive(Deserialize)]
+struct List {
+    instances: Option<Vec<Entry>>,
+    /// The ids of stopped machines. In `instances`, version 0.6 would take them for running.
+    #[serde(default, deserialize_with = "or_empty")]
+    stopped: Vec<String>,
+}
+
+/// What the answers to all calls have in common.
+#[derive(Deserialize)]
 struct Answer {
     status: Status,
-    #[serde(default)]
-    instances: Option<Vec<Entry>>,
     #[serde(default, deserialize_with = "or_empty")]
     error: Failure,
 }
@@ -81,6 +101,15 @@ impl Input {
     pub(super) fn request(&self, limits: &Limits) -> Value {
         let seconds = limits.deadline.mul_f64(0.9).as_secs();
         json!({"protocol": PROTOCOL, "keys": self.keys, "timeout_seconds": seconds})
+    }
+
+    /// The request with one field added or replaced.
+    pub(super) fn request_with(&self, limits: &Limits, name: &str, value: Value) -> Value {
+        let mut request = self.request(limits);
+        if let Some(fields) = request.as_object_mut() {
+            fields.insert(name.to_owned(), value);
+        }
+        request
     }
 
     pub(super) fn scrubber(&self) -> Scrubber {
@@ -156,6 +185,12 @@ impl Plugin {
         }
         let invalid = |why: String| error(Kind::Answer).with("reply", &format!("the output {why}"));
         let description: Description = message(&output.stdout).map_err(invalid)?;
+        let has = |call: &str| description.calls.iter().any(|name| name == call);
+        if (has(STATES) || has(NOTICES)) && !has(PLACE) {
+            return Err(invalid(
+                "lacks `place` in `calls`, which the other calls need".to_owned(),
+            ));
+        }
         let own: &[_] = description.keys().map_err(invalid)?.leak();
         Ok(Self {
             name,
@@ -163,14 +198,25 @@ impl Plugin {
             keys: vec![own, ADDRESS_KEYS].leak(),
             inputs: description.inputs(),
             environment: description.environment,
+            calls: description.calls,
             program,
         })
     }
 
+    pub(super) fn has_call(&self, call: &str) -> bool {
+        self.calls.iter().any(|name| name == call)
+    }
+
     /// Takes each key's value from the query, its file or its variable.
-    pub(super) async fn input(&self, lookup: Lookup<'_>) -> Result<Input, ResolveError> {
+    pub(super) async fn input_for(
+        &self,
+        lookup: Lookup<'_>,
+        call: &str,
+    ) -> Result<Input, ResolveError> {
         let (mut keys, mut secrets) = (BTreeMap::new(), Vec::new());
         for &(name, is_required) in &self.inputs {
+            // Clients make these calls too, and have no credentials for the platform's API.
+            let is_required = is_required && ![PLACE, NOTICES].contains(&call);
             let value = match (
                 lookup.query.key(name).is_some_and(|it| it.secret),
                 is_required,
@@ -211,10 +257,11 @@ impl Plugin {
     pub(super) async fn send(
         &self,
         lookup: Lookup<'_>,
+        call: &str,
         input: &Input,
         request: &str,
     ) -> Result<Output, ResolveError> {
-        let argv = vec![self.program.clone(), "resolve".to_owned()];
+        let argv = vec![self.program.clone(), call.to_owned()];
         let mut command = run::command(lookup.io, lookup.limits, argv, std::iter::empty());
         command.environment.extend(input.variables.clone());
         let request = Some(format!("{request}\n").into());
@@ -234,8 +281,20 @@ impl Plugin {
         })
     }
 
-    fn error(&self, kind: Kind) -> ResolveError {
-        ResolveError::new(kind, self.name, RESOLVE).with("program", &self.program)
+    /// Makes one of the optional calls.
+    pub(super) async fn call<T: DeserializeOwned>(
+        &self,
+        lookup: Lookup<'_>,
+        call: &str,
+        input: &Input,
+        request: &Value,
+    ) -> Result<Reply<T>, ResolveError> {
+        let output = self.send(lookup, call, input, &request.to_string()).await?;
+        self.reply(output, input, Ok)
+    }
+
+    pub(super) fn error(&self, kind: Kind) -> ResolveError {
+        ResolveError::new(kind, self.name, RUN).with("program", &self.program)
     }
 
     fn failure(&self, failure: &Failure, input: &Input) -> ResolveError {
@@ -257,19 +316,19 @@ impl Plugin {
     }
 
     async fn resolve(&self, lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-        let input = self.input(lookup).await?;
+        let input = self.input_for(lookup, RESOLVE).await?;
         let request = input.request(lookup.limits).to_string();
-        let output = self.send(lookup, &input, &request).await?;
-        self.interpret(output, &input, seen)
+        let output = self.send(lookup, RESOLVE, &input, &request).await?;
+        self.interpret(lookup, output, &input, seen)
     }
 
-    /// Decides what the program's output means, for lookups and for the conformance checks.
-    pub(super) fn interpret(
+    /// Reads the output of any call. `convert` checks the fields that belong to that call.
+    fn reply<T: DeserializeOwned, U>(
         &self,
         mut output: Output,
         input: &Input,
-        seen: &mut Seen,
-    ) -> Result<(), ResolveError> {
+        convert: impl FnOnce(T) -> Result<U, String>,
+    ) -> Result<Reply<U>, ResolveError> {
         output.stderr = input.scrub_stderr(&output.stderr);
         let invalid = |why: String| {
             let why = input.scrub(&format!("the output {why}"));
@@ -284,11 +343,32 @@ impl Plugin {
             }
             answer => answer.map_err(invalid)?,
         };
-        let entries = answer
-            .instances
-            .ok_or_else(|| invalid("lacks `instances`".to_owned()))?;
+        let is_partial = answer.status == Status::Partial || !answer.error.message.is_empty();
+        Ok(Reply {
+            body: message(&output.stdout).and_then(convert).map_err(invalid)?,
+            gap: is_partial.then(|| self.failure(&answer.error, input)),
+        })
+    }
+
+    /// Decides what the output of `resolve` means, for lookups and for the conformance checks.
+    pub(super) fn interpret(
+        &self,
+        lookup: Lookup<'_>,
+        output: Output,
+        input: &Input,
+        seen: &mut Seen,
+    ) -> Result<(), ResolveError> {
+        let reply = self.reply(output, input, |list: List| {
+            let mut instances = list::instances(list.instances.ok_or("lacks `instances`")?, RUN)?;
+            instances.extend(list.stopped.into_iter().map(|id| Instance {
+                state: Some("stopped".to_owned()),
+                dropped: (!lookup.io.keeps_stopped).then(|| "is stopped".to_owned()),
+                ..Instance::from_call(RUN).with_id(id)
+            }));
+            Ok(instances)
+        })?;
         let scrubber = input.scrubber();
-        for mut it in list::instances(entries, RESOLVE).map_err(invalid)? {
+        for mut it in reply.body {
             let texts = [&mut it.id, &mut it.name, &mut it.zone]
                 .into_iter()
                 .flatten();
@@ -297,11 +377,8 @@ impl Plugin {
                 .for_each(|text| *text = scrubber.scrub(text));
             seen.add(it);
         }
-        if answer.status == Status::Partial || !answer.error.message.is_empty() {
-            seen.gap(
-                "part of the plug-in's results",
-                self.failure(&answer.error, input),
-            );
+        if let Some(gap) = reply.gap {
+            seen.gap("part of the plug-in's results", gap);
         }
         Ok(())
     }
@@ -323,6 +400,11 @@ impl Provider for Plugin {
     fn pace(&self, _query: &crate::Query) -> Pace {
         // Its API is unknown, so this is the pace of most large clouds.
         Pace::every(1)
+    }
+
+    fn machines(&self) -> Option<Arc<dyn Machines>> {
+        self.has_call(PLACE)
+            .then(|| -> Arc<dyn Machines> { Arc::new(self.clone()) })
     }
 
     fn read<'a>(

@@ -11,13 +11,16 @@ use crate::config::{JoinSource, Mode};
 use crate::types::chain;
 
 settings! {
+    /// Folder with provider plug-ins. A program quorate-provider-NAME in it makes provider=NAME work.
+    "provider_dir" => cloud.provider_dir = provider_dir;
+
     /// Read this machine's zone and instance id from the cloud or the provider's list, and act on
     /// termination notices. Servers also remove the members whose machines are terminated. Set it
     /// on all agents.
     "cloud.enabled" => cloud.enabled, default("false");
 
-    /// The cloud of this machine: aws, azure, gce or k8s. By default it is detected.
-    "cloud.provider" => cloud.provider = |it| it.parse(provider), needs(&[CLOUD]);
+    /// The cloud of this machine: aws, azure, gce, k8s or the name of a plug-in. By default it is detected.
+    "cloud.provider" => cloud.provider = provider, needs(&[CLOUD]);
 
     /// In Azure, read termination notices from the Scheduled Events service. Reading them turns
     /// that service on for the whole scale set, and Azure then delays the VM restarts that you
@@ -34,16 +37,26 @@ settings! {
     /// On a client: remove this node from the member list and the catalog once it has been failed
     /// for this long, instead of after reconnect_timeout.
     "advertise_reconnect_timeout" => cloud.reconnect_timeout = reconnect_timeout, needs(&[CLIENT]);
-
-    /// Folder with provider plug-ins. A program quorate-provider-NAME in it makes provider=NAME work.
-    "provider_dir" => cloud.provider_dir = provider_dir;
 }
 
-fn provider(word: &str) -> Result<String, &'static str> {
-    let is_known = ["aws", "azure", "gce", "k8s"].contains(&word);
-    is_known
-        .then(|| word.to_owned())
-        .ok_or("is not aws, azure, gce or k8s")
+fn provider(it: &mut Reader<'_>) -> Option<String> {
+    let name = it.text()?.to_owned();
+    if ["aws", "azure", "gce", "k8s"].contains(&name.as_str()) {
+        return Some(name);
+    }
+    let folder = it.config.cloud.provider_dir.clone().unwrap_or_default();
+    if !plugins::names(&folder).is_ok_and(|names| names.contains(&name)) {
+        it.refuse(
+            it.value()?,
+            "is not aws, azure, gce, k8s or a plug-in in provider_dir",
+        );
+    } else if let Err(error) = plugins::load(&folder, &format!("provider={name}")) {
+        it.report.warn(format!(
+            "cloud.provider has no effect for now: {}",
+            chain(&error)
+        ));
+    }
+    Some(name)
 }
 
 /// Earlier versions ignored this setting, so no value of it stops the agent.

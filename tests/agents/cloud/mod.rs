@@ -2,6 +2,7 @@
 
 #[cfg(feature = "aws")]
 pub(super) mod aws;
+mod plugin_calls;
 mod plugins;
 mod protocol;
 mod restored;

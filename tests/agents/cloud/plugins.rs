@@ -6,10 +6,10 @@ use serde_json::json;
 use super::warns;
 use crate::support::{Agent, Output, World, eventually, quorate_with, ready};
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/plugins");
+pub(super) const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/plugins");
 
 /// Runs a command with the `PATH` on which the plug-ins find Python and jq.
-async fn run(words: &[&str]) -> Output {
+pub(super) async fn run(words: &[&str]) -> Output {
     // The system's Python comes first. On a busy machine, a wrapper such as pyenv's takes longer
     // to start than a plug-in may take to describe itself.
     let path = format!("/usr/bin:{}", std::env::var("PATH").unwrap());
@@ -19,7 +19,7 @@ async fn run(words: &[&str]) -> Output {
 }
 
 /// Makes `script` the plug-in `name` in the world's folder.
-async fn install(world: &World, name: &str, script: &str) {
+pub(super) async fn install(world: &World, name: &str, script: &str) {
     // A file that this process has open for writing could not be run while it starts other agents.
     let mut command = tokio::process::Command::new("install");
     command.args([world.write("script", script), world.path("program")]);
@@ -30,7 +30,8 @@ async fn install(world: &World, name: &str, script: &str) {
 
 /// Starts an inventory with one server, and returns its URL.
 async fn inventory(world: &World) -> String {
-    let list = json!([{"ip": world.addr(1), "name": "n1", "role": "server"}]).to_string();
+    let list =
+        json!([{"id": "1", "ip": world.addr(1), "name": "n1", "role": "server"}]).to_string();
     let answer = move |headers: HeaderMap| async move {
         let is_known = headers
             .get("authorization")
@@ -47,7 +48,11 @@ async fn inventory(world: &World) -> String {
 async fn python_plugin_is_validated_and_joined_through_but_never_started_by_the_api() {
     let world = World::new();
     let (url, folder) = (inventory(&world).await, format!("-provider-dir={FOLDER}"));
-    let query = format!("provider=inventory urls={url} role=server token=hush");
+    let machine = world.write("machine", r#"{"id": "1"}"#);
+    let query = format!(
+        "provider=inventory urls={url} role=server token=hush machine={}",
+        machine.display()
+    );
     let checked = run(&["discover", &folder, "-conformance", &query]).await;
     assert_eq!(checked.code, Some(0), "{checked:?}");
     let partial = query.replace(&url, &format!("{url},no-url port=8301"));

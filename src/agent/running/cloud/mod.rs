@@ -5,6 +5,7 @@
 
 mod census;
 mod failed;
+pub(crate) mod late_plugin;
 mod listed;
 mod notices;
 

@@ -43,7 +43,7 @@ impl Site {
         self.server_with(n, &[RESTORES, "-bootstrap-expect=1"])
     }
 
-    fn server_with(&self, n: u8, more: &[&str]) -> Agent {
+    pub(in crate::agents) fn server_with(&self, n: u8, more: &[&str]) -> Agent {
         let url = format!("-backup-url={}", self.url);
         let block = format!(r#"-hcl=backup {{ key = "{KEY}" interval = "1s" retain = 2 }}"#);
         let flags = [&["-server", &url, &block], more].concat();
