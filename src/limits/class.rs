@@ -2,7 +2,7 @@
 
 use crate::state::acl::{Change, Lookup};
 use crate::state::{Command, KvVerb, Query, Registration, State, TxnOp, TxnVerb};
-use crate::types::{CLOUD_NOTICE, Check, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use crate::types::{ADDRESS_FAULT, CLOUD_NOTICE, Check, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 /// The classes of requests, from the least to the most important.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -95,8 +95,10 @@ impl Class {
 
     fn of_check(node: &str, check: &Check, state: Option<&State>) -> Self {
         let id = &check.id;
-        let is_maintenance =
-            id == NODE_MAINTENANCE || id == CLOUD_NOTICE || id.starts_with(SERVICE_MAINTENANCE);
+        let is_maintenance = id == NODE_MAINTENANCE
+            || id == CLOUD_NOTICE
+            || id == ADDRESS_FAULT
+            || id.starts_with(SERVICE_MAINTENANCE);
         if is_maintenance || state.is_none_or(|state| state.has_check(node, id)) {
             Self::Health
         } else {

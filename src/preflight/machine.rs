@@ -1,7 +1,10 @@
 //! Checks this machine's ports and the data directory.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 
+use super::sources::Found;
 use super::{Check, Finding, Subject};
 use crate::agent::{AgentError, check_addresses, open_dns};
 use crate::config::ApiPlace;
@@ -9,9 +12,28 @@ use crate::datadir::DataDir;
 use crate::gossip::GossipError;
 use crate::host::{is_caused_by, why_not_bound};
 use crate::types::chain;
+use crate::why::loopback_warning;
 
-pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
-    vec![address(subject).await, data_dir(subject)]
+pub(super) async fn check(subject: &Subject, found: impl Future<Output = Found>) -> Vec<Finding> {
+    let mut address = address(subject).await;
+    // Only then does this finding have to wait for the lookups.
+    if subject.config.advertise_addr.is_loopback() {
+        address = on_loopback(subject, &found.await.others).unwrap_or(address);
+    }
+    vec![address, data_dir(subject)]
+}
+
+/// Fails a loopback address if one of `peers` is on another machine.
+pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Option<Finding> {
+    let own = subject.config.advertise_addr;
+    let warning = loopback_warning("this agent", own, peers.iter().copied(), || {
+        subject.host.addresses()
+    })?;
+    Some(
+        Check::Address
+            .failed(warning.line)
+            .advising(&*warning.advice),
+    )
 }
 
 async fn address(subject: &Subject) -> Finding {

@@ -63,12 +63,16 @@ pub(crate) async fn run(config: AgentConfig, report: &mut (dyn FnMut(Finding) + 
     let secrets = secret::load(subject).boxed().shared();
     let found = sources::resolve(subject).boxed().shared();
     let steps = [
-        machine::check(subject).boxed(),
+        machine::check(subject, found.clone()).boxed(),
         async { secret::describe(subject, secrets.clone().await) }.boxed(),
         cloud::check(subject).boxed(),
         async { found.clone().await.findings }.boxed(),
         async {
             let others = found.clone().await.others;
+            if machine::on_loopback(subject, &others).is_some() {
+                // Their silence would look like a firewall.
+                return vec![Check::Peer.skipped("this agent is on loopback")];
+            }
             peers::check(subject, &others, secrets.clone().await.ok().as_deref()).await
         }
         .boxed(),

@@ -41,6 +41,7 @@ impl Services {
         let is_reserved = id.eq_ignore_ascii_case(SERF_HEALTH)
             || lower == NODE_MAINTENANCE
             || lower == crate::types::CLOUD_NOTICE
+            || lower == crate::types::ADDRESS_FAULT
             || maintained.is_some_and(|it| !it.eq_ignore_ascii_case(service_id));
         self.read(|table| {
             let node = table.node.name.as_str();

@@ -11,7 +11,7 @@ use super::table::{Moment, Origin, Table};
 use super::{Services, run};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
-use crate::types::{CLOUD_NOTICE, Check, Health, Service};
+use crate::types::{ADDRESS_FAULT, CLOUD_NOTICE, Check, Health, Service};
 
 /// Id of the check that marks a node in maintenance mode.
 pub const NODE_MAINTENANCE: &str = crate::types::NODE_MAINTENANCE;
@@ -225,6 +225,26 @@ impl Services {
                     (Origin::Api, ApiCaller::of(TokenSetting::Agent)),
                     at,
                 );
+            }
+        });
+    }
+
+    /// Takes all services out of DNS because nobody reaches the node's address, or with `None` puts
+    /// them back. The check is not stored.
+    pub(crate) fn set_address_fault(&self, fault: Option<&str>) {
+        if self.read(|table| table.checks.contains_key(ADDRESS_FAULT)) == fault.is_some() {
+            return;
+        }
+        self.change(|table, at| {
+            table.remove_check(ADDRESS_FAULT, at);
+            if let Some(fault) = fault {
+                let check = Check {
+                    id: ADDRESS_FAULT.to_owned(),
+                    name: "Node Address".to_owned(),
+                    ..maintenance(None, fault)
+                };
+                let origin = (Origin::Api, ApiCaller::of(TokenSetting::Agent));
+                table.set_check(check, None, origin, at);
             }
         });
     }

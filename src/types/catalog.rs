@@ -19,6 +19,8 @@ pub(crate) const CLOUD_NOTICE: &str = "_cloud_notice";
 pub(crate) const STANDBY: &str = "standby";
 /// The type of that check in the last seconds before a final end. Locks pass on during that time.
 pub(crate) const ENDING: &str = "ending";
+/// Id of the check by which an agent takes its node out of DNS while its address leads nowhere.
+pub(crate) const ADDRESS_FAULT: &str = "_node_address";
 /// Id of the check by which the leader takes a node that gossip does not know out of DNS. A critical
 /// `serfHealth` would also end the node's sessions.
 pub(crate) const NOT_A_MEMBER: &str = "_not_a_member";

@@ -10,6 +10,7 @@
 
 mod checks;
 mod finding;
+mod loopback;
 mod observed;
 mod report;
 mod table;
@@ -21,6 +22,7 @@ mod warning;
 mod words;
 
 pub(crate) use finding::{Finding, Problem};
+pub(crate) use loopback::loopback_warning;
 pub(crate) use observed::{Awaited, LookupNotes, LostCluster, ProbedServer, Signs, Stall};
 pub use report::{Details, Report};
 pub use table::decide;

@@ -13,6 +13,7 @@ use tracing::{error, info, warn};
 use super::Agent;
 use super::systemd::Manager;
 use crate::agent::common::{AgentError, End};
+use crate::agent::running::moving::settings_after_move;
 use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 use crate::config::{AgentConfig, Config, Unchecked};
 use crate::datadir::DataDirError;
@@ -158,6 +159,7 @@ async fn supervise(
     manager.started();
     let updating = manager.keep_updated(agent.parts.why.clone());
     let lacks_network = config.bind_addr.is_unspecified() && config.advertise_addr.is_loopback();
+    let moving = settings_after_move(settings.now(), agent.parts.why.warnings.clone(), reload);
     let code = tokio::select! {
         end = agent.ended() => {
             if end != End::Restart {
@@ -170,6 +172,13 @@ async fn supervise(
             return finish(agent, end).await;
         }
         next = settings_with_network(reload), if lacks_network => {
+            *config = *next;
+            return finish(agent, End::Restart).await;
+        }
+        // Without a data directory, a restart would lose everything.
+        mut next = moving, if config.data_dir.is_some() => {
+            // A new lease may also bring a new host name.
+            next.node_name.clone_from(&config.node_name);
             *config = *next;
             return finish(agent, End::Restart).await;
         }

@@ -307,7 +307,7 @@ pub(super) fn why(
     };
     tasks.spawn(
         "monitor",
-        why::monitor::run(inputs.clone(), parts.dir.clone()),
+        why::monitor::run(inputs.clone(), parts.dir.clone(), parts.services.clone()),
     );
     tasks.spawn("why", why::run(inputs, publisher));
 }
@@ -323,6 +323,11 @@ pub(super) fn join(
     let own = parts.gossip.own();
     if let Some(mdns) = join::Announcement::new(sources.queries(), own.node_id, own.gossip_addr) {
         tasks.spawn("mdns", mdns.run());
+    }
+    if let Some(waiting) =
+        crate::agent::running::cloud::late_plugin::watch(&parts.config, parts.end.clone())
+    {
+        tasks.spawn("plug-in", waiting);
     }
     let inputs = join::Inputs {
         settings: parts.settings.watch(),

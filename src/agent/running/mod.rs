@@ -6,6 +6,7 @@ pub(crate) mod acl_warnings;
 pub(crate) mod clocks;
 pub(crate) mod cloud;
 pub(crate) mod ending;
+pub(crate) mod moving;
 pub(crate) mod register;
 pub(crate) mod reload;
 pub(crate) mod service_store;

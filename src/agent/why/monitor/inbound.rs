@@ -1,6 +1,7 @@
 //! Warns if nothing arrives from other members, for example because of a wrong `advertise_addr`.
 //! This agent can still connect to them, so it appears alive and may even be ready.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -9,9 +10,9 @@ use super::{Inputs, every};
 use crate::gossip::members::other_servers;
 use crate::gossip::{Counters, Gossip};
 use crate::protocol::upgrade;
+use crate::services::Services;
 use crate::types::Announcement;
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
+use crate::why::{Warning, WarningCode, loopback_warning};
 
 /// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every
 /// second, so each interval should see replies.
@@ -22,7 +23,9 @@ const WARN_AFTER_CHECKS: u32 = 4;
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn run(gossip: &Gossip, warnings: &Warnings) {
+pub(super) async fn run(inputs: &Inputs) {
+    let gossip = &inputs.gossip;
+    let warnings = &inputs.why.warnings;
     let mut tick = every(POLL_INTERVAL);
     let (mut before, mut deaf, mut uncalled) = (Counters::default(), 0_u32, 0_u32);
     let count = |checks: u32, failed| if failed { checks.saturating_add(1) } else { 0 };
@@ -38,17 +41,33 @@ pub(super) async fn run(gossip: &Gossip, warnings: &Warnings) {
             (deaf, uncalled) = (0, 0);
         }
         let is_uncalled = uncalled >= WARN_AFTER_CHECKS;
-        let warning = is_uncalled.then(|| unreachable(&own, deaf > 1));
+        let warning = on_loopback(inputs, &inputs.evidence.borrow().listed);
+        let warning = warning.or_else(|| is_uncalled.then(|| unreachable(&own, deaf > 1)));
+        let is_explained = warning.is_some();
         warnings.set(WarningCode::AddressUnreachable, warning);
-        let warning = (deaf >= WARN_AFTER_CHECKS && !is_uncalled).then(|| udp_blocked(&own));
+        let warning = (deaf >= WARN_AFTER_CHECKS && !is_explained).then(|| udp_blocked(&own));
         warnings.set(WarningCode::UdpBlocked, warning);
         before = now;
     }
 }
 
+/// Warns of a loopback address if a live server or one of `listed` is on another machine.
+fn on_loopback(inputs: &Inputs, listed: &BTreeSet<SocketAddr>) -> Option<Warning> {
+    let own = inputs.gossip.own();
+    let servers = inputs.gossip.servers();
+    let servers = other_servers(&servers, own.node_id).map(|server| server.says.gossip_addr);
+    let peers = listed.iter().copied().chain(servers);
+    loopback_warning(own.name.as_str(), own.gossip_addr.ip(), peers, || {
+        inputs.host.addresses()
+    })
+}
+
 /// Warns while the machine lacks an address that the agent binds or advertises. An address that it
 /// never had, as behind NAT, is not watched.
-pub(super) async fn watch_addresses(inputs: &Inputs) {
+///
+/// The node is critical meanwhile, and also on loopback. Gossip alone would keep it healthy, because
+/// it can still refute every suspicion.
+pub(super) async fn watch_addresses(inputs: &Inputs, services: &Services) {
     let own = inputs.gossip.own();
     let is_gone = |ip: &IpAddr| {
         let bound = inputs.host.datagrams(SocketAddr::new(*ip, 0));
@@ -64,11 +83,15 @@ pub(super) async fn watch_addresses(inputs: &Inputs) {
             Warning::new(
                 format!("{ip} is no longer an address of the machine of {name}"),
                 format!(
-                    "Restart {name}, so that it uses the new address; if `bind_addr` or \
-                     `advertise_addr` is {ip}, change that first. Or give the address back."
+                    "Restart {name} unless it moves to the new address by itself; if a setting \
+                     names {ip}, change that first. Or give the address back."
                 ),
             )
         });
+        let fault = warning
+            .clone()
+            .or_else(|| on_loopback(inputs, &BTreeSet::new()));
+        services.set_address_fault(fault.as_ref().map(|fault| fault.line.as_str()));
         inputs.why.warnings.set(WarningCode::AddressGone, warning);
     }
 }

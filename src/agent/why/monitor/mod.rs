@@ -11,14 +11,15 @@ mod voters;
 use super::Inputs;
 use crate::datadir::DataDir;
 use crate::host::every;
+use crate::services::Services;
 
 /// Runs until the agent stops.
-pub(crate) async fn run(inputs: Inputs, dir: DataDir) {
+pub(crate) async fn run(inputs: Inputs, dir: DataDir, services: Services) {
     tokio::join!(
         disk::run(&dir, &inputs.why.warnings),
         disk::watch_syncs(&dir, &inputs),
-        inbound::run(&inputs.gossip, &inputs.why.warnings),
-        inbound::watch_addresses(&inputs),
+        inbound::run(&inputs),
+        inbound::watch_addresses(&inputs, &services),
         members::run(&inputs),
         mistakes::run(&inputs),
         servers::ask_reasons(&inputs),
