@@ -52,12 +52,15 @@ impl ReplaceCluster {
             world.out.line(message);
             return Ok(());
         }
-        let restoring = response.get("Backup").and_then(|it| it.as_str()).map(|url| {
-            format!("The servers restore {url} unless a leader objects within 20 s, and then let its clients in. `quorate info -why` shows how far they are")
-        });
-        let clients = if let Some(restoring) = &restoring {
-            restoring
-        } else if self.hold_clients {
+        if let Some(url) = response.get("Backup").and_then(|url| url.as_str()) {
+            world.out.line(format!(
+                "Cluster {} will be replaced unless its leader objects within 20 s. The servers restore \
+                 {url} after that, and let its clients in. `quorate info -why` shows how far they are",
+                self.old
+            ));
+            return Ok(());
+        }
+        let clients = if self.hold_clients {
             "Unless they were let in before, its clients wait until you run this command without \
              -hold-clients"
         } else {

@@ -112,12 +112,9 @@ impl<'a> Blank<'a> {
         let (backup, index, head) = match (stage, &observed.head) {
             (Stage::Idle, _) => return Ok(Gate::Open),
             (Stage::Restore { backup, index }, Some(head)) => (backup, index, head),
-            (Stage::Blocked(cause @ Cause::EmptyStore), _) => {
-                let warning = missed_backup(parts)
-                    .await
-                    .unwrap_or_else(|| advice.for_blank(&cause));
+            (Stage::Blocked(Cause::EmptyStore), _) => {
                 return Err(Wait {
-                    warning,
+                    warning: missed_backup(parts).await,
                     finding: Some(Finding::OutOfReach),
                 });
             }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::advice::{released, unusable};
-use super::observe::{OBJECTION_TIME, POLL_INTERVAL};
-use super::partners::{found_by_others, missed_backup};
+use super::observe::{OBJECTION_TIME, POLL_INTERVAL, check_empty_store};
+use super::partners::found_by_others;
 use crate::agent::running::Parts;
 use crate::api::backups::{Replaced, Replacement};
 use crate::backup::{Backup, Claim, Fork, Head, Name, Order};
@@ -21,6 +21,8 @@ use crate::why::Warning;
 
 /// The caller waits, so a large backup is verified only before the bootstrap.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a store that hangs may delay a command that does not need it.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the command waits for an objection, so that it can report one. A healthy leader needs less.
 const LISTENING_TIME: Duration = POLL_INTERVAL.saturating_add(Duration::from_secs(2));
 const LISTENING_PAUSE: Duration = Duration::from_secs(1);
@@ -102,7 +104,8 @@ impl Command<'_> {
         parts.check_replacement(old)?;
         let bucket = self.stores.first().await.map_err(failed)?;
         let Some(head) = bucket.head().await.map_err(failed)? else {
-            return missed_backup(parts).await.map_or(Ok(None), refuse);
+            let checked = check_empty_store(parts, self.stores, self.raft.status().id).await;
+            return checked.map(|()| None).or_else(refuse);
         };
         let own = parts.membership.cluster();
         let Some(newest) = self.newest(&bucket, &head, own.unwrap_or(old)).await? else {
@@ -212,12 +215,8 @@ impl Command<'_> {
             clients_follow,
             ..
         } = self.replacement;
-        let backups = &self.parts.backups;
-        let is_in_store = lock(&backups.head)
-            .as_ref()
-            .is_some_and(|head| head.cluster == old || head.rivals.contains(&old));
-        let needs_store = backups.may_be_replaced() || old == own;
-        if !clients_follow || !needs_store && !is_in_store {
+        let needs_store = self.parts.backups.may_be_replaced() || old == own;
+        if !clients_follow || !needs_store && !self.is_in_store(old).await {
             return Ok(None);
         }
         if old != own {
@@ -225,9 +224,25 @@ impl Command<'_> {
         }
         match self.keep_in_store(own).await {
             // A serving cluster lets the other's clients in, even if its store is down.
-            Ok(_) | Err(NodeError::Failed(_)) if !needs_store => Ok(None),
+            Err(NodeError::Failed(_)) if !needs_store => Ok(None),
+            Ok(Some(_)) if !needs_store => {
+                self.parts.record_replacement(old, true).await?;
+                Ok(Some(Replaced::Continues(format!(
+                    "Cluster {old} will be replaced in the store unless its leader objects within {} s. Its clients follow once this cluster has a leader. `quorate snapshot list` shows the result",
+                    OBJECTION_TIME.as_secs()
+                ))))
+            }
             outcome => outcome,
         }
+    }
+
+    /// Reads the head, because a follower may not watch it. A store that is down names no cluster.
+    async fn is_in_store(&self, cluster: ClusterId) -> bool {
+        let reading = async { self.stores.first().await?.head().await };
+        matches!(
+            timeout(HEAD_TIMEOUT, reading).await,
+            Ok(Ok(Some(head))) if head.cluster == cluster || head.rivals.contains(&cluster)
+        )
     }
 
     async fn keep_in_store(&self, own: ClusterId) -> Outcome {

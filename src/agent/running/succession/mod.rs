@@ -102,6 +102,14 @@ impl Parts {
         if Box::pin(restoring).await?.is_some() {
             return Ok(());
         }
+        self.record_replacement(old, clients_follow).await
+    }
+
+    async fn record_replacement(
+        &self,
+        old: ClusterId,
+        clients_follow: bool,
+    ) -> Result<(), NodeError> {
         let recorded = self.record(Predecessors::of(old, clients_follow)).await;
         recorded.map_err(|error| NodeError::Failed(chain(&error)))?;
         Box::pin(self.until_shared(Predecessors::of(old, clients_follow))).await

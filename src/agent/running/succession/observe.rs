@@ -7,17 +7,18 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::lost::Witness;
-use super::partners::peers;
+use super::partners::{missed_backup, peers};
 use super::role::Roles;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::backup::decide::{Cause, Stage, decide};
-use crate::backup::observed::{Answer, CloudReport, Observed, Stored};
+use crate::backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
 use crate::backup::{Backup, Head, Server};
 use crate::bucket::{Bucket, BucketError};
 use crate::host::lock;
 use crate::serve::backups::Stores;
 use crate::types::{ClusterId, RaftId};
+use crate::why::Warning;
 
 /// How often a server looks for a new head.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -138,22 +139,12 @@ impl<'a> Observer<'a> {
                 .obstacle_once_blank(&peers.iter().map(|peer| peer.server.raft_id).collect()),
             _ => None,
         };
-        let predecessors = parts.membership.predecessors();
-        let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
-        let (released, waiting) = predecessors.clusters().into_iter().partition(is_released);
         Observed {
-            own,
             member,
-            peers,
-            sources: self.stores.sources(),
-            held: waiting,
-            released,
-            knew_of_backup: lock(&parts.backups.finding).knows_of_backup(),
             bootstrap_obstacle,
             head,
             answer,
-            stored: None,
-            cloud: None,
+            ..blank_with_empty_store(parts, self.stores, own, peers)
         }
     }
 
@@ -200,6 +191,46 @@ impl<'a> Observer<'a> {
     pub(super) fn end_outage(&mut self) {
         self.witness.forget();
         self.challenges = Challenges::default();
+    }
+}
+
+/// Asks [`decide`] whether a server without data may go on, after it has found no head.
+pub(super) async fn check_empty_store(
+    parts: &Parts,
+    stores: &Stores,
+    raft_id: RaftId,
+) -> Result<(), Warning> {
+    let peers = peers(parts).await;
+    let own = parts.as_server(raft_id);
+    if decide(&blank_with_empty_store(parts, stores, own, peers)) == Stage::Idle {
+        return Ok(());
+    }
+    Err(missed_backup(parts).await)
+}
+
+/// What a server without data observes if it finds no head.
+fn blank_with_empty_store(
+    parts: &Parts,
+    stores: &Stores,
+    own: Server,
+    peers: Vec<Peer>,
+) -> Observed {
+    let predecessors = parts.membership.predecessors();
+    let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
+    let (released, held) = predecessors.clusters().into_iter().partition(is_released);
+    Observed {
+        own,
+        member: None,
+        peers,
+        sources: stores.sources(),
+        held,
+        released,
+        knew_of_backup: lock(&parts.backups.finding).knows_of_backup(),
+        bootstrap_obstacle: None,
+        head: None,
+        answer: Answer::Pending,
+        stored: None,
+        cloud: None,
     }
 }
 

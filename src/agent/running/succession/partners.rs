@@ -11,7 +11,6 @@ use crate::api::backups::{BackupView, Finding};
 use crate::backup::Server;
 use crate::backup::observed::Peer;
 use crate::gossip::members::{alive_servers, has_raft_id, other_servers};
-use crate::host::lock;
 use crate::protocol::{call, upgrade};
 use crate::types::{NodeName, short_list};
 use crate::why::Warning;
@@ -70,19 +69,17 @@ pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
     Some(format!("{url} has a backup according to {names}"))
 }
 
-/// Checks a store that this server finds empty, as a folder that was not mounted would be. Returns a
-/// warning if there is a backup nevertheless.
-pub(super) async fn missed_backup(parts: &Parts) -> Option<Warning> {
+/// The warning of a server that may not start without data, although it finds its store empty.
+pub(super) async fn missed_backup(parts: &Parts) -> Warning {
     let found = found_by_others(parts).await;
-    let had_one = lock(&parts.backups.finding).knows_of_backup();
-    let found = found.or_else(|| had_one.then(|| "it had a backup earlier".to_owned()))?;
-    let url = parts.backups.first_url()?;
-    Some(Warning::new(
+    let found = found.unwrap_or_else(|| "a backup was found earlier".to_owned());
+    let url = parts.backups.first_url().unwrap_or_default();
+    Warning::new(
         format!("this server finds {url} empty, but {found}"),
         "Mount the folder on this server, or correct its backup.url. `quorate info -why` on the other \
          servers says what the restore waits for. If you have emptied the store, stop all new servers, \
          and then start them.",
-    ))
+    )
 }
 
 /// The servers that know of the backup, and would restore it from the same place.

@@ -16,8 +16,7 @@ use super::advice::unusable;
 use super::blank::Blank;
 use super::hold;
 use super::member::Watcher;
-use super::observe::Observer;
-use super::partners::missed_backup;
+use super::observe::{Observer, check_empty_store};
 use super::role::Roles;
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
@@ -183,8 +182,11 @@ impl Successor<'_> {
         }
         if !*is_claimed {
             let Some(head) = self.stores.first().await?.head().await? else {
-                let missed = missed_backup(self.parts).await;
-                return missed.map_or(Ok(true), |missed| Err(BucketError::store(missed.line)));
+                let checked =
+                    check_empty_store(self.parts, self.stores, self.raft.status().id).await;
+                return checked
+                    .map(|()| true)
+                    .map_err(|missed| BucketError::store(missed.line));
             };
             // Without a claim, an operator holds the clients in order to restore by hand.
             *is_claimed = head.backup.is_some() && head.lineage().contains(&self.cluster);

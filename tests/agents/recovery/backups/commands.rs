@@ -58,8 +58,10 @@ async fn restore_asks_which_backup_after_a_cluster_was_replaced_by_hand() {
     let id = lose(site.server(1)).await;
     let empty = site.server_with(2, &["-bootstrap-expect=1"]);
     verified(&empty, "", 0).await;
-    site.succeeds(2, &format!("operator raft replace-cluster {id}"))
+    let said = site
+        .succeeds(2, &format!("operator raft replace-cluster {id}"))
         .await;
+    assert!(said.contains("unless its leader objects"), "{said}");
     eventually("the store has the succession", || async {
         let listed = site.succeeds(2, "snapshot list URL").await;
         listed.contains("replaced").then_some(())

@@ -104,11 +104,12 @@ impl Site {
             .succeeds(n, &format!("operator raft replace-cluster {old}"))
             .await;
         assert!(said.contains("The servers restore"), "{said}");
+        assert!(said.contains("will be replaced unless"), "{said}");
     }
 }
 
 /// Writes a key, and returns the URL of a verified backup that has it.
-pub(in crate::agents) async fn back_up(server: &Agent, key: &str, value: &str) -> String {
+pub(crate) async fn back_up(server: &Agent, key: &str, value: &str) -> String {
     server.write(key, value).await;
     let index = server
         .header(&format!("/v1/kv/{key}"), "x-consul-index")
@@ -131,7 +132,7 @@ pub(in crate::agents) async fn verified(agent: &Agent, token: &str, index: u64) 
 }
 
 /// Waits until `info -why` has all these words.
-pub(in crate::agents) async fn explains(agent: &Agent, words: &[&str]) {
+pub(crate) async fn explains(agent: &Agent, words: &[&str]) {
     eventually(&format!("{} says {words:?}", agent.addr()), || async {
         let (_, why) = agent.try_get("/v1/agent/why").await?;
         words.iter().all(|word| why.contains(word)).then_some(())
@@ -140,7 +141,7 @@ pub(in crate::agents) async fn explains(agent: &Agent, words: &[&str]) {
 }
 
 /// Reads a key as soon as the agent answers, and fails if its first answer is that there is none.
-pub(in crate::agents) async fn first_answer(agent: &Agent, key: &str) -> String {
+pub(crate) async fn first_answer(agent: &Agent, key: &str) -> String {
     within(TRANSFER_TIMEOUT, "the agent answers", || async {
         let (status, body) = agent.try_get(&format!("/v1/kv/{key}?raw&stale")).await?;
         assert_ne!(status, 404, "{}", agent.log_text());
