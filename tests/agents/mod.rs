@@ -10,7 +10,7 @@ mod long;
 mod operating;
 mod partition;
 mod preflight;
-mod recovery;
+pub(crate) mod recovery;
 mod serving;
 mod tls;
 mod why;

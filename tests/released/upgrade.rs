@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::secured;
+use crate::agents::recovery::backups::{back_up, explains, first_answer};
 use crate::support::{
     Agent, SOON, World, eventually, our_program, quorate, ready, record_time, throughout, vote,
 };
@@ -164,9 +165,9 @@ async fn restarted_under_writes(
     written.longest
 }
 
-async fn knows_acls(program: &str) -> bool {
+async fn has_command(program: &str, words: &[&str]) -> bool {
     let mut asking = tokio::process::Command::new(program);
-    let help = asking.args(["secure-join", "-help"]).output().await;
+    let help = asking.args(words).arg("-help").output().await;
     help.unwrap().status.success()
 }
 
@@ -175,7 +176,7 @@ async fn knows_acls(program: &str) -> bool {
 async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
     let world = World::of(&released);
-    let is_secured = knows_acls(&released).await;
+    let is_secured = has_command(&released, &["secure-join"]).await;
     let mut agents;
     if is_secured {
         agents = secured::servers(&world, &released).await;
@@ -309,6 +310,82 @@ async fn last_released_server_can_be_replaced_without_finishing_the_upgrade() {
     servers[2].restart();
     vote(&servers.iter().collect::<Vec<_>>()).await;
     assert_eq!(cluster_version(&servers[0]).await, version);
+}
+
+#[tokio::test]
+#[ignore = "takes the released program: just upgrade"]
+async fn backups_go_on_through_an_upgrade_and_restore_a_later_loss() {
+    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
+    if !has_command(&released, &["snapshot", "list"]).await {
+        // Scheduled backups came with this command, in version 0.5.
+        return;
+    }
+    let world = World::of(&released);
+    std::fs::create_dir(world.path("store")).unwrap();
+    let block = format!(
+        r#"-hcl=backup {{ url = "file://{}" key = "MDEyMzQ1Njc4OWFiY2RlZg==" interval = "1s" restore_at_bootstrap = true }}"#,
+        world.path("store").display()
+    );
+    let flags = [block.as_str(), "-hcl=cloud { enabled = false }"];
+    let mut servers = world.servers(3, &flags);
+    for server in &servers {
+        ready(server).await;
+    }
+    back_up(&servers[0], "before", "1").await;
+    let id = servers[0].cluster_id().await;
+    for at in 0..3 {
+        servers[at].signal("TERM").await;
+        servers[at].ended().await;
+        servers[at].restart_as(our_program());
+        ready(&servers[at]).await;
+        // Until the last step, leaders of the two versions take turns at the store.
+        for leader in [at, 2] {
+            lead(&servers[leader]).await;
+            back_up(&servers[leader], "during", &format!("{at} {leader}")).await;
+        }
+    }
+    back_up(&servers[2], "after", "2").await;
+    for server in &servers {
+        eventually("no warning is left", || async {
+            let why = server.get_json("/v1/agent/why").await;
+            let mut warnings = why["Warnings"].as_array().into_iter().flatten();
+            // That one depends on the machine that runs the test.
+            warnings
+                .all(|warning| warning["Code"] == "disk-slow")
+                .then_some(())
+        })
+        .await;
+        assert_eq!(server.cluster_id().await, id);
+        assert!(!server.log_text().contains("backups-forked"));
+    }
+
+    for server in &mut servers {
+        server.kill().await;
+    }
+    let elsewhere = World::new();
+    let new = elsewhere.servers(3, &flags);
+    // Without a cloud, every restore needs this command.
+    explains(&new[0], &["cloud.enabled is off", &id]).await;
+    let replace = format!("/v1/operator/raft/replace-cluster?id={id}");
+    put(&new[0], &replace, &Value::Null).await;
+    assert_eq!(first_answer(&new[0], "before").await, "1");
+    assert_eq!(first_answer(&new[0], "after").await, "2");
+}
+
+/// Makes this server the leader. A leader refuses that until it regards the server as healthy.
+async fn lead(server: &Agent) {
+    let transfer = format!(
+        "/v1/operator/raft/transfer-leader?id={}",
+        server.node_id().await
+    );
+    eventually(&format!("{} leads", server.addr()), || async {
+        if server.led().await == format!("{}:8300", server.addr()) {
+            return Some(());
+        }
+        drop(server.http().post(server.url(&transfer)).send().await);
+        None
+    })
+    .await;
 }
 
 async fn cluster_version(server: &Agent) -> String {

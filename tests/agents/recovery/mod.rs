@@ -1,6 +1,6 @@
 //! Lost servers, failed disks and new addresses, and the ways back from them.
 
-pub(super) mod backups;
+pub(crate) mod backups;
 mod damaged_snapshots;
 mod failing_disk;
 pub(super) mod failures;
