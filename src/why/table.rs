@@ -32,6 +32,7 @@ const CHECKS: &[Check] = &[
     check("one-cluster",    Scope::Running,    credentials::one_cluster),
     check("tls",            Scope::Running,    credentials::tls),
     check("voters-key",     Scope::Leaderless, credentials::voters_key),
+    check("bootstrap-key",  Scope::NewServer,  credentials::bootstrap_key),
     check("join",           Scope::Searching,  credentials::join),
     // Finding and reaching the others. A server that waits for a backup stops calling, which looks
     // like a closed port.

@@ -102,6 +102,15 @@ pub(in crate::why) fn voters_key(facts: &Facts, signs: &Signs) -> Outcome {
         .into()
 }
 
+/// A server that has restarted during its bootstrap cannot finish it while its key keeps it alone.
+pub(in crate::why) fn bootstrap_key(facts: &Facts, signs: &Signs) -> Outcome {
+    let is_stuck = facts.is_alone && facts.bootstrap_in(&[Reason::FoundingInProgress]).is_some();
+    let refusal = facts.refused_for(Reason::KeyMismatch).filter(|_| is_stuck);
+    refusal
+        .map(|refusal| refusal_problem(words::refused(refusal), facts, signs))
+        .into()
+}
+
 /// A join is refused. Agents that this server refuses count if they could be all the missing servers.
 pub(in crate::why) fn join(facts: &Facts, signs: &Signs) -> Outcome {
     let said = if let Some(refusal) = facts.refusals().next() {

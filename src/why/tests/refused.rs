@@ -95,3 +95,10 @@ fn key_mismatch_explains_no_leader_only_for_majority() {
         [Reason::QuorumLost, Reason::KeyMismatch]
     );
 }
+
+#[test]
+fn key_mismatch_explains_unfinished_bootstrap_of_lone_server() {
+    let waits = Reason::FoundingInProgress;
+    let facts = refusing(founding(waits, true), Reason::KeyMismatch);
+    assert_eq!(codes(&facts), [Reason::KeyMismatch, waits]);
+}
