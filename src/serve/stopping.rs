@@ -9,17 +9,24 @@ use tokio::time::Instant;
 
 use crate::gossip::members::has_raft_id;
 use crate::host::lock;
-use crate::raft::Raft;
+use crate::raft::{Peer, Raft};
+use crate::state::{CheckEntry, State};
 use crate::types::{CLOUD_NOTICE, ENDING, Member, RaftId};
 
 /// How long a server counts as stopping, unless it restarts. By then it is unhealthy.
 const STOP_TIME: Duration = Duration::from_secs(5);
 
+/// After a restore, the catalog may list an earlier machine under the server's name, with its notice.
+fn cloud_notice(state: &State, server: &Peer) -> Option<CheckEntry> {
+    let notice = state.node_check(&server.name, CLOUD_NOTICE);
+    notice.filter(|_| state.node_id(&server.name) == Some(server.node_id))
+}
+
 /// The servers that drain because of a notice of their cloud, according to the catalog.
 pub(crate) fn draining_servers(raft: &Raft) -> BTreeSet<RaftId> {
     let state = raft.shared_state();
     let servers = raft.status().peers.into_iter();
-    let draining = servers.filter(|server| state.health(&server.peer.name, CLOUD_NOTICE).is_some());
+    let draining = servers.filter(|server| cloud_notice(&state, &server.peer).is_some());
     draining.map(|server| server.id).collect()
 }
 
@@ -27,7 +34,7 @@ pub(crate) fn draining_servers(raft: &Raft) -> BTreeSet<RaftId> {
 pub(super) fn is_ending(raft: &Raft) -> bool {
     let status = raft.status();
     let own = status.peer(status.id);
-    let notice = own.and_then(|own| raft.shared_state().node_check(&own.peer.name, CLOUD_NOTICE));
+    let notice = own.and_then(|own| cloud_notice(&raft.shared_state(), &own.peer));
     notice.is_some_and(|entry| entry.check.kind == ENDING)
 }
 

@@ -7,7 +7,7 @@ use axum::http::{StatusCode, Uri};
 use serde_json::{Value, json};
 
 use super::{WEB, web_at};
-use crate::support::{Agent, World, eventually, quorate};
+use crate::support::{Agent, SOON, World, eventually, quorate, vote};
 
 /// Starts a Kubernetes API in which every pod exists, except for `old` once `is_deleted`.
 async fn kubernetes(world: &World, is_deleted: Arc<AtomicBool>) {
@@ -48,7 +48,11 @@ async fn server_in_pod(world: &World, n: u8, pod: &str, more: &[&str]) -> Agent 
         ("POD_NAME".to_owned(), pod.to_owned()),
     ];
     let cloud = r#"-hcl=cloud { enabled = true provider = "k8s" }"#;
-    let server = world.agent_in(n, &[&["-server", "-bootstrap", cloud], more].concat(), env);
+    let server = world.agent_in(
+        n,
+        &[&["-server", "-bootstrap", SOON, cloud], more].concat(),
+        env,
+    );
     shows(&server, "/v1/catalog/nodes", "quorate-instance").await;
     server
 }
@@ -88,24 +92,11 @@ async fn restored_node_leaves_dns_and_keeps_its_lock_until_its_machine_is_gone()
     let world = World::new();
     let is_deleted = Arc::<AtomicBool>::default();
     let server = successor(&world, Arc::clone(&is_deleted)).await;
-    let notice = json!({
-        "Node": "n1", "SkipNodeUpdate": true,
-        "Check": {"CheckID": "_cloud_notice", "Name": "Cloud Notice", "Status": "critical"},
-    });
-    assert_eq!(
-        server
-            .put("/v1/catalog/register", &notice.to_string())
-            .await
-            .0,
-        200
-    );
     eventually("the service has no address", || async {
         web_at(&server).await?.is_empty().then_some(())
     })
     .await;
     assert!(server.get_json("/v1/kv/lock").await[0]["Session"].is_string());
-    let (_, checks) = server.get("/v1/health/node/n1").await;
-    assert!(!checks.contains("_cloud_notice"), "{checks}");
 
     is_deleted.store(true, Ordering::Relaxed);
     server.logged("member=n1 reason=terminated").await;
@@ -131,4 +122,23 @@ async fn server_says_that_it_waits_for_the_name_of_a_restored_node() {
         (why["Code"] == "ready" && !why.to_string().contains("node-name-held")).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+async fn server_does_not_inherit_the_notice_of_a_restored_node_with_its_name() {
+    let world = World::new();
+    let leader = successor(&world, Arc::default()).await;
+    let notice = json!({
+        "Node": "n1", "SkipNodeUpdate": true,
+        "Check": {"CheckID": "_cloud_notice", "Name": "Cloud Notice", "Status": "critical"},
+    });
+    let (status, _) = leader
+        .put("/v1/catalog/register", &notice.to_string())
+        .await;
+    assert_eq!(status, 200);
+    world.wipe(1);
+    let [namesake, third] = [1, 3].map(|n| world.agent(n, &["-server", &world.list([2])[0]]));
+    vote(&[&leader, &namesake, &third]).await;
+    let (_, checks) = leader.get("/v1/health/node/n1").await;
+    assert!(checks.contains("_cloud_notice"), "{checks}");
 }

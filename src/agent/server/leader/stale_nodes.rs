@@ -13,7 +13,7 @@ use crate::raft::Raft;
 use crate::state::{
     Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb,
 };
-use crate::types::{CLOUD_NOTICE, Check, Health, Member, MemberStatus, NOT_A_MEMBER, NodeId};
+use crate::types::{Check, Health, Member, MemberStatus, NOT_A_MEMBER, NodeId};
 
 /// A node is removed from the catalog once it has been missing from the gossip member list for
 /// this long. The delay gives a newly started leader ample time to learn of all members.
@@ -67,9 +67,7 @@ impl Action {
                         .to_owned(),
                     ..with_id(NOT_A_MEMBER)
                 };
-                // The notice would keep a new server with this name from voting.
-                let drop_notice = operation(TxnVerb::Delete, with_id(CLOUD_NOTICE));
-                Command::Txn(vec![operation(TxnVerb::Set, mark), drop_notice])
+                Command::Txn(vec![operation(TxnVerb::Set, mark)])
             }
             Self::Unmark => Command::Txn(vec![operation(TxnVerb::Delete, with_id(NOT_A_MEMBER))]),
         }
