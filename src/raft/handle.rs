@@ -404,6 +404,11 @@ impl Raft {
         self.inner.inbox.leader_commit().map(|entry| entry.index())
     }
 
+    /// Whether this node has heard from a quorum, or from a leader with one, since it started.
+    pub(crate) fn has_met_quorum(&self) -> bool {
+        self.inner.inbox.last_quorum_contact().is_some()
+    }
+
     /// This node's current raft status.
     pub fn status(&self) -> Status {
         self.watch_status().status()

@@ -8,6 +8,7 @@ use super::start::Base;
 use crate::acl::DefaultPolicy;
 use crate::agent::common::AgentError;
 use crate::agent::membership::cluster_id::Membership;
+use crate::agent::membership::duplicate;
 use crate::agent::peers::datacenters::{self, Datacenters};
 use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
 use crate::agent::server::identity::Starting;
@@ -145,6 +146,7 @@ fn prepare(dir: &DataDir, starting: Starting) -> Result<RaftId, AgentError> {
     let raft_id = starting.raft_id(dir)?;
     recover::at_start(dir)?;
     removed::check(dir, raft_id)?;
+    duplicate::check(dir, starting.node_id, raft_id)?;
     Ok(raft_id)
 }
 

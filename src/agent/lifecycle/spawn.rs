@@ -64,7 +64,14 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     let is_id_configured = parts.config.node_id.is_some();
     tasks.spawn(
         "duplicate",
-        duplicate::run(gossip.clone(), evidence.clone(), is_id_configured, end),
+        duplicate::run(
+            gossip.clone(),
+            evidence.clone(),
+            parts.raft.clone(),
+            parts.dir.clone(),
+            is_id_configured,
+            end,
+        ),
     );
     if parts.raft.is_none() {
         let correction = adopt::restart_when_corrected(

@@ -6,53 +6,148 @@
 //! - No other member accepts this agent.
 //! - The conflict appeared before this agent finished its first round of joins. A member that
 //!   accepts this agent may then simply have started at the same time and met the copy first.
+//! - This agent is a server of a cluster, and has had no contact with a quorum since its start. The
+//!   members that accept it may be the other servers of a drill.
 //!
 //! Otherwise the agent reports `node-id-conflict` and keeps retrying, because the other agent may
 //! yet be stopped.
+//!
+//! A server also records the conflict, and does not start again. Its service manager would otherwise
+//! restart it until the original stops for a moment, and it would then take the original's vote.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::evidence::Evidence;
-use crate::agent::common::End;
+use crate::agent::common::{AgentError, End};
+use crate::datadir::DataDir;
 use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
+use crate::raft::Raft;
+use crate::types::{NodeId, RaftId, chain};
+
+const RECORD: &str = "duplicate";
+
+/// Records that another live server had this server's ids. It does not apply to new ids.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Duplicate {
+    node_id: NodeId,
+    raft_id: RaftId,
+    other: SocketAddr,
+}
+
+impl Duplicate {
+    /// The original gets this advice too if its copy has started first.
+    fn advice(self, dir: &DataDir) -> String {
+        let dir = dir.path().map(PathBuf::from).unwrap_or_default();
+        format!(
+            "this server has met a running server with its node id at {}, so it takes its data \
+             directory for a copy, and no longer starts with it. To join as a new server, move {} \
+             aside. To use this data instead, first stop the other server for good, or cut this one \
+             off from that cluster, and then run `rm '{}'`",
+            self.other,
+            dir.display(),
+            dir.join(format!("{RECORD}.record")).display()
+        )
+    }
+}
+
+/// Fails if this server has ever stopped as a copy under these ids. Does blocking I/O.
+pub(crate) fn check(dir: &DataDir, node_id: NodeId, raft_id: RaftId) -> Result<(), AgentError> {
+    match dir.load::<Duplicate>(RECORD)? {
+        Some(found) if found.node_id == node_id && found.raft_id == raft_id => {
+            Err(AgentError::Duplicate(found.advice(dir)))
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Shuts the agent down if it turns out to run on a copy of a live member's data directory. Runs
 /// until that happens or gossip shuts down.
 pub(crate) async fn run(
     gossip: Gossip,
-    mut evidence: watch::Receiver<Evidence>,
+    evidence: watch::Receiver<Evidence>,
+    raft: Option<Raft>,
+    dir: DataDir,
     is_id_configured: bool,
     end: mpsc::Sender<End>,
 ) {
+    let Some(conflict) = until_certain(&gossip, evidence, raft.as_ref()).await else {
+        return;
+    };
+    let own = gossip.own();
+    let mut advice = advice(is_id_configured).to_owned();
+    // A blank server with a configured id may be a replacement that has started early.
+    if let Some(server) = own.server()
+        && (own.cluster.is_some() || !is_id_configured)
+    {
+        let found = Duplicate {
+            node_id: own.node_id,
+            raft_id: server.raft_id,
+            other: conflict.theirs.addr,
+        };
+        match dir.work(move |dir| dir.store(RECORD, &found)).await {
+            Ok(()) => advice = found.advice(&dir),
+            Err(error) => {
+                warn!(target: "agent", error = %chain(&error), "cannot record that this server is a copy");
+            }
+        }
+    }
+    let why = format!("node-id-conflict: {conflict}; {advice}");
+    let _already_ending = end.try_send(End::Failed(why));
+}
+
+/// Returns the conflict that shows this agent to be the copy, or `None` once gossip has shut down.
+async fn until_certain(
+    gossip: &Gossip,
+    mut evidence: watch::Receiver<Evidence>,
+    raft: Option<&Raft>,
+) -> Option<Conflict> {
     let mut conflicts = gossip.conflicts();
     let mut members = gossip.watch_servers();
     let mut first_round_ended = None;
+    let mut asked = BTreeSet::new();
     loop {
         // Clone the list so that the watch channel's lock is released. Gossip cannot publish while
         // the lock is held, so calling into gossip below could deadlock.
         let seen = Arc::clone(&conflicts.borrow_and_update());
         let is_alone = gossip.is_alone();
+        let awaits_quorum =
+            raft.is_some_and(|raft| !raft.has_met_quorum()) && gossip.own().cluster.is_some();
         if evidence.borrow_and_update().is_first_round_over {
             first_round_ended.get_or_insert_with(Instant::now);
         }
-        let is_certain = |seen: &&SeenConflict| {
-            is_copy(&seen.conflict)
-                && (is_alone || first_round_ended.is_none_or(|at| seen.first_seen < at))
-        };
-        if let Some(SeenConflict { conflict, .. }) = seen.iter().find(is_certain) {
-            let advice = advice(is_id_configured);
-            let why = format!("node-id-conflict: {conflict}; {advice}");
-            let _already_ending = end.try_send(End::Failed(why));
-            return;
+        for SeenConflict {
+            conflict,
+            first_seen,
+            ..
+        } in seen.iter()
+        {
+            let is_early = first_round_ended.is_none_or(|at| *first_seen < at);
+            let addr = conflict.theirs.addr;
+            match conflict.refused_by.filter(|_| has_older_process(conflict)) {
+                Some(RefusedBy::Other) if is_alone || is_early || awaits_quorum => {
+                    return Some(conflict.clone());
+                }
+                // Gossip asks too, but by then several copies may have elected a leader. The answer
+                // arrives as a conflict.
+                Some(RefusedBy::Third) if awaits_quorum && asked.insert(addr) => {
+                    gossip.is_own_id_used_at(addr).await;
+                }
+                _ => {}
+            }
         }
         tokio::select! {
             Ok(()) = conflicts.changed() => {}
             Ok(()) = members.changed() => {}
             Ok(()) = evidence.changed(), if first_round_ended.is_none() => {}
-            else => return,
+            else => return None,
         }
     }
 }
@@ -69,11 +164,9 @@ const fn advice(is_id_configured: bool) -> &'static str {
     }
 }
 
-/// Returns whether this agent was refused by an older process with the same node id. That indicates
-/// that this agent runs on a copied data directory.
-fn is_copy(conflict: &Conflict) -> bool {
+/// Whether the other party is an older process with the same node id.
+fn has_older_process(conflict: &Conflict) -> bool {
     conflict.kind == ConflictKind::NodeId
-        && conflict.refused_by == Some(RefusedBy::Other)
         && conflict.theirs.node_id == conflict.ours.node_id
         && conflict.theirs.generation.is_some()
         && conflict.theirs.generation < conflict.ours.generation
@@ -82,6 +175,11 @@ fn is_copy(conflict: &Conflict) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bytes_of_the_record_are_pinned() {
+        crate::formats::pin::<Duplicate>("record-duplicate");
+    }
 
     #[test]
     fn duplicate_id_advice_depends_on_id_source() {

@@ -46,7 +46,7 @@ impl HandedOver {
 /// The server that starts.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Starting {
-    node_id: NodeId,
+    pub(crate) node_id: NodeId,
     is_id_configured: bool,
     /// The number of servers that it expects, if that is set.
     expect: Option<u32>,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, STEADY, World, eventually, record_time, throughout};
+use crate::support::{Agent, STEADY, World, eventually, ready, record_time, throughout, vote};
 
 /// Copies a data directory like `cp -r`, even while its agent is running.
 fn copy(from: &Path, to: &Path) {
@@ -112,6 +112,86 @@ async fn copied_directory_of_live_server_is_rejected() {
         assert_eq!(server.leader().await, leader);
         assert_eq!(server.stat("raft", "term").await, term);
     }
+}
+
+/// Starts three servers, and leaves an outdated copy of the first one's data in `data-9`.
+async fn servers_with_copy(world: &World) -> Vec<Agent> {
+    let mut servers = world.servers(3, &[]);
+    for server in &servers {
+        ready(server).await;
+    }
+    servers[0].kill().await;
+    copy(&world.path("data-1"), &world.path("data-9"));
+    servers[0].restart();
+    servers[0].write("after-the-copy", "1").await;
+    servers[0].sees(3).await;
+    servers
+}
+
+#[tokio::test]
+async fn copy_that_has_met_its_original_stays_out_while_that_restarts() {
+    let world = World::new();
+    let mut servers = servers_with_copy(&world).await;
+    let mut copy = named(&world, 9, "n1", &[2, 3], &["-server"]);
+    assert_eq!(copy.ended().await, Some(1));
+    servers[0].signal("TERM").await;
+    servers[0].ended().await;
+    copy.restart();
+    assert_eq!(copy.ended().await, Some(1));
+    let line = copy.logged("node-id-conflict").await;
+    assert!(line.contains(&format!("{}:", world.addr(1))), "{line}");
+    servers[0].restart();
+    servers[0].write("back", "1").await;
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+
+    // With new ids, the directory is no copy any more.
+    std::fs::remove_file(world.path("data-9/node-id")).unwrap();
+    let new = named(&world, 9, "n9", &[2, 3], &["-server"]);
+    new.holds("back").await;
+}
+
+#[tokio::test]
+async fn copy_stops_although_another_agent_has_accepted_it() {
+    let world = World::new();
+    let _servers = servers_with_copy(&world).await;
+    // Without the stored addresses, the copy meets the cluster only after its first joins.
+    drop(std::fs::remove_file(world.path("data-9/peers.record")));
+    let mut copy = named(&world, 9, "n1", &[], &["-server"]);
+    let _companion = named(&world, 8, "n8", &[9], &[]);
+    copy.sees(2).await;
+    let join = format!("/v1/agent/join/{}", world.addr(2));
+    copy.try_put(&join, "").await;
+    assert_eq!(copy.ended().await, Some(1));
+    copy.logged("duplicate.record").await;
+}
+
+#[tokio::test]
+async fn original_whose_copy_started_first_returns_by_the_printed_command() {
+    let world = World::new();
+    let mut servers = servers_with_copy(&world).await;
+    servers[0].kill().await;
+    servers[1].write("without-the-original", "1").await;
+    let mut copy = named(&world, 9, "n1", &[2, 3], &["-server"]);
+    copy.write("through-the-copy", "1").await;
+    let copied = world.addr(9).to_string();
+    for server in &servers[1..] {
+        let holds = async || (address_of(server, "n1").await == copied).then_some(());
+        eventually("the copy is the member", holds).await;
+    }
+    servers[0].restart();
+    assert_eq!(servers[0].ended().await, Some(1));
+    let line = servers[0].logged("agent failed").await;
+    let command = line.split('`').nth(1).expect("the message has a command");
+    copy.kill().await;
+    servers[1].write("without-the-copy", "1").await;
+    let done = std::process::Command::new("sh")
+        .args(["-c", command])
+        .status();
+    assert!(done.unwrap().success(), "{command}");
+    servers[0].restart();
+    servers[0].holds("after-the-copy").await;
+    servers[0].holds("through-the-copy").await;
+    vote(&servers.iter().collect::<Vec<_>>()).await;
 }
 
 #[tokio::test]

@@ -166,4 +166,8 @@ pub enum AgentError {
     /// The process cannot register its signal handlers.
     #[error("register signal handlers: {0}")]
     Signals(#[source] std::io::Error),
+    /// An earlier run of this server met a running server with the same node id; the text says what
+    /// to do.
+    #[error("node-id-conflict: {0}")]
+    Duplicate(String),
 }
