@@ -178,7 +178,7 @@ impl Context {
         }
     }
 
-    /// Awaits `waiting`. Fails with status 503 if the agent starts to shut down first.
+    /// Awaits `waiting`. Fails with status 500 if the agent starts to shut down first.
     pub(in crate::http) async fn unless_stopping<T>(
         &self,
         waiting: impl Future<Output = T>,

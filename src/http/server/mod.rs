@@ -75,7 +75,7 @@ const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\
 
 /// Serves the HTTP API of an agent until `stop` is ready.
 ///
-/// The server then stops accepting connections, fails blocking queries with 503 immediately, and
+/// The server then stops accepting connections, fails blocking queries with 500 immediately, and
 /// gives other requests 5 seconds to finish. Returns when the last connection is closed.
 ///
 /// # Panics

@@ -151,14 +151,12 @@ impl Refusal {
         )
     }
 
-    /// 503: the agent is shutting down and no longer serves blocking queries.
+    /// 500: the agent is shutting down and no longer serves blocking queries. Consul's Go client
+    /// retries after no other status, so a 503 would make programs give up their locks.
     pub(in crate::http) fn stopping() -> Self {
         Self {
             reason: Some("stopping"),
-            ..Self::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "The agent is stopping; retry with another agent",
-            )
+            ..Self::failed("The agent is stopping; retry with another agent")
         }
     }
 

@@ -129,7 +129,7 @@ async fn blocking_read_outlasts_idle_timeout() {
     assert!(waited.is_err(), "{answer:?}");
     served.stop();
     stream.read_exact(&mut answer).await.unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 503");
+    assert_eq!(&answer, b"HTTP/1.1 500");
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,7 +212,7 @@ async fn stop_completes_blocking_reads_and_ends_server() {
     let waiting = get(&served, "/v1/kv/a?index=10&wait=10m");
     let blocked = served.node.waits.notified();
     let ((), seen) = tokio::join!(blocked.map(|()| served.stop()), waiting);
-    assert_eq!(seen.status, 503);
+    assert_eq!(seen.status, 500);
     assert_eq!(seen.header("x-consul-reason"), "stopping");
     served.server.await.unwrap();
     assert!(TcpStream::connect(served.addr).await.is_err());
