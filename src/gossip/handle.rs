@@ -327,6 +327,11 @@ impl Gossip {
         }
     }
 
+    /// Since when a member has been suspected or down; `None` if it is alive or unknown.
+    pub(crate) fn suspected_since(&self, node_id: NodeId) -> Option<Instant> {
+        self.entry(node_id)?.suspected_since
+    }
+
     /// Whether a member of the list answers a ping over TCP now.
     pub(crate) async fn answers(&self, node_id: NodeId) -> bool {
         let Some(member) = self.entry(node_id).map(|it| it.identity()) else {

@@ -61,6 +61,12 @@ impl State {
         self.nodes.name_of(id).map(|name| name.as_str().to_owned())
     }
 
+    /// Whether any session belongs to this node.
+    pub(crate) fn has_sessions(&self, node: NodeId) -> bool {
+        self.name_of_node(node)
+            .is_some_and(|name| !self.tables.sessions.of_node(&lower(&name)).is_empty())
+    }
+
     /// The lower-case names of the nodes whose records, services or checks differ from `before`,
     /// some of them repeatedly. If that is an earlier clone, this takes time only for the changes.
     pub(crate) fn nodes_changed_since<'a>(

@@ -28,6 +28,8 @@ pub(crate) struct Entry {
     /// The newest leave intent for the member.
     pub(crate) intent: Option<Intent>,
     pub(super) down_since: Option<Instant>,
+    /// When this agent learnt of the suspicion that the member has not refuted since.
+    pub(crate) suspected_since: Option<Instant>,
 }
 
 impl Entry {
@@ -40,6 +42,7 @@ impl Entry {
             state: State::Alive,
             intent: None,
             down_since: None,
+            suspected_since: None,
         }
     }
 
@@ -166,6 +169,9 @@ impl Entry {
 
     /// Stores the failure detector's view.
     pub(super) fn observe(&mut self, renewal: u32, incarnation: u16, state: State, now: Instant) {
+        let has_refuted = (renewal, incarnation) > (self.renewal, self.incarnation);
+        let since = self.suspected_since.filter(|_| !has_refuted).unwrap_or(now);
+        self.suspected_since = (state != State::Alive).then_some(since);
         (self.renewal, self.incarnation, self.state) = (renewal, incarnation, state);
         if self.is_down() {
             self.down_since.get_or_insert(now);

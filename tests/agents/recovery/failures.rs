@@ -44,6 +44,23 @@ async fn killed_client_is_critical_within_5_s() {
 }
 
 #[tokio::test]
+async fn session_of_a_killed_client_ends_after_3_to_5_s() {
+    let world = World::new();
+    let servers = world.servers(1, &[]);
+    let mut client = world.agent(2, &[&world.list([1])[0]]);
+    has_health(&servers[0], "n2", "passing").await;
+    // The client is known to answer after this moment, however slow the machine is.
+    let alive = Instant::now();
+    assert_eq!(client.put("/v1/session/create", "{}").await.0, 200);
+    client.kill().await;
+    has_health(&servers[0], "n2", "critical").await;
+    let took = alive.elapsed();
+    assert!(took >= Duration::from_secs(3), "{took:?}");
+    record_time(took, Duration::from_secs(5));
+    assert_eq!(servers[0].get("/v1/session/list").await.1, "[]");
+}
+
+#[tokio::test]
 async fn wiped_agent_replaces_its_entry_from_a_fast_clock() {
     let world = World::new();
     let servers = world.servers(1, &[]);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::task::{JoinError, JoinSet};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::answering_voters;
 use crate::gossip::Gossip;
@@ -33,6 +33,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The checks within this time share one exchange of member lists with the other servers.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long a node with sessions has been suspected before it is checked. A suspicion begins 1 to 2 s
+/// after a process has ended. So sessions outlast an absence of 3 s, and a dead node is still critical
+/// within 5 s. The time of gossip's verdict varies too much to count from there.
+const RESTART_GRACE: Duration = Duration::from_millis(2_400);
 
 /// Runs checks in the background. Dropping it cancels them, so no result outlives a leadership.
 #[derive(Debug)]
@@ -114,6 +119,11 @@ impl Checks {
         let (permits, caught_up) = (Arc::clone(&self.permits), Arc::clone(&self.caught_up));
         self.running.insert(node);
         self.tasks.spawn(async move {
+            if raft.shared_state().has_sessions(node)
+                && let Some(since) = gossip.suspected_since(node)
+            {
+                sleep_until(since + RESTART_GRACE).await;
+            }
             let permit = permits.acquire().await;
             let is_gone = fails_pings(&raft, &gossip, &caught_up, node).await;
             drop(permit);
