@@ -171,6 +171,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         &*base.host,
     );
     let router = router.with_datacenters(datacenters.clone());
+    let router = router.with_join_evidence(evidence.subscribe());
     let router = Arc::new(router.with_default_policy(config.acl.default_policy()));
     let (gate, seen_gate) = watch::channel(Gate::Open);
     let backups = router.local().map(|it| Arc::clone(&it.backups));

@@ -17,9 +17,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::acl::DefaultPolicy;
+use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::Peers;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
@@ -67,6 +69,8 @@ pub(crate) struct Router {
     local: Option<Local>,
     hold: Duration,
     peers: Arc<Peers>,
+    /// Tells whether the first attempt to join is over.
+    join_evidence: Option<watch::Receiver<Evidence>>,
     /// Whether only a server that enforces ACLs may answer.
     needs_acls: bool,
     own: Datacenter,
@@ -101,6 +105,7 @@ impl Router {
         };
         Self {
             own: gossip.own().datacenter,
+            join_evidence: None,
             datacenters: None,
             limiter,
             gossip,
@@ -120,6 +125,14 @@ impl Router {
         Self { needs_acls, ..self }
     }
 
+    /// Lets a client hold requests during its first attempt to join.
+    pub(crate) fn with_join_evidence(self, evidence: watch::Receiver<Evidence>) -> Self {
+        Self {
+            join_evidence: Some(evidence),
+            ..self
+        }
+    }
+
     /// Lets a server reach other datacenters.
     pub(crate) fn with_datacenters(self, datacenters: Option<Arc<Datacenters>>) -> Self {
         Self {
@@ -137,8 +150,8 @@ impl Router {
     /// Routes a request and returns its typed result.
     ///
     /// # Errors
-    /// `NoServers` immediately if this client knows no server. Otherwise the error of the last
-    /// attempt, once `rpc_hold_timeout` has expired.
+    /// `NoServers` if this client knows no server after its first attempt to join. Otherwise the
+    /// error of the last attempt, once `rpc_hold_timeout` has expired.
     pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
         self.ask_for(ApiCaller::default(), call)
     }
@@ -303,6 +316,7 @@ impl Router {
         request: &Request,
         deadline: Instant,
     ) -> Attempt {
+        self.await_first_join().await;
         let needs_wan = caller.datacenter.is_some() || matches!(request, Request::Wan(_));
         let server = match self.first_server(needs_wan) {
             Ok(server) => server,
@@ -335,6 +349,22 @@ impl Router {
             self.peers.table(|table, _| table.demote(server.to));
         }
         tried
+    }
+
+    /// Programs send requests as soon as the API listens, which is before any server is known. This
+    /// waits at most until `rpc_hold_timeout` after the agent's start, so an outage holds nothing up.
+    async fn await_first_join(&self) {
+        let left = self.hold.saturating_sub(self.peers.now());
+        if !left.is_zero()
+            && let Some(mut evidence) = self.join_evidence.clone()
+        {
+            tokio::select! {
+                biased;
+                () = self.servers_known() => {}
+                _ = evidence.wait_for(|evidence| evidence.is_first_round_over) => {}
+                () = sleep(left) => {}
+            }
+        }
     }
 
     /// The server that a client prefers. Those of earlier versions know no other datacenter.

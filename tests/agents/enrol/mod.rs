@@ -9,6 +9,7 @@ mod consul;
 mod damage;
 #[cfg(feature = "aws")]
 mod disaster;
+mod first_requests;
 mod keys;
 mod lasting;
 mod life;
