@@ -219,6 +219,11 @@ impl Authorizer {
         }
     }
 
+    /// Whether an enrolled node with these rights answers DNS with its own token.
+    pub(crate) fn serves_dns(&self) -> bool {
+        self.reads_all(Resource::Node) && self.reads_all(Resource::Query)
+    }
+
     pub(crate) const fn is_enforced(&self) -> bool {
         self.default.is_some()
     }

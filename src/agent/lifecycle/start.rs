@@ -228,6 +228,13 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
             };
             Arc::new(Joiner::new(client, gossip.clone(), stored))
         });
+    if base.former.is_none()
+        && joiner
+            .as_ref()
+            .is_some_and(|joiner| joiner.stored.awaits_keys())
+    {
+        tokens.guard_until_enrolled();
+    }
     let access = Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host));
     let queries: Vec<_> = sources.queries().cloned().collect();
     let parts = Arc::new(Parts {

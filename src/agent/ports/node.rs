@@ -148,6 +148,12 @@ impl AgentNode {
 impl Source for AgentNode {
     fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         async move {
+            let confirmed = if self.parts.access.tokens.is_guessed(caller) {
+                Some(Box::pin(self.parts.access.confirm_for_dns(caller)).await?)
+            } else {
+                None
+            };
+            let caller = confirmed.as_deref().unwrap_or(caller);
             let outcome = self.parts.router.select(caller, &select).await;
             if matches!(&outcome, Err(error) if error.kind() == ErrorKind::UnknownToken) {
                 self.parts.access.tokens.note_unknown(caller);

@@ -93,6 +93,19 @@ impl Access {
         }
     }
 
+    /// The caller for a DNS lookup with a [guessed](Tokens::is_guessed) token.
+    pub(crate) async fn confirm_for_dns(
+        &self,
+        caller: &ApiCaller,
+    ) -> Result<Box<ApiCaller>, NodeError> {
+        let rights = self.resolve(caller.clone(), Resolution::Cached).await?;
+        let mut caller = Box::new(caller.clone());
+        if !rights.serves_dns() {
+            caller.token.clone_from(&self.tokens.now().default);
+        }
+        Ok(caller)
+    }
+
     async fn resolve(
         &self,
         mut caller: ApiCaller,
@@ -105,7 +118,11 @@ impl Access {
         }
         caller.datacenter = None;
         let is_enabled = self.resolver.policy().is_some();
-        if !is_enabled && how != Resolution::Confirmed {
+        // A new client knows only its own troubles, and no server could check a token for it.
+        let explains_to_all = how == Resolution::Quick
+            && self.tokens.awaits_enrolment()
+            && !self.resolver.config.is_stated;
+        if explains_to_all || !is_enabled && how != Resolution::Confirmed {
             return Ok(Authorizer::unrestricted());
         }
         let recovery = self.tokens.now().agent_recovery.clone();

@@ -52,10 +52,14 @@ struct Layers {
 pub(crate) struct Tokens {
     now: ArcSwap<AgentTokens>,
     layers: Mutex<Layers>,
-    /// The servers' default policy, once they have issued a token.
+    /// The servers' default policy. A new client takes it for `deny`.
     pub(super) inherited_policy: Arc<ArcSwapOption<DefaultPolicy>>,
     /// Whether a server has said that it does not know the issued token.
     is_doubted: AtomicBool,
+    /// Whether this is a new client that no server has enrolled yet.
+    awaits_enrolment: AtomicBool,
+    /// Whether this is a new client that has not learnt what its token may do.
+    guesses_rights: AtomicBool,
     /// Held while a token is set, so that disk and memory get changes in the same order.
     setting: tokio::sync::Mutex<()>,
     generated_recovery: Option<Secret>,
@@ -105,6 +109,8 @@ impl Tokens {
             }),
             inherited_policy: Arc::default(),
             is_doubted: AtomicBool::new(false),
+            awaits_enrolment: AtomicBool::new(false),
+            guesses_rights: AtomicBool::new(false),
             setting: tokio::sync::Mutex::default(),
             generated_recovery,
             is_persistent,
@@ -120,6 +126,30 @@ impl Tokens {
     pub(crate) fn guard_without_token(&self) {
         let policy = lock(&self.layers).inherited.and_then(|it| it.policy);
         self.inherited_policy.store(policy.map(Arc::new));
+    }
+
+    /// Closes the API of a new client until the servers have told it their policy.
+    pub(crate) fn guard_until_enrolled(&self) {
+        self.awaits_enrolment.store(true, Ordering::Relaxed);
+        self.guesses_rights.store(true, Ordering::Relaxed);
+        self.guard_without_token();
+    }
+
+    pub(super) fn awaits_enrolment(&self) -> bool {
+        self.awaits_enrolment.load(Ordering::Relaxed)
+    }
+
+    /// Whether a DNS lookup has the issued token, although that may not be meant for DNS.
+    pub(crate) fn is_guessed(&self, caller: &ApiCaller) -> bool {
+        caller.setting == TokenSetting::Dns
+            && self.guesses_rights.load(Ordering::Relaxed)
+            && caller.token.is_some()
+            && caller.token == self.issued()
+    }
+
+    /// Notes that what was inherited agrees with the rights of the issued token.
+    pub(crate) fn confirm_rights(&self) {
+        self.guesses_rights.store(false, Ordering::Relaxed);
     }
 
     pub(crate) fn now(&self) -> Guard<Arc<AgentTokens>> {
@@ -220,6 +250,10 @@ impl crate::enrol::AgentToken for Tokens {
     }
 
     fn set_issued(&self, token: Option<Secret>) {
+        // Servers without ACLs issue no token.
+        if self.awaits_enrolment.swap(false, Ordering::Relaxed) && token.is_none() {
+            self.inherited_policy.store(None);
+        }
         self.change(|layers| layers.issued = token);
     }
 }

@@ -5,6 +5,7 @@ mod azure;
 #[cfg(feature = "aws")]
 mod by_tag;
 mod client;
+mod closed;
 mod consul;
 mod damage;
 #[cfg(feature = "aws")]

@@ -98,7 +98,7 @@ pub(super) fn derive(known: Inherited, grant: &Grant, has_services: bool) -> Inh
     let default = grant.default.unwrap_or(DefaultPolicy::Allow);
     Inherited {
         policy: known.policy.and(Some(default)),
-        serves_dns: rights.reads_all(Resource::Node) && rights.reads_all(Resource::Query),
+        serves_dns: rights.serves_dns(),
         // The node's own checks need no grant.
         serves_files: writes || !has_services,
     }

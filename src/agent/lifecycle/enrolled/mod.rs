@@ -158,6 +158,7 @@ impl Keeper {
             parts.access.tokens.inherit(next);
             inherit::store(&parts.dir, next).await;
         }
+        parts.access.tokens.confirm_rights();
         let is_open = next.policy.is_none() && !acl.enabled && !acl.is_stated;
         let warning = (is_open && grant.default == Some(DefaultPolicy::Deny)).then(|| {
             Warning::new(
