@@ -59,7 +59,7 @@ pub(super) enum Part {
     ManagementToken,
     /// The `secure_join.ca_digest` of clients
     CaDigest,
-    /// The certificate of the CA that signs the servers, in PEM
+    /// The certificate of the CA that signs the servers, in PEM; both during a rotation
     Ca,
     /// The gossip key that a new cluster starts with
     GossipKey,
@@ -89,7 +89,7 @@ impl SecretFile {
                 let text = match part {
                     Part::ManagementToken => secret.active.management_token.expose().to_owned(),
                     Part::CaDigest => secret.ca_digest(),
-                    Part::Ca => secret.active.ca_pem().to_owned(),
+                    Part::Ca => secret.cas_pem(),
                     Part::GossipKey => secret.active.gossip_key.expose().to_owned(),
                 };
                 world.out.lines(text.lines().map(str::to_owned).collect());

@@ -155,6 +155,18 @@ impl Tls {
         self.update(|inputs| inputs.registry = Some(registry))
     }
 
+    /// The CAs of the servers, as the secret file or the last enrolment gave them, in DER.
+    pub(crate) fn cluster_cas(&self) -> Vec<Vec<u8>> {
+        let inputs = lock(&self.inputs);
+        let own = inputs.issued.as_ref().or(inputs.signed.as_ref());
+        own.map(|own| own.server_cas.clone()).unwrap_or_default()
+    }
+
+    /// The certificate of the last enrolment, in DER.
+    pub(crate) fn issued_certificate(&self) -> Option<Vec<u8>> {
+        Some(lock(&self.inputs).issued.as_ref()?.certificate.clone())
+    }
+
     /// Whether this agent has no CA to verify servers with.
     pub(crate) fn has_no_ca(&self) -> bool {
         self.material.load().roots.is_none()

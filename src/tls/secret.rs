@@ -323,6 +323,11 @@ impl ClusterSecret {
         digests.join(",")
     }
 
+    /// The certificates of all CAs that servers may use at this step of a rotation.
+    pub(crate) fn cas_pem(&self) -> String {
+        self.generations().map(Generation::ca_pem).collect()
+    }
+
     /// The checksum of each set of credentials, by the digest of its CA.
     pub(crate) fn checksums(&self) -> BTreeMap<String, String> {
         self.generations()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 use super::auto_reload;
+use super::enrolled::ca_file;
 use crate::agent::common::End;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::join::lookup::wan::WanLookup;
@@ -43,6 +44,9 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
             "auto-reload",
             auto_reload::watch(Arc::clone(&parts.settings)),
         );
+    }
+    if parts.config.https_port.is_some() && parts.config.awaits_https_certificate() {
+        tasks.spawn("ca-file", ca_file::run(Arc::clone(parts)));
     }
     tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
     tasks.spawn("failed-servers", parts.router.close_failed());

@@ -25,6 +25,7 @@ mod stand_ins;
 #[cfg(feature = "aws")]
 mod terminated;
 mod tokens;
+mod verified_https;
 
 use std::path::PathBuf;
 

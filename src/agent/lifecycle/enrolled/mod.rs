@@ -2,6 +2,7 @@
 //!
 //! The first enrolment belongs to the join, and calls the same [`Joiner`].
 
+pub(super) mod ca_file;
 pub(super) mod inherit;
 
 use std::sync::Arc;

@@ -1,0 +1,115 @@
+//! Keeps a file with the CAs that verify the HTTPS ports of this datacenter's agents.
+//!
+//! It is for programs. The agent never trusts it, because a node CA must not vouch for a server.
+
+use std::fs::{self, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use data_encoding::BASE64;
+use serde_json::Value;
+use tempfile::NamedTempFile;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use crate::agent::running::Parts;
+use crate::api::enrolment::Operation;
+use crate::enrol::Backoff;
+use crate::host::LogLimiter;
+use crate::protocol::call;
+use crate::types::FleetInterval;
+
+const FILE: &str = "https-ca.pem";
+/// How often the agent looks whether its own certificate has changed. That needs no request.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How often it asks for the node CAs otherwise. 10,000 clients learn a new one within nine minutes.
+const REFRESH: FleetInterval = FleetInterval {
+    least: Duration::from_secs(5),
+    per_second: 20,
+};
+
+/// Runs until the agent stops.
+pub(crate) async fn run(parts: Arc<Parts>) {
+    let mut certificate = None;
+    let mut due = Instant::now();
+    let mut retries = Backoff::default();
+    let mut log = LogLimiter::default();
+    while !parts.end.is_closed() {
+        parts.router.servers_known().await;
+        let current = parts.tls.issued_certificate();
+        if current != certificate || Instant::now() >= due && retries.attempt() {
+            certificate = current;
+            due = Instant::now();
+            match Box::pin(refresh(&parts)).await {
+                Ok(true) => {
+                    due += REFRESH.at(parts.peers.fleet());
+                    retries = Backoff::default();
+                }
+                Err(error) if log.allow((), due).is_some() => {
+                    warn!(target: "agent", file = FILE, %error, "cannot write the CAs for HTTPS, will retry");
+                }
+                Ok(false) | Err(_) => {}
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns whether a server has listed the node CAs.
+async fn refresh(parts: &Parts) -> io::Result<bool> {
+    let nodes = node_cas(parts).await;
+    let is_complete = nodes.is_some();
+    let servers = parts.tls.cluster_cas();
+    parts
+        .dir
+        .work(move |dir| {
+            dir.path()
+                .map_or(Ok(()), |path| update(path, &servers, nodes))
+        })
+        .await?;
+    Ok(is_complete)
+}
+
+async fn node_cas(parts: &Parts) -> Option<String> {
+    let answer = parts.router.ask(call::enrolment(Operation::Roots)).await;
+    let answer: Value = serde_json::from_str(answer.ok()?.expose()).ok()?;
+    let roots = answer.get("Roots")?.as_array()?.iter();
+    roots.map(|root| root.get("RootCert")?.as_str()).collect()
+}
+
+/// Replaces the file in one step, and only if it changes, because programs may watch it. Nothing is
+/// dropped while the node CAs are unknown.
+fn update(dir: &Path, servers: &[Vec<u8>], nodes: Option<String>) -> io::Result<()> {
+    let path = dir.join(FILE);
+    let old = fs::read_to_string(&path).unwrap_or_default();
+    let mut new = nodes.unwrap_or_else(|| old.clone());
+    for ca in servers.iter().map(|ca| pem(ca)) {
+        if !new.contains(&ca) {
+            new.push_str(&ca);
+        }
+    }
+    if new != old {
+        let mut file = NamedTempFile::new_in(dir)?;
+        file.write_all(new.as_bytes())?;
+        // The certificates are public, and programs run as other users.
+        file.as_file()
+            .set_permissions(Permissions::from_mode(0o644))?;
+        file.as_file().sync_all()?;
+        file.persist(path)?;
+    }
+    Ok(())
+}
+
+fn pem(certificate: &[u8]) -> String {
+    let lines: Vec<String> = certificate
+        .chunks(48)
+        .map(|line| BASE64.encode(line))
+        .collect();
+    format!(
+        "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+        lines.join("\n")
+    )
+}
