@@ -7,11 +7,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::acl::{Authorizer, Level, Resource};
 use crate::limits::callers::{Activity, Addition};
+use crate::limits::quota::Thresholds;
 use crate::state::limits::{EACH, Subject};
 use crate::state::parts::Part;
+use crate::types::bytes;
 
 /// Replaces a name that the reader has no right to see.
 const HIDDEN: &str = "<hidden>";
+
+/// The header in which the answer to a restore carries a [`quota_warning`].
+pub(crate) const WARNING_HEADER: &str = "x-quorate-warning";
+
+/// The warning for a state that is so large that the servers refuse writes. Both sizes are in bytes.
+pub(crate) fn quota_warning(used: usize, quota: usize) -> Option<String> {
+    let refused = Thresholds::new(quota).refused_at(used)?;
+    Some(format!(
+        "Warning: the state takes {} and the quota is {}, so {refused}. To raise the quota, \
+         run `quorate operator limits set -quota=SIZE`.",
+        bytes::format(used),
+        bytes::format(quota)
+    ))
+}
 
 /// Whose report is asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use serde_json::json;
 
-use crate::api::limits::{AgentReport, Prefix, Report};
+use crate::api::limits::{AgentReport, Prefix, Report, quota_warning};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
@@ -119,24 +119,9 @@ async fn fetch(client: &Client, params: &[(&str, &str)]) -> Option<Report> {
     client.get(LIMITS, "", params).await.ok()?.json().ok()
 }
 
-/// Warns if the state is so large that the servers refuse writes.
-pub(in crate::cli) async fn warn_if_full(
-    client: &Client,
-    params: &[(&str, &str)],
-    world: &mut World,
-) {
-    if let Some(report) = fetch(client, params).await {
-        warn(&report, world);
-    }
-}
-
 fn warn(report: &Report, world: &mut World) {
-    if let Some(refused) = Thresholds::new(report.quota).refused_at(report.bytes) {
-        let [used, quota] = [report.bytes, report.quota].map(bytes::format);
-        world.out.problem(format!(
-            "Warning: the state takes {used} and the quota is {quota}, so {refused}. To raise the quota, \
-             run `quorate operator limits set -quota=SIZE`."
-        ));
+    if let Some(warning) = quota_warning(report.bytes, report.quota) {
+        world.out.problem(warning);
     }
 }
 

@@ -99,7 +99,9 @@ impl Restore {
             world.out.line(line);
         }
         world.out.line("Restored snapshot");
-        crate::cli::operator::warn_if_full(&client, &self.server.params(), world).await;
+        if let Some(warning) = answer.warning() {
+            world.out.problem(warning);
+        }
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ use hyper::body::{Frame, SizeHint};
 use reqwest::{Body, Method, Response, StatusCode};
 
 use super::{Client, ClientError, innermost, read, status_error};
+use crate::api::limits::WARNING_HEADER;
 
 /// A timeout that in practice never expires. It is needed because reqwest lets a request replace
 /// the client's timeout, but not disable it.
@@ -21,6 +22,11 @@ const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
 pub(crate) struct Download(Response);
 
 impl Download {
+    /// The agent's warning for the operator.
+    pub(crate) fn warning(&self) -> Option<&str> {
+        self.0.headers().get(WARNING_HEADER)?.to_str().ok()
+    }
+
     /// The next bytes; `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, String> {
         let chunk = self.0.chunk().await;

@@ -14,6 +14,7 @@ use futures_util::StreamExt as _;
 use serde::Serialize;
 
 use crate::acl::DISABLED;
+use crate::api::limits::WARNING_HEADER;
 use crate::api::node::{Consistency, NodeError};
 use crate::api::{ErrorKind, Reading};
 use crate::definition::DefinitionError;
@@ -326,6 +327,14 @@ impl Reply {
     pub(in crate::http) fn with_reason(mut self, reason: &str) -> Self {
         self.headers
             .extend(HeaderValue::from_str(reason).map(|text| (X_CONSUL_REASON, text)));
+        self
+    }
+
+    /// Adds a warning for the operator, if there is one.
+    pub(in crate::http) fn with_warning(mut self, warning: Option<String>) -> Self {
+        let value = warning.and_then(|text| HeaderValue::try_from(text).ok());
+        self.headers
+            .extend(value.map(|value| (HeaderName::from_static(WARNING_HEADER), value)));
         self
     }
 

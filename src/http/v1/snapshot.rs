@@ -17,6 +17,7 @@ use tracing::info;
 
 use super::catalog::write;
 use crate::acl::{Kind, Level, Object, Resource};
+use crate::api::limits::quota_warning;
 use crate::api::{Options, Resolution, query};
 use crate::host::{Counter, chunked};
 use crate::http::archive::Archive;
@@ -93,6 +94,9 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         // Decode the whole archive first, so that a corrupt snapshot never reaches the raft log.
         let verified = blocking(move || verify(file, current)).await;
         let verified = verified.map_err(|error| unreadable(&error))?;
+        // The restore keeps the quota, but may delete the token that can read it.
+        let limits = context.reader.limits().await.ok();
+        let warning = limits.and_then(|limits| quota_warning(verified.state_bytes, limits.quota));
         let keeps_acls = last == RestoreStep::Commit;
         replicate(&context, verified.export, verified.len, last).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
@@ -105,7 +109,9 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         if let Some(note) = unrestored_note(verified.acls, &now).filter(|_| keeps_acls) {
             report.get_or_insert_default().push_str(&note);
         }
-        Ok(report.map_or_else(Reply::empty, Reply::text))
+        Ok(report
+            .map_or_else(Reply::empty, Reply::text)
+            .with_warning(warning))
     });
     let ended = restoring.await;
     ended.map_err(|error| Refusal::failed(format!("the restore was interrupted: {error}")))?
@@ -159,6 +165,8 @@ struct Verified {
     export: Export,
     /// The number of bytes that `export` writes.
     len: usize,
+    /// What the state counts against the quota.
+    state_bytes: usize,
     /// What is restored otherwise than it was saved.
     report: Option<String>,
     /// Its ACL objects, except for tokens that expire by themselves.
@@ -179,6 +187,7 @@ fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
     let acls = KINDS.into_iter().flat_map(|kind| state.acls().all(kind));
     let acls = acls.filter(|it| it.token().is_none_or(|it| it.expires.is_none()));
     let acls = acls.map(version).collect();
+    let state_bytes = state.bytes();
     let (export, len): (Export, _) = if report.is_some() {
         let mut len = Counter::default();
         state.export(&mut len)?;
@@ -193,6 +202,7 @@ fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
         taken_ms: archive.meta.taken_ms(),
         export,
         len,
+        state_bytes,
         report,
         acls,
     })

@@ -247,6 +247,27 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
 }
 
 #[tokio::test]
+async fn restore_that_deletes_its_own_token_warns_of_the_quota_only() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    for key in ["kv/a", "kv/b", "kv/c"] {
+        put(&server, key, json!("x".repeat(400_000))).await;
+    }
+    let file = world.path("backup.snap").display().to_string();
+    run(&server, &["snapshot", "save", &file]).await;
+    run(&server, &["kv", "delete", "-recurse", ""]).await;
+    let rights = json!({"Policies": [{"Name": "global-management"}]});
+    let later = send(&server, ROOT, "PUT", "acl/token", &rights)
+        .await
+        .json();
+    put(&server, "operator/limits", json!({"Quota": 1 << 20})).await;
+    let token = format!("-token={}", later["SecretID"].as_str().unwrap());
+    let printed = run(&server, &["snapshot", "restore", "-acls", &token, &file]).await;
+    assert!(printed.contains("new keys are refused"), "{printed}");
+    assert!(!printed.contains("do not know this token"), "{printed}");
+}
+
+#[tokio::test]
 async fn backup_above_the_quota_is_restored_whole_and_the_quota_stays() {
     let world = World::new();
     let mut server = server(&world, "deny").await;
