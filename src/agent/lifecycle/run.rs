@@ -184,6 +184,7 @@ async fn supervise(
         }
         () = reloading => 1,
         () = updating => 1,
+        () = point_to_metrics(&mut signals.user) => 1,
         _ = signals.terminate.recv() => {
             manager.stopping("terminated");
             let leaves = leaves_on_term || agent.parts.machine.is_ending();
@@ -217,6 +218,14 @@ async fn settings_with_network(reload: &Arc<Reloader>) -> Box<AgentConfig> {
             return next;
         }
     }
+}
+
+/// Answers SIGUSR1, on which Consul prints its metrics. Never returns.
+async fn point_to_metrics(signal: &mut Signal) {
+    while signal.recv().await.is_some() {
+        info!(target: "agent", "caught SIGUSR1; the metrics are at /v1/agent/metrics");
+    }
+    std::future::pending::<()>().await;
 }
 
 fn describe_end(end: &End) -> String {
@@ -274,15 +283,19 @@ struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Signal,
+    user: Signal,
 }
 
 impl Signals {
     fn new() -> Result<Self, AgentError> {
         let open = |kind| signal(kind).map_err(AgentError::Signals);
+        // A handler outlives its listener, so this ignores the signal, as Consul does.
+        drop(open(SignalKind::user_defined2())?);
         Ok(Self {
             terminate: open(SignalKind::terminate())?,
             interrupt: open(SignalKind::interrupt())?,
             hangup: open(SignalKind::hangup())?,
+            user: open(SignalKind::user_defined1())?,
         })
     }
 

@@ -86,3 +86,14 @@ async fn leader_without_a_quorum_does_not_count_as_leader() {
     let (_, metrics) = servers[0].get("/v1/agent/metrics?format=prometheus").await;
     assert!(metrics.contains("consul_server_isLeader 0"), "{metrics}");
 }
+
+#[tokio::test]
+async fn user_signals_do_not_end_the_agent() {
+    let world = World::new();
+    let agent = world.agent(1, &[]);
+    agent.logged("agent running").await;
+    agent.signal("USR2").await;
+    agent.signal("USR1").await;
+    agent.logged("the metrics are at /v1/agent/metrics").await;
+    assert_eq!(agent.get("/v1/agent/metrics").await.0, 200);
+}
