@@ -73,7 +73,7 @@ pub(super) fn from_go_style(
     command: &Command,
     words: impl IntoIterator<Item = OsString>,
 ) -> (Vec<OsString>, Vec<FlagError>) {
-    let mut words = words.into_iter();
+    let mut words = Vec::from_iter(words).into_iter();
     let mut scope = Scope {
         command,
         globals: Vec::new(),
@@ -119,6 +119,9 @@ pub(super) fn from_go_style(
         // same. If a subcommand is expected here, omit the `--` so that clap reports an unknown
         // subcommand.
         if !scope.command.has_subcommands() {
+            if asks_for_help(scope.command, words.as_slice()) {
+                converted.push(OsString::from("--help"));
+            }
             converted.push(OsString::from("--"));
         }
         converted.push(word);
@@ -126,6 +129,14 @@ pub(super) fn from_go_style(
     }
     converted.extend(words);
     (converted, errors)
+}
+
+/// As in Consul, a help flag also counts among the `arguments`, up to a `--`. The arguments of a
+/// program that the command runs, such as `df -h`, are left to that program.
+fn asks_for_help(command: &Command, arguments: &[OsString]) -> bool {
+    let mut before_dashes = arguments.iter().take_while(|word| *word != "--");
+    !matches!(command.get_name(), "lock" | "watch")
+        && before_dashes.any(|word| matches!(word.to_str(), Some("-h" | "-help" | "--help")))
 }
 
 /// A flag: its name, and its value if one follows after `=`.

@@ -57,6 +57,21 @@ async fn ended(mut holder: Child) -> Option<i32> {
 }
 
 #[tokio::test]
+async fn help_flag_after_an_argument_writes_nothing() {
+    let world = World::new();
+    let agent = server(&world).await;
+    run(&agent, "kv put mode -1").await.unwrap();
+    for flag in ["-h", "-help", "--help"] {
+        let shown = run(&agent, &format!("kv put mode {flag}")).await;
+        assert_eq!(shown, run(&agent, "kv put -h").await);
+    }
+    assert_eq!(agent.read("mode").await.1, "-1");
+    run(&agent, "kv put -- mode -h").await.unwrap();
+    assert_eq!(agent.read("mode").await.1, "-h");
+    assert_eq!(run(&agent, "lock job echo -h").await.unwrap(), "-h\n");
+}
+
+#[tokio::test]
 async fn services_are_registered_and_deregistered_by_flags_and_by_files() {
     let world = World::new();
     let agent = server(&world).await;
