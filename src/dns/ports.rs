@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::datagrams::Datagrams;
 use super::responder::Responder;
 use super::zone::Zone;
-use super::{Backend, Catalog, tcp, udp};
+use super::{Backend, Catalog, recursors, tcp, udp};
 use crate::config::{DnsCache, DnsConfig};
 use crate::host::{ipv6_loopback_for, propagate_panic, why_not_bound};
 use crate::types::Datacenter;
@@ -137,7 +137,8 @@ impl Ports {
         reloads: impl Stream<Item = (DnsConfig, DnsCache)>,
         stop: impl Future<Output = ()>,
     ) {
-        let make = |(settings, cache)| {
+        let make = |(mut settings, cache)| {
+            recursors::remove_own(&mut settings, &self.addrs);
             let (zones, backend) = (self.zones.clone(), backend.clone());
             let mut responder = Responder::new(settings, &self.datacenter, zones, backend);
             responder.cache = cache;

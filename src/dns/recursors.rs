@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use hickory_proto::op::{Message, Query};
@@ -10,12 +11,12 @@ use rand::seq::SliceRandom as _;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
-use tracing::debug;
+use tokio::time::{Instant, timeout};
+use tracing::{debug, warn};
 
 use super::{Transport, tcp};
 use crate::config::{DnsConfig, RecursorStrategy};
-use crate::host::descriptor_share;
+use crate::host::{Host as _, LogLimiter, Real, descriptor_share, lock};
 
 /// Maximum number of concurrent queries to upstream DNS servers. Further queries wait. This limit
 /// is an estimate, and should be reached only if an upstream server hangs.
@@ -39,6 +40,7 @@ pub(super) struct Recursors {
     /// The timeout for each name server.
     query_timeout: Duration,
     slots: Semaphore,
+    failures: Mutex<LogLimiter<()>>,
 }
 
 impl Recursors {
@@ -48,6 +50,7 @@ impl Recursors {
             strategy: settings.recursor_strategy,
             query_timeout: settings.recursor_timeout,
             slots: Semaphore::new(IN_FLIGHT_MAX.min(descriptor_share() / 4)),
+            failures: Mutex::default(),
         }
     }
 
@@ -71,6 +74,11 @@ impl Recursors {
                 Err(_elapsed) => debug!(addr = %recursor, "recursor timed out"),
             }
         }
+        if !self.is_empty()
+            && let Some(count) = lock(&self.failures).allow((), Instant::now())
+        {
+            warn!(count, "all recursors failed; the log level debug shows why");
+        }
         None
     }
 
@@ -90,6 +98,27 @@ impl Recursors {
         let answer = answer.and_then(|answer| Message::from_vec(&answer).ok());
         answer.map(|answer| answer.answers).unwrap_or_default()
     }
+}
+
+/// Leaves out the recursors that are one of this agent's `listeners`, where queries would circle.
+pub(super) fn remove_own(settings: &mut DnsConfig, listeners: &[SocketAddr]) {
+    settings.recursors.retain(|recursor| {
+        let is_own = listeners
+            .iter()
+            .any(|listener| reaches(*recursor, *listener));
+        if is_own {
+            warn!(addr = %recursor, "ignoring a recursor that is this agent itself");
+        }
+        !is_own
+    });
+}
+
+/// Only the addresses of interfaces count as local: Docker redirects 127.0.0.11 to its own resolver.
+fn reaches(recursor: SocketAddr, listener: SocketAddr) -> bool {
+    let ip = recursor.ip().to_canonical();
+    let takes_any = listener.ip().is_unspecified() && (listener.is_ipv6() || ip.is_ipv4());
+    recursor.port() == listener.port()
+        && (ip == listener.ip() || takes_any && Real.addresses().contains(&ip))
 }
 
 fn is_usable(answer: &[u8]) -> bool {

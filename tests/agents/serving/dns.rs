@@ -73,3 +73,15 @@ async fn changed_file_is_reloaded_by_itself_and_dns_follows_except_for_the_domai
         "{line}"
     );
 }
+
+#[tokio::test]
+async fn own_address_is_no_recursor_and_failing_ones_are_logged() {
+    let world = World::new();
+    let recursor = |n| format!("-recursor={}:{PORT}", world.addr(n));
+    let agent = world.agent(1, &[&recursor(1), &recursor(2)]);
+    let line = agent.logged("a recursor that is this agent itself").await;
+    assert!(line.contains(&format!("{}:{PORT}", agent.addr())), "{line}");
+    let answer = eventually("an answer", || ask(agent.addr(), "example.test.")).await;
+    assert_eq!(answer.metadata.response_code, ResponseCode::ServFail);
+    agent.logged("all recursors failed").await;
+}
