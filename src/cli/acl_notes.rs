@@ -24,7 +24,12 @@ fn note(seen: Seen) -> Option<String> {
     } else {
         return None;
     };
-    Some(format!("Note: {what}\n{GET_TOKEN}"))
+    let remedy = if seen.has_empty_file {
+        "The token file is empty. Write a token's SecretID into it."
+    } else {
+        GET_TOKEN
+    };
+    Some(format!("Note: {what}\n{remedy}"))
 }
 
 /// Prints the note now, for a command that runs until it is interrupted.

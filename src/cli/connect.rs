@@ -215,6 +215,10 @@ fn token_in(path: &Path) -> Result<Token, String> {
         let why = format!("larger than {} KiB", TOKEN_BYTES_MAX / 1024);
         return Err(fail(std::io::Error::other(why)));
     }
+    // This is no error, because scripts also name a file where no token is needed.
+    if token.trim().is_empty() {
+        crate::http::Seen::note_empty_file();
+    }
     Ok(Token::new(token.trim().to_owned()))
 }
 

@@ -244,6 +244,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         dir: base.dir.clone(),
         membership: base.membership,
         lookup: Lookup::new(io.clone(), gossip.local_addr().port())
+            .answering(&config.dns)
             .advertising(config.advertise_addr),
         gossip,
         router,

@@ -112,8 +112,13 @@ impl Import {
             .map_err(|why| Failure::new(format!("Error! {why}")))?;
         let wrong =
             |error: &dyn std::fmt::Display| Failure::new(format!("Cannot unmarshal data: {error}"));
-        let entries: Option<Vec<Value>> =
-            serde_json::from_str(&text).map_err(|error| wrong(&error))?;
+        let entries: Option<Vec<Value>> = serde_json::from_str(&text).map_err(|error| {
+            if data == "-" || data.starts_with(['@', '[', '{']) {
+                wrong(&error)
+            } else {
+                wrong(&format_args!("{error}; to import a file, write @FILE"))
+            }
+        })?;
         let entries: Result<Vec<Entry>, _> =
             entries.into_iter().flatten().map(Entry::read).collect();
         let entries = entries.map_err(|error| wrong(&error))?;

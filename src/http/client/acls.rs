@@ -32,6 +32,8 @@ tokio::task_local! {
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(crate) struct Seen {
     pub(crate) has_token: bool,
+    /// The token was to come from a file, which is empty.
+    pub(crate) has_empty_file: bool,
     /// The last request was a login or the ACL bootstrap, which no token would help.
     asks_for_token: bool,
     /// The agent said that ACLs hid something.
@@ -53,6 +55,14 @@ impl Seen {
     /// Whether something that the results lack may exist all the same.
     pub(crate) const fn may_hide(self) -> bool {
         self.is_filtered || self.listed_anonymously
+    }
+
+    pub(crate) fn note_empty_file() {
+        Self {
+            has_empty_file: true,
+            ..Self::so_far()
+        }
+        .store();
     }
 
     fn store(self) {

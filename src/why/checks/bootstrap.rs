@@ -85,7 +85,8 @@ fn silent_peers(state: Said, signs: &Signs) -> Problem {
         "If {addresses} belong to another cluster, or are gone for good, make `retry_join` leave them \
          out: give each cluster its own tag, add `network=` with this network to a cloud's query, or \
          shorten the list; then restart. If they are servers of this cluster, start their agents, and \
-         open that gossip port for TCP and UDP."
+         open that gossip port for TCP and UDP. If an address is this server's own, such as a virtual \
+         one that it cannot reach from inside, remove that entry."
     );
     Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
 }

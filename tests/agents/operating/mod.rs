@@ -8,6 +8,7 @@ mod gossip_keys;
 mod keyring;
 mod operator;
 mod refusals;
+mod remedies;
 mod removed;
 pub(super) mod rounds;
 mod service_manager;

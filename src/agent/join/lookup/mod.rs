@@ -21,6 +21,7 @@ use quorate_providers::{
 use tokio::time::timeout;
 
 use crate::bootstrap::machines::Addresses;
+use crate::config::DnsConfig;
 use crate::join::Cost;
 use crate::types::{Address, chain};
 use crate::why::Gap;
@@ -33,6 +34,10 @@ const NAMES_AT_ONCE: usize = 16;
 /// Timeout for resolving one DNS name, so that a slow name leaves time to join the other addresses.
 /// The timeout is just long enough for two queries to an unresponsive name server.
 const NAME_DEADLINE: Duration = Duration::from_secs(12);
+
+const OWN_NAME_REMEDY: &str = "That name is in this agent's own DNS domain, which it can answer only \
+    after it has joined. Put the servers' addresses into `retry_join`, or a name that another name \
+    server answers.";
 
 /// The hosts and ports found through one source, such as a `retry_join` entry, before DNS
 /// resolution.
@@ -52,6 +57,8 @@ pub(crate) struct Lookup {
     default_port: u16,
     /// The address that this agent advertises, whose family its peers share.
     own_ip: Option<IpAddr>,
+    /// The DNS domains that this agent answers itself, in lower case.
+    own_domains: Arc<[String]>,
 }
 
 /// One parsed entry of `retry_join` or `start_join`.
@@ -158,6 +165,7 @@ impl Lookup {
             notes: Arc::default(),
             default_port,
             own_ip: None,
+            own_domains: Arc::default(),
         }
     }
 
@@ -166,6 +174,24 @@ impl Lookup {
             own_ip: Some(own_ip),
             ..self
         }
+    }
+
+    pub(crate) fn answering(self, dns: &DnsConfig) -> Self {
+        let domains = dns.alt_domain.iter().chain([&dns.domain]);
+        Self {
+            own_domains: domains.cloned().collect(),
+            ..self
+        }
+    }
+
+    /// The remedy for a name that does not resolve, if it is one of the catalog.
+    fn remedy_for_own(&self, name: &str) -> Option<String> {
+        let name = format!("{}.", name.trim_end_matches('.').to_ascii_lowercase());
+        let is_own = self
+            .own_domains
+            .iter()
+            .any(|domain| name.ends_with(&format!(".{domain}")));
+        is_own.then(|| OWN_NAME_REMEDY.to_owned())
     }
 
     /// Resolves a host name. Many name servers fail only on the family that their network does not
@@ -258,10 +284,11 @@ impl Lookup {
                 ..Listed::default()
             });
         }
-        let answer = self
-            .look_up(address.host())
-            .await
-            .map_err(|error| explain(&error))?;
+        let answer = self.look_up(address.host()).await.map_err(|error| {
+            let mut unresolved = explain(&error);
+            unresolved.remedy = self.remedy_for_own(address.host()).or(unresolved.remedy);
+            unresolved
+        })?;
         let with_port = |contact: Contact| Contact {
             port: Some(port),
             ..contact
@@ -456,6 +483,25 @@ mod tests {
             assert_eq!(
                 lookup.source(&half, 1).await.unwrap().is_complete,
                 is_complete
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn unresolved_name_of_the_own_domain_has_its_remedy() {
+        let io = Io::new(Environment::fixed([]), FakeDns::default());
+        let config = crate::agent::common::dev_config(&[]);
+        let lookup = Lookup::new(io, 8301).answering(&config.dns);
+        for (name, is_own) in [
+            ("consul.service.consul", true),
+            ("consul", false),
+            ("a.myconsul", false),
+        ] {
+            let failed = lookup.address(&name.parse().unwrap()).await.unwrap_err();
+            assert_eq!(
+                failed.remedy.as_deref() == Some(OWN_NAME_REMEDY),
+                is_own,
+                "{name}"
             );
         }
     }
