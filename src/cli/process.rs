@@ -26,6 +26,9 @@ pub(super) struct Interrupt([Signal; 2]);
 impl Interrupt {
     pub(super) fn listen() -> Result<Self, Failure> {
         let open = |kind| signal(kind).map_err(Failure::context("Error handling signals"));
+        // A handler outlives its listener, so this ignores both signals, as Consul's commands do.
+        drop(open(SignalKind::user_defined1())?);
+        drop(open(SignalKind::user_defined2())?);
         Ok(Self([
             open(SignalKind::interrupt())?,
             open(SignalKind::terminate())?,

@@ -5,6 +5,7 @@
 
 mod child;
 mod contender;
+mod watcher;
 
 use std::time::Duration;
 
@@ -162,12 +163,14 @@ impl Lock {
         let mut child = Child::start(program_command(program, self.shell), self.pass_stdin)
             .map_err(Failure::context("Error starting handler"))?;
         let ended = tokio::select! {
-            ended = child.wait() => ended,
+            // Ctrl-C reaches the program too, whose end is then no failure.
+            biased;
             () = interrupt.received() => {
                 self.log(world, "Shutdown triggered, killing child");
                 child.stop().await;
                 return Ok(DONE);
             }
+            ended = child.wait() => ended,
             cause = contender.lost(self.monitor_retry) => {
                 child.stop().await;
                 return Err(Failure::new(match cause {
@@ -178,6 +181,7 @@ impl Lock {
                 }));
             }
         };
+        child.finish(ended.as_ref().ok()).await;
         self.log(world, "Child terminated, releasing lock");
         let how = match ended {
             Ok(status) if status.success() => return Ok(DONE),

@@ -6,6 +6,7 @@ mod config_files;
 mod consul_directory;
 mod gossip_keys;
 mod keyring;
+mod lock_signals;
 mod operator;
 mod refusals;
 mod remedies;
