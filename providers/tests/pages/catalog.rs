@@ -186,10 +186,22 @@ fn line((place, _, string): Row) -> String {
     format!("| [{place}](keys.md#{name}) | `{string}` |\n")
 }
 
-/// The lines that make an agent aware of its cloud, if the provider supports that.
+const CLOUD_BY_LIST: &str = "
+# Learns the zone from the provider's list, and removes terminated clients. Set it on the clients too.
+cloud {
+  enabled = true
+}
+";
+
+const LASTING_TOKEN: &str = "# To admit a group of clients for years, add the rule that this command prints, and put web.token into
+  # their image. STRING is like the entry of retry_join, with the clients' tag.
+  #   quorate secure-join lasting-token -group=web -machines='STRING' -service=web -dns cluster.secret
+  # Clients need no credentials for the API if their retry_join has a DNS name or fixed addresses of the servers.";
+
+/// The lines that make an agent aware of its cloud.
 fn cloud_block(name: &str) -> String {
     let Some(machines) = find(name, PROVIDERS).and_then(Provider::machines) else {
-        return String::new();
+        return CLOUD_BY_LIST.to_owned();
     };
     let events = "\n  # Polling them makes your own restarts wait for up to 15 minutes.\n  # azure_scheduled_events = true";
     format!(
@@ -206,7 +218,7 @@ cloud {{
 }
 
 /// The comment that says how to admit clients: by a rule where the cloud signs an identity, and
-/// otherwise by a join token.
+/// otherwise by a lasting token.
 fn admission(name: &str) -> String {
     let claims = match name {
         "aws" | "ecs" => r#"platform = "aws", account = "123456789012", role = "prod-web""#,
@@ -219,7 +231,7 @@ fn admission(name: &str) -> String {
         "k8s" => {
             r#"platform = "k8s", namespace = "shop", service_account = "web", audience = "quorate-prod""#
         }
-        _ => return "# To admit a client, run `quorate secure-join token create`.".to_owned(),
+        _ => return LASTING_TOKEN.to_owned(),
     };
     format!(
         "# To admit clients by their cloud identity, fill in this rule:

@@ -148,6 +148,8 @@ impl Sweeper<'_> {
         cloud: Option<&OwnCloud>,
     ) -> BTreeMap<String, BTreeMap<NodeId, String>> {
         let state = self.raft.shared_state();
+        // A plug-in may know its own machine, and no others.
+        let cloud = cloud.filter(|cloud| cloud.machines().batch_max() > 0);
         let mut groups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
         for (node, _) in self.inquiry.failed(self.began.elapsed()) {
             if cloud.is_none_or(|cloud| state.node_meta(node, META_CLOUD) != Some(cloud.name()))
