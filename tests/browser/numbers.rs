@@ -203,7 +203,7 @@ async fn memory_is_stable_over_an_hour() {
     const FASTER: u32 = 200;
     // The page updates four times a minute. It measures itself after an update, so that a slow
     // machine does the same work as a fast one.
-    const MEASURE: &str = "window.updates = 0; window.heaps = [];
+    const MEASURE: &str = "window.updates = 0; window.awaited = 0; window.heaps = [];
         new MutationObserver(() => {
           updates += 1;
           if ([40, 280].some((first) => updates >= first && updates < first + 20)) {
@@ -229,8 +229,9 @@ async fn memory_is_stable_over_an_hour() {
     tab.run("document.querySelector('tbody').style.display = 'none'")
         .await;
     tab.run(MEASURE).await;
-    for updates in 1..=300 {
-        tab.until(&format!("updates >= {updates}")).await;
+    // Chromium keeps each new script in the measured heap, so every wait has the same text.
+    for _ in 0..60 {
+        tab.until("updates >= awaited + 5 && (awaited += 5)").await;
     }
     // Take the minimum: an in-flight response inflates some samples, but a leak inflates all.
     let held = tab
