@@ -170,7 +170,8 @@ reasons! {
     NodeIdConflict, Refused, "node-id-conflict",
         "two live agents have the same node id, and the one that came later is refused",
         "Stop the refused agent, or give it another `node_id`. If its data directory was copied \
-         from the other agent, move the copy aside, because the id is stored there.";
+         from the other agent, move the copy aside, because the id is stored there. An agent \
+         that has only changed its address gets in by itself.";
     NameConflict, Refused, "name-conflict",
         "two live agents have the same name, and the one that came later is refused",
         "Give the agent that came later another `node_name`, or stop one of the two.";

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::evidence::Evidence;
-use crate::gossip::{Conflict, ConflictKind, Gossip, Party, Roster, SeenConflict};
+use crate::gossip::{Conflict, ConflictKind, Gossip, Party, RefusedBy, Roster, SeenConflict};
 use crate::tls::Tls;
 use crate::types::{ClusterId, Member, Reason};
 use crate::why::Said;
@@ -47,7 +47,15 @@ pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
     if !gossip.is_alone() {
         return None;
     }
-    latest(gossip, FRESH, |seen| seen.conflict.refused_by.is_some())
+    // After a move, others refuse this agent's id only until they find its old address dead.
+    let was_move = |seen: &SeenConflict| {
+        seen.conflict.kind == ConflictKind::NodeId
+            && seen.conflict.refused_by == Some(RefusedBy::Third)
+            && !is_still_retrying(seen, Instant::now())
+    };
+    latest(gossip, FRESH, |seen| {
+        seen.conflict.refused_by.is_some() && !was_move(seen)
+    })
 }
 
 /// Describes the agents whose join was recently refused because of their node id, name or
@@ -222,7 +230,6 @@ fn other_end(party: &Party) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gossip::RefusedBy;
 
     fn conflict(refused_by: Option<RefusedBy>) -> Conflict {
         let party = |last: u8, name: &str| Party {

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::agent::running::reload::Reloader;
@@ -14,6 +15,39 @@ use crate::why::WarningCode;
 
 /// How often the settings are read while the address is gone.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the machine's other addresses are noted.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
+/// How long the agent waits for its own address before it takes one that may be floating.
+const FLOATING_WAIT: Duration = Duration::from_mins(1);
+
+/// The addresses that the machine has had beside the agent's own.
+struct Surveys {
+    at: Instant,
+    /// This one may have been taken just after the loss.
+    last: Vec<IpAddr>,
+    earlier: Vec<IpAddr>,
+}
+
+impl Surveys {
+    fn new() -> Self {
+        Self {
+            at: Instant::now(),
+            last: Vec::new(),
+            earlier: Vec::new(),
+        }
+    }
+
+    fn update(&mut self, addresses: impl FnOnce() -> Vec<IpAddr>) {
+        if self.at.elapsed() >= SURVEY_INTERVAL {
+            self.at = Instant::now();
+            self.earlier = std::mem::replace(&mut self.last, addresses());
+        }
+    }
+
+    fn may_be_floating(&self, ip: IpAddr) -> bool {
+        self.earlier.contains(&ip) && self.at.elapsed() < FLOATING_WAIT
+    }
+}
 
 #[derive(Debug)]
 struct OwnAddress {
@@ -56,13 +90,16 @@ pub(crate) async fn settings_after_move(
 ) -> Box<AgentConfig> {
     let before = OwnAddress::all(&running);
     let mut reported = String::new();
+    let mut surveys = Surveys::new();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         if !warnings.now().contains_key(&WarningCode::AddressGone) {
+            surveys.update(|| Real.addresses());
             continue;
         }
         let reload = Arc::clone(reload);
         match run_blocking(move || (reload.load)().map(Box::new)).await {
+            Some(Ok(next)) if surveys.may_be_floating(next.advertise_addr) => {}
             Some(Ok(next)) if is_move(&before, &OwnAddress::all(&next)) && can_listen(&next) => {
                 info!(target: "agent", addr = %next.advertise_addr, "the machine's address has changed");
                 return next;
@@ -100,6 +137,20 @@ fn can_listen(config: &AgentConfig) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_address_from_before_the_loss_has_to_wait() {
+        let floating = IpAddr::from([10, 0, 0, 200]);
+        let new = IpAddr::from([10, 0, 0, 19]);
+        let mut surveys = Surveys::new();
+        for addresses in [vec![floating], vec![floating, new]] {
+            tokio::time::advance(SURVEY_INTERVAL).await;
+            surveys.update(|| addresses);
+        }
+        assert!(surveys.may_be_floating(floating) && !surveys.may_be_floating(new));
+        tokio::time::advance(FLOATING_WAIT).await;
+        assert!(!surveys.may_be_floating(floating));
+    }
 
     #[test]
     fn agent_moves_only_to_a_similar_address_of_the_same_interface() {

@@ -84,7 +84,8 @@ pub(super) async fn watch_addresses(inputs: &Inputs, services: &Services) {
                 format!("{ip} is no longer an address of the machine of {name}"),
                 format!(
                     "Restart {name} unless it moves to the new address by itself; if a setting \
-                     names {ip}, change that first. Or give the address back."
+                     names {ip}, change that first. On a machine with several addresses, set \
+                     `bind_addr` to a template for the interface. Or give the address back."
                 ),
             )
         });
