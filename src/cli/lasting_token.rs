@@ -21,7 +21,7 @@ pub(super) struct LastingToken {
     group: String,
 
     /// Admit the machines that this provider=... string lists
-    #[arg(long, value_name = "STRING", required_unless_present = "networks")]
+    #[arg(long, value_name = "STRING")]
     machines: Option<String>,
 
     /// Admit callers from this range of addresses, such as 10.0.0.0/24; may be repeated
@@ -58,6 +58,12 @@ impl LastingToken {
             Query::parse(&text).map_err(|error| invalid(error.to_string()))?;
         }
         let path = self.out.unwrap_or_else(|| (self.group + ".token").into());
+        if path.exists() {
+            let path = path.display();
+            return Err(Failure::new(format!(
+                "Error: {path} exists; name a new file with -out"
+            )));
+        }
         save(&path, &(token.reveal() + "\n"), false)
             .map_err(|error| Failure::new(format!("Error writing {}: {error}", path.display())))?;
         world.out.line("secure_join {");

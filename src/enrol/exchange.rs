@@ -91,6 +91,8 @@ pub(super) struct Applicant {
     pub(super) key: KeyPair,
     /// The public key of the credentials that it has for another name.
     pub(super) former_key: Option<Vec<u8>>,
+    /// See [`message::Additions::wants_review`].
+    pub(super) wants_review: bool,
     /// As [`Client::join_token`] returns it.
     pub(super) token: Result<Option<JoinTokenText>, String>,
 }
@@ -339,6 +341,7 @@ impl Client {
             own.gossip_addr.ip(),
             route == Route::Relayed,
             &applicant.former_key,
+            applicant.wants_review,
         );
         message::send(&mut channel.stream, &message).await
     }

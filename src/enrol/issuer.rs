@@ -132,6 +132,7 @@ pub(super) struct Caller {
     /// Unknown for clients of version 0.3.
     generation: Option<u64>,
     pub(super) former_key: Option<Vec<u8>>,
+    pub(super) wants_review: bool,
 }
 
 impl From<NodeError> for Denial {
@@ -249,6 +250,7 @@ impl Issuer {
                 addr: from,
                 generation: additions.generation,
                 former_key: additions.former_key,
+                wants_review: additions.wants_review,
             };
             let response = Box::pin(async {
                 let reply = self.respond(server, &request, &challenge, caller).await;

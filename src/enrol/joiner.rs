@@ -19,7 +19,7 @@ use crate::config::ProofKind;
 use crate::gossip::{Gossip, Keys};
 use crate::host::lock;
 use crate::tls::sha256;
-use crate::types::{MemberStatus, NodeName, Reason};
+use crate::types::{JoinTokenText, MemberStatus, NodeName, Reason};
 use crate::why::Warning;
 
 /// How long a failure is reported, unless an attempt follows: longer than the longest backoff.
@@ -29,6 +29,16 @@ const DISK_REMEDY: &str = "Make this agent's data directory writable, or free sp
 
 /// Why an attempt failed, the warning about it, and when.
 type FailedAttempt = (Reason, Warning, Instant);
+
+/// What an attempt is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// This agent's gossip keys are known not to work.
+    Join,
+    Renewal,
+    /// The credentials are good, but the token or the address is new.
+    Review,
+}
 
 /// Gets a client's certificate, gossip keys and agent token. It runs no task of its own.
 pub(crate) struct Joiner {
@@ -90,15 +100,24 @@ impl Joiner {
         Some(Operation::HasOtherCas(name, digests))
     }
 
-    /// Whether this client has another token, or other join sources, than at its last renewal.
+    /// Whether this client has another token, address or join sources than at its last renewal.
     pub(crate) async fn has_new_settings(&self) -> bool {
         // An enrolment that is under way has not stored its context yet.
         let _turn = self.turn.lock().await;
-        let token = self.client.join_token().await.ok().flatten();
-        let last = self.stored.context.borrow().clone();
-        let is_new = token.is_some_and(|token| last.token != Some(sha256(&token.secret)))
-            || last.sources != sources_digest(&self.client.config);
+        let sources = self.stored.context.borrow().sources;
+        let is_new = sources != sources_digest(&self.client.config) || self.has_new_claim().await;
         is_new && self.stored.gets_keys() && self.stored.is_enrolled()
+    }
+
+    async fn has_new_claim(&self) -> bool {
+        let token = self.client.join_token().await.ok().flatten();
+        token.is_some_and(|token| self.stored.context.borrow().claim != Some(self.claim(&token)))
+    }
+
+    /// See [`Context::claim`].
+    fn claim(&self, token: &JoinTokenText) -> [u8; 32] {
+        let address = self.client.config.advertise_addr.to_string();
+        sha256(&[&token.secret, address.as_bytes()].concat())
     }
 
     /// Enrols, unless that is done, at the hosts of the gossip addresses `targets`.
@@ -110,7 +129,10 @@ impl Joiner {
         if !self.proves(Occasion::BeforeJoin, false) {
             return Ok(());
         }
-        match self.enrol(self.client.server_ports(targets), true).await {
+        match self
+            .enrol(self.client.server_ports(targets), Purpose::Join)
+            .await
+        {
             Err(failure) if self.stored.gets_keys() => Err(failure),
             _ => Ok(()),
         }
@@ -129,7 +151,10 @@ impl Joiner {
             return Ok(false);
         }
         let _turn = self.turn.lock().await;
-        match self.enrol(self.client.server_ports(targets), true).await {
+        match self
+            .enrol(self.client.server_ports(targets), Purpose::Join)
+            .await
+        {
             Err(failure) if failure.reason == Reason::Credentials => Err(failure),
             enrolled => Ok(enrolled.is_ok()),
         }
@@ -141,20 +166,29 @@ impl Joiner {
         let mut turn = self.turn.lock().await;
         if self.proves(Occasion::Successor { own_has_leader }, true)
             && turn.attempt()
-            && let Err(JoinFailure { error, .. }) = self.enrol(servers, false).await
+            && let Err(JoinFailure { error, .. }) = self.enrol(servers, Purpose::Renewal).await
         {
             warn!(target: "agent", error, "the successor of this client's cluster needs a new proof");
         }
     }
 
-    /// Renews the credentials if they are due or `is_doubtful`. Returns `None` if it did not try.
-    pub(crate) async fn renew(&self, is_doubtful: bool) -> Option<Result<(), JoinFailure>> {
+    /// Renews the credentials if they are due, doubtful or for other settings. Returns `None` if it did not try.
+    pub(crate) async fn renew(
+        &self,
+        is_doubtful: bool,
+        has_new_settings: bool,
+    ) -> Option<Result<(), JoinFailure>> {
         let _turn = self.turn.lock().await;
-        let is_due = self.stored.is_due(self.client.host.now_ms());
-        if !self.proves(Occasion::Routine, is_due || is_doubtful) {
+        let is_needed = is_doubtful || self.stored.is_due(self.client.host.now_ms());
+        if !self.proves(Occasion::Routine, is_needed || has_new_settings) {
             return None;
         }
-        let renewed = self.enrol(self.server_addresses(), false).await;
+        let purpose = if !is_needed && self.has_new_claim().await {
+            Purpose::Review
+        } else {
+            Purpose::Renewal
+        };
+        let renewed = self.enrol(self.server_addresses(), purpose).await;
         if let Err(JoinFailure { error, .. }) = &renewed {
             warn!(target: "agent", error, "cannot get a certificate");
         }
@@ -178,9 +212,8 @@ impl Joiner {
         roles.map(|it| it.rpc_addr).collect()
     }
 
-    /// `is_joining` means that this agent's gossip keys are known not to work.
-    async fn enrol(&self, servers: Vec<SocketAddr>, is_joining: bool) -> Result<(), JoinFailure> {
-        let mut enrolled = Box::pin(self.try_enrol(servers, is_joining)).await;
+    async fn enrol(&self, servers: Vec<SocketAddr>, purpose: Purpose) -> Result<(), JoinFailure> {
+        let mut enrolled = Box::pin(self.try_enrol(servers, purpose)).await;
         let failure = enrolled.as_mut().err().and_then(|it| self.explain(it));
         // Each entry of `retry_join` makes its own attempts, and one that lists only a stopped server
         // must not displace the leader's remedy.
@@ -260,7 +293,7 @@ impl Joiner {
     async fn try_enrol(
         &self,
         servers: Vec<SocketAddr>,
-        is_joining: bool,
+        purpose: Purpose,
     ) -> Result<(), JoinFailure> {
         let (gossip, client) = (&self.gossip, &self.client);
         let key = self
@@ -268,7 +301,10 @@ impl Joiner {
             .key()
             .await
             .map_err(|error| JoinFailure::local(error).with_remedy(DISK_REMEDY))?;
+        let is_joining = purpose == Purpose::Join;
+        let is_judged = purpose == Purpose::Review || !self.stored.is_enrolled();
         let applicant = Applicant {
+            wants_review: purpose == Purpose::Review,
             own: gossip.own(),
             key: KeyPair::try_from(key).map_err(JoinFailure::local)?,
             former_key: self
@@ -302,8 +338,10 @@ impl Joiner {
             gossip.adopt_keys(keys);
             gossip.store_keys().await;
         }
+        let token = token.ok().flatten().filter(|_| is_judged);
+        let last_claim = self.stored.context.borrow().claim;
         let context = Context {
-            token: token.ok().flatten().map(|token| sha256(&token.secret)),
+            claim: token.map(|token| self.claim(&token)).or(last_claim),
             sources: sources_digest(&client.config),
             machine,
         };

@@ -42,6 +42,9 @@ pub(crate) struct Additions {
     pub(crate) needs_relay: bool,
     /// The public key with which its data directory was enrolled under another name. Since version 0.7.
     pub(crate) former_key: Option<Vec<u8>>,
+    /// Whether it has a new token or address, by which its group should judge it again. It has valid
+    /// credentials, so a refusal does not shut it out. Since version 0.7.
+    pub(crate) wants_review: bool,
 }
 
 pub(crate) async fn receive_request(
@@ -54,6 +57,7 @@ pub(crate) async fn receive_request(
         advertised: take_addition(&mut rest),
         needs_relay: take_addition(&mut rest).unwrap_or_default(),
         former_key: take_addition(&mut rest).flatten(),
+        wants_review: take_addition(&mut rest).unwrap_or_default(),
     };
     Ok((request, additions))
 }

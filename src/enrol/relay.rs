@@ -50,7 +50,7 @@ fn pack(message: &impl Serialize) -> String {
 
 fn unpack<T: DeserializeOwned>(text: &str) -> Option<T> {
     let mut bytes = BASE64.decode(text.as_bytes()).ok()?;
-    // Servers before version 0.7 send no `Caller::former_key`. This byte stands for `None`.
-    bytes.push(0);
+    // Servers before version 0.7 lack the last two fields of `Caller`. These bytes leave them unset.
+    bytes.extend([0, 0]);
     postcard::from_bytes(&bytes).ok()
 }

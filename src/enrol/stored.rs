@@ -28,8 +28,8 @@ const CONTEXT_RECORD: &str = "enrolment-context";
 /// The circumstances of the last enrolment or renewal. Losing them costs only another renewal.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Context {
-    /// The digest of the token that was shown.
-    pub(super) token: Option<[u8; 32]>,
+    /// The digest of the token and the address by which the servers last judged this client.
+    pub(super) claim: Option<[u8; 32]>,
     /// See [`sources_digest`].
     pub(super) sources: Option<[u8; 32]>,
     pub(crate) machine: Option<ListedMachine>,
@@ -298,7 +298,7 @@ mod tests {
     #[test]
     fn bytes_of_the_context_are_pinned() {
         let context = super::Context {
-            token: Some([7; 32]),
+            claim: Some([7; 32]),
             sources: Some([8; 32]),
             machine: None,
         };

@@ -1,7 +1,8 @@
 //! Judges a caller that shows a token, or only its key.
 //!
 //! An enrolled node renews by its key, whatever has become of its token. Only a valid token with other
-//! grants, or that of another group, counts for more than the key.
+//! grants, or that of another group, counts for more than the key. A member of a group can also ask for a
+//! review, so that its record follows it to another machine.
 
 use super::Issuer;
 use super::issuer::{Caller, Policy};
@@ -20,6 +21,8 @@ impl Issuer {
     ) -> Result<(Admitted, Basis), Denial> {
         let policy = self.policy.load_full();
         let record = self.renewable_record(request);
+        let record =
+            record.filter(|record| !caller.wants_review || GroupMember::of(record).is_none());
         let mut groups = policy.rules.token_groups.iter();
         let Some(group) = groups.find(|group| group.rule.digests.contains(&digest)) else {
             return self.verify_join_token(request, digest, record, &policy);

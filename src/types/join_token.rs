@@ -36,7 +36,10 @@ impl FromStr for JoinTokenText {
                 pin: decode(pin)?,
             })
         };
-        parse().ok_or("is not a join token; create one with `quorate secure-join token create`")
+        parse().ok_or(
+            "is not a join token; create one with `quorate secure-join token create`, or copy \
+             the whole lasting token",
+        )
     }
 }
 

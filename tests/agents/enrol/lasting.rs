@@ -335,3 +335,33 @@ async fn token_outlasts_a_rotation_and_its_replacement_shuts_no_client_out() {
         .logged("revoked")
         .await;
 }
+
+#[tokio::test]
+#[ignore = "waits for several lists"]
+async fn record_follows_a_disk_to_another_machine_and_an_unknown_new_token_is_reported() {
+    let mut site = Site::new().await;
+    let (api, query) = Hetzner::start().await;
+    for n in [2, 3] {
+        api.lock().unwrap().set(&site.world, n, "web", "running");
+    }
+    let unknown = site.group("web", &site.network()).await;
+    let token = site.group("web", &format!("-machines={query}web")).await;
+    site.start(&[]).await;
+    let mut client = site.client(2, &[&token, CLOUD]);
+    site.places("n2", "2", "fsn2").await;
+    client.kill().await;
+
+    let moved = format!("-bind={}", site.world.addr(3));
+    client = site.client(2, &[&token, CLOUD, &moved]);
+    site.places("n2", "3", "fsn3").await;
+    assert_eq!(
+        site.get("secure-join/nodes").await[0]["Instance"],
+        "hetzner web 3"
+    );
+    client.kill().await;
+
+    client = site
+        .refuses(2, &[&unknown, &moved], "no rule has its digest")
+        .await;
+    says(&client, "ready", "").await;
+}

@@ -60,7 +60,7 @@ pub(super) struct Keeper {
     question: Option<Backoff>,
     /// Whether the leader has other CAs or another rule, or does not know the token.
     is_outdated: bool,
-    /// Whether the servers have yet to see a new token or new join sources, and when to look again.
+    /// Whether the servers have yet to see a new token, address or join source, and when to look again.
     has_new_settings: bool,
     settings_due: Instant,
     /// When the certificate was last known to be good.
@@ -214,11 +214,10 @@ impl Keeper {
         let has = |is: fn(&Fault) -> bool| !is_served && troubles.iter().any(|it| is(&it.fault));
         let is_rejected = has(|it| matches!(it, Fault::Ours(_)));
         let is_doubtful = self.is_outdated
-            || self.has_new_settings
             || is_rejected
             || has(|it| matches!(it, Fault::Theirs(_)))
             || self.inherited.is_some() && self.parts.access.tokens.is_issued_refused();
-        let Some(renewed) = self.joiner.renew(is_doubtful).await else {
+        let Some(renewed) = self.joiner.renew(is_doubtful, self.has_new_settings).await else {
             self.renewal = Backoff::default();
             return;
         };
