@@ -60,12 +60,17 @@ bootstrap_safety = "majority"
 
 ### The cloud and its providers
 
+# Folder with provider plug-ins. A program quorate-provider-NAME in it makes provider=NAME work.
+#provider_dir = "/usr/local/lib/quorate/providers"
+
 cloud {
-  # Read this machine's zone and instance id from the cloud, and act on termination notices.
-  # Servers also remove the members whose machines are terminated. Set it on all agents.
+  # Read this machine's zone and instance id from the cloud or the provider's list, and act on
+  # termination notices. Servers also remove the members whose machines are terminated. Set it
+  # on all agents.
   enabled = false
 
-  # The cloud of this machine: aws, azure, gce or k8s. By default it is detected.
+  # The cloud of this machine: aws, azure, gce, k8s or the name of a plug-in. By default it is
+  # detected.
   #provider = "aws"
 
   # In Azure, read termination notices from the Scheduled Events service. Reading them turns
@@ -85,9 +90,6 @@ locality {
 # On a client: remove this node from the member list and the catalog once it has been failed for
 # this long, instead of after reconnect_timeout.
 #advertise_reconnect_timeout = "5m"
-
-# Folder with provider plug-ins. A program quorate-provider-NAME in it makes provider=NAME work.
-#provider_dir = "/usr/local/lib/quorate/providers"
 
 
 ### Joining a cluster
@@ -406,17 +408,17 @@ secure_join {
   # more than once. Flag: -join-token.
   #token = "..."
 
-  # File with a join token. It is read at each attempt, and may be deleted after the first join.
+  # File with a join token or a lasting token. A new token in it takes effect without a restart.
   # Flag: -join-token-file.
   #token_file = "t"
 
   # On servers: admit clients that have a join token. Reloadable.
   allow_tokens = false
 
-  # On servers: the cloud identities that may join, such as { platform = "aws", account =
-  # "123456789012", role = "web" }. A rule may also list the services that its clients may
-  # register and the ACL policies that they get, and allow their DNS lookups with dns.
-  # Reloadable.
+  # On servers: who may join. A rule names a cloud identity, such as { platform = "aws", account
+  # = "123456789012", role = "web" }, or is printed by `quorate secure-join lasting-token`. It
+  # may also list the services that its clients may register and the ACL policies that they get,
+  # and allow their DNS lookups with dns. Reloadable.
   #rules = [{ platform = "aws" account = 123456789012 role = "a" }]
 
   # On servers: how long the certificates of clients are valid. The default and maximum is 72h.

@@ -17,3 +17,8 @@ secure_join {
   # To admit clients by their cloud identity, fill in this rule:
   # rules { platform = "aws", account = "123456789012", role = "prod-web", services = ["web"], dns = true }
 }
+
+# Learns the zone from the provider's list, and removes terminated clients. Set it on the clients too.
+cloud {
+  enabled = true
+}

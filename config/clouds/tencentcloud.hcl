@@ -14,5 +14,13 @@ secure_join {
   # `quorate secure-join init cluster.secret`, and copy it to each server.
   secret_file = "/etc/consul.d/cluster.secret"
 
-  # To admit a client, run `quorate secure-join token create`.
+  # To admit a group of clients for years, add the rule that this command prints, and put web.token into
+  # their image. STRING is like the entry of retry_join, with the clients' tag.
+  #   quorate secure-join lasting-token -group=web -machines='STRING' -service=web -dns cluster.secret
+  # Clients need no credentials for the API if their retry_join has a DNS name or fixed addresses of the servers.
+}
+
+# Learns the zone from the provider's list, and removes terminated clients. Set it on the clients too.
+cloud {
+  enabled = true
 }
