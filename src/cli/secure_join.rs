@@ -16,7 +16,6 @@ use crate::http::{Client, ClientError};
 const TOKENS: &str = "/v1/secure-join/tokens";
 
 #[derive(Debug, clap::Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "a process parses one command")]
 pub(super) enum SecureJoin {
     #[command(flatten)]
     File(SecretFile),

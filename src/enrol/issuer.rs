@@ -354,7 +354,7 @@ impl Issuer {
         let key = format!("{failure}{detail}");
         if lock(&self.refusals).allow(key, Instant::now()).is_some() {
             let (member, error) = (request.name.as_str(), failure.to_string());
-            warn!(target: "agent.server", member, addr = %caller.addr, error, detail, "node not enrolled");
+            warn!(target: "agent.server", member, addr = %caller.addr, error, detail = &**detail, "node not enrolled");
         }
     }
 

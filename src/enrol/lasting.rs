@@ -119,7 +119,7 @@ impl TokenGroup {
 
     fn find(&self, listing: Option<Listing>, address: IpAddr) -> Result<RunningMachine, Denial> {
         let group = &self.rule.group;
-        let unread = |Warning { line, advice, .. }| {
+        let unread = |Warning { line, advice }| {
             let reason =
                 format!("the leader cannot list the machines of the group {group}: {line}");
             Denial::from(Failure::Unavailable(reason)).with_remedy(advice)

@@ -54,7 +54,7 @@ pub(super) struct Denial {
     /// What the joiner learns.
     pub(super) failure: Failure,
     /// What only the log shows: the content of the rules.
-    pub(super) detail: String,
+    pub(super) detail: Box<str>,
     /// A name under which a rule would admit the joiner.
     pub(super) other_name: Option<NodeName>,
     /// Whether the proof was not the problem: the servers could not commit the enrolment.
@@ -80,7 +80,7 @@ impl From<Failure> for Denial {
     fn from(failure: Failure) -> Self {
         Self {
             failure,
-            detail: String::new(),
+            detail: Box::default(),
             other_name: None,
             lacks_quorum: false,
             remedy: None,
@@ -178,7 +178,8 @@ impl Rules {
                     detail: format!(
                         "{selector}: {}",
                         verdict.err().as_deref().unwrap_or("false")
-                    ),
+                    )
+                    .into(),
                     ..refused("the JWT fails a claim assertion")
                 });
             }
@@ -235,7 +236,7 @@ impl Rules {
             denial = refused(format!("no rule admits {} as {name}", identity.describe()))
                 .with_remedy(remedy);
         }
-        (denial.detail, denial.other_name) = (mismatches.join("; "), other_name);
+        (denial.detail, denial.other_name) = (mismatches.join("; ").into(), other_name);
         Err(unavailable.unwrap_or(denial))
     }
 }

@@ -90,7 +90,10 @@ pub(super) fn sources_digest(config: &AgentConfig) -> Option<[u8; 32]> {
 /// Whether this client has enrolled with the join sources that it has now. If so, it is still meant for
 /// that cluster, even if those sources no longer find it.
 pub(crate) async fn has_same_sources(dir: &DataDir, config: &AgentConfig) -> bool {
-    let sources = config.enrolment.proof_kind().and(sources_digest(config));
+    let sources = config
+        .enrolment
+        .proof_kind()
+        .and_then(|_| sources_digest(config));
     sources.is_some() && dir.work(load_context).await.sources == sources
 }
 

@@ -138,6 +138,10 @@ fn is_in_use(error: &AgentError) -> bool {
 ///
 /// Returns `None` if the agent must be restarted. In that case, `config` holds the most recently
 /// loaded settings.
+#[expect(
+    clippy::cognitive_complexity,
+    reason = "one branch for each way to end"
+)]
 async fn supervise(
     mut agent: Agent,
     config: &mut AgentConfig,
