@@ -77,6 +77,8 @@ fn start(shell: &Shell, n: u8, own: Ipv4Addr, file: &str) -> Result<Child, Failu
     );
     let mut command = Command::new(&shell.program);
     command.args(flags.split(' '));
+    // The page gives the servers the rule for its clients.
+    command.args((n <= 3).then_some("-config-file=web.hcl"));
     command.env(AS_PROGRAM, "1").current_dir(&shell.dir);
     Ok(command.stdout(Stdio::null()).kill_on_drop(true).spawn()?)
 }
