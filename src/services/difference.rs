@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::table::{SyncStatus, Table};
 use crate::state::{NodeItems, SERF_HEALTH};
+use crate::types::{Health, META_ON_CONSUL};
 
 /// Id of the service that the leader registers for each server.
 pub(super) const SERVER_SERVICE: &str = "consul";
@@ -67,6 +68,8 @@ impl Table {
     }
 
     fn compare_checks(&mut self, found: &NodeItems) {
+        // Consul leaves no record of its runs, but has run the checks until now.
+        let follows_consul = found.node.info.meta.contains_key(META_ON_CONSUL);
         let mut remote_ids = BTreeSet::new();
         for remote in found.checks.iter().map(|entry| &entry.check) {
             remote_ids.insert(remote.id.as_str());
@@ -77,7 +80,13 @@ impl Table {
                 }
                 continue;
             };
-            if row.is_restored {
+            let awaits_first_run = row.check.status == Health::Critical
+                && row.critical_since.is_none()
+                && row
+                    .definition
+                    .as_ref()
+                    .is_some_and(|check| !check.interval.is_zero());
+            if row.is_restored || (follows_consul && awaits_first_run) {
                 // The check has not run since the agent restarted, so adopt its last known state
                 // from the catalog.
                 let check = Arc::make_mut(&mut row.check);

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use super::catalog::lower;
 use super::session::locks::Lock;
-use super::{Changes, LockedEntry, NodeInfo, PreparedQuery, State};
+use super::{Changes, LockedEntry, NodeInfo, PreparedQuery, SERF_HEALTH, State};
 use crate::acl::Object;
-use crate::types::{AutopilotConfig, Check, Coordinate, Service, Session};
+use crate::types::{AutopilotConfig, Check, Coordinate, Health, META_ON_CONSUL, Service, Session};
 
 /// The indexes at which a row was created and last modified.
 pub(crate) type RowIndexes = (u64, u64);
@@ -96,6 +96,23 @@ impl Import {
     /// Records that ACLs were bootstrapped at `index`, so that nobody can do it again.
     pub(crate) fn close_acl_bootstrap(&mut self, index: u64) {
         self.state.acls.close_bootstrap(index);
+    }
+
+    /// Marks the live clients, so that the leader waits for them. A server is not marked, because its
+    /// `consul` service would lead callers to the old cluster.
+    pub(crate) fn mark_clients(&mut self) -> Result<(), String> {
+        for mut node in self.state.catalog_nodes() {
+            let name = node.info.name.as_str();
+            if self.state.health(name, SERF_HEALTH) == Some(Health::Passing)
+                && self.state.service(name, "consul").is_none()
+            {
+                let meta = &mut node.info.meta;
+                meta.insert(META_ON_CONSUL.to_owned(), "pending".to_owned());
+                self.state
+                    .set_node(node.modify_index, &node.info, &mut Changes::default())?;
+            }
+        }
+        Ok(())
     }
 
     /// `last_index` is the highest index that the other program's clients may have seen.

@@ -24,6 +24,9 @@ pub(crate) const ADDRESS_FAULT: &str = "_node_address";
 /// Id of the check by which the leader takes a node that gossip does not know out of DNS. A critical
 /// `serfHealth` would also end the node's sessions.
 pub(crate) const NOT_A_MEMBER: &str = "_not_a_member";
+/// Name of the node metadata that marks a live client in a snapshot of Consul. The mark ends when an
+/// agent of Quorate registers that node.
+pub(crate) const META_ON_CONSUL: &str = "consul-migration";
 pub(crate) const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// An instance of a service on a node.

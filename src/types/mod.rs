@@ -34,8 +34,8 @@ pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
 pub(crate) use aws::aws_domain;
 pub(crate) use catalog::{
-    ADDRESS_FAULT, CLOUD_NOTICE, ENDING, NODE_MAINTENANCE, NOT_A_MEMBER, SERVICE_MAINTENANCE,
-    STANDBY,
+    ADDRESS_FAULT, CLOUD_NOTICE, ENDING, META_ON_CONSUL, NODE_MAINTENANCE, NOT_A_MEMBER,
+    SERVICE_MAINTENANCE, STANDBY,
 };
 pub use catalog::{Check, Health, HealthError, Locality, Service, ServiceAddress, Weights};
 pub use coordinate::{Coordinate, Real};

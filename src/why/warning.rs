@@ -87,6 +87,7 @@ codes! {
     BackupsForked, "backups-forked";
     BackupRestored, "backup-restored";
     SnapshotRestored, "snapshot-restored";
+    ClientsOnConsul, "clients-on-consul";
     RestoreWaiting, "restore-waiting";
     RestoreNeedsOperator, "restore-needs-operator";
     ClusterReplaced, "cluster-replaced";

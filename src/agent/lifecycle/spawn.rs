@@ -177,6 +177,8 @@ pub(super) fn server(
         acls: local.acls(),
         backups: Arc::clone(&parts.backups),
         stopping_servers: Arc::clone(&local.stopping_servers),
+        session_timers: local.timers(),
+        warnings: parts.why.warnings.clone(),
     };
     let membership = Arc::clone(&parts.membership);
     tasks.spawn("reconcile", duties.run(move || membership.cluster()));

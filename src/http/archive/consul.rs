@@ -41,6 +41,7 @@ pub(super) fn read(from: &mut impl BufRead) -> io::Result<(State, Report)> {
         let added = reader.add(kind, &record);
         added.map_err(|error| invalid(format!("record of type {kind}: {error}")))?;
     }
+    reader.import.mark_clients().map_err(invalid)?;
     let state = reader.import.finish(reader.last_index);
     let state = state.map_err(invalid)?;
     super::acl::report_selectors(&state, &mut reader.report);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::state::{Answer, Query, SessionsOf};
-use crate::types::Health;
+use crate::types::{Health, META_ON_CONSUL};
 
 /// Saved by Consul itself; `make.sh` next to it shows what it holds.
 const SAVED: &[u8] = include_bytes!("../../../tests/agents/from_consul/consul.snap");
@@ -84,6 +84,30 @@ fn import_keeps_token_expiry_and_acl_bootstrap_index() {
     assert_eq!(token.expires.unwrap() - token.created, 60_000_000_000);
     assert_eq!(1970 + token.created / 31_557_600_000_000_000, 2026);
     assert_ne!(state.acls().bootstrap_index(), 0);
+}
+
+#[test]
+fn import_marks_only_live_clients() {
+    let agent = |name: &str, status: &str| {
+        let check = json!({"Node": name, "CheckID": "serfHealth", "Status": status});
+        (
+            0,
+            json!({"Node": name, "Address": "10.0.0.1", "Check": check}),
+        )
+    };
+    let service = json!({"ID": "consul", "Service": "consul"});
+    let (state, _) = import(&[
+        agent("client", "passing"),
+        agent("dead", "critical"),
+        (0, json!({"Node": "external", "Address": "10.0.0.2"})),
+        agent("server", "passing"),
+        (0, json!({"Node": "server", "Service": service})),
+    ]);
+    let nodes = state.catalog_nodes().into_iter();
+    let marks: Vec<_> = nodes
+        .map(|node| node.info.meta.contains_key(META_ON_CONSUL))
+        .collect();
+    assert_eq!(marks, [true, false, false, false]);
 }
 
 #[test]

@@ -409,6 +409,30 @@ async fn result_counts_after_a_restart_only_if_it_is_recent_and_of_this_boot() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn result_of_consul_counts_until_the_first_run() {
+    let world = World::new().await;
+    let check = json!({"OSService": "unit", "Interval": "10s"});
+    world.register(json!({"Name": "web", "Check": check})).await;
+    sleep(Duration::from_secs(3)).await;
+    world.running.abort();
+    let mut found = world.items();
+    Arc::make_mut(&mut found.checks[0].check).status = Health::Passing;
+    let mark = crate::types::META_ON_CONSUL.to_owned();
+    found.node.info.meta.insert(mark, "pending".to_owned());
+    let keeper = Arc::<MemoryKeeper>::clone(&world.keeper);
+    let started = Services::new(RULES, node("n1"), keeper);
+    started.set_boot("other".to_owned());
+    started.restore().await;
+    for (services, expected) in [
+        (&started, Health::Passing),
+        (&world.services, Health::Critical),
+    ] {
+        services.change(|table, _| table.compare(Some(&found)));
+        assert_eq!(services.checks()[0].check.status, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn restart_does_not_renew_a_ttl() {
     let files = [json!({"name": "web", "check": {"ttl": "30s", "status": "passing"}})];
     let status = |world: &World| world.health("service:web").unwrap().0;

@@ -16,7 +16,7 @@ use crate::types::{Member, NodeId};
 /// Keeps the catalog in line with the member list while this server leads.
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
-    stale_nodes: StaleNodes,
+    pub(super) stale_nodes: StaleNodes,
     member_nodes: MemberNodes,
     /// The member list and the state at the last sweep.
     seen: (Roster, State),
@@ -70,6 +70,7 @@ impl Catalog {
         // A restore can undo what the last sweep wrote, which then looks like no change at all.
         if state.restore_index() != self.seen.1.restore_index() {
             self.seen = (Roster::default(), State::default());
+            self.stale_nodes = StaleNodes::default();
         }
         for (old, new) in roster.changes_since(&self.seen.0) {
             for member in old.into_iter().chain(new) {

@@ -30,15 +30,19 @@ use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::serve::acl::AclAdmin;
 use crate::serve::backups::BackupStatus;
+use crate::serve::session_timers::{SessionTimers, sessions};
 use crate::serve::stopping::{StoppingServers, draining_servers};
-use crate::state::Command;
+use crate::state::{Command, SessionsOf};
 use crate::tls::Tls;
 use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
+use crate::warnings::Warnings;
+use crate::why::WarningCode;
 
 use crate::protocol::upgrade;
 use catalog::Catalog;
 use checks::Checks;
 use health::Health;
+use stale_nodes::StaleNodes;
 
 /// How often a leader checks the health of the servers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,6 +71,8 @@ pub(crate) struct Reconciler {
     pub(crate) acls: Arc<AclAdmin>,
     pub(crate) backups: Arc<BackupStatus>,
     pub(crate) stopping_servers: Arc<StoppingServers>,
+    pub(crate) session_timers: Arc<SessionTimers>,
+    pub(crate) warnings: Warnings,
     /// The autopilot settings to use until a leader has stored settings in the replicated state.
     pub(crate) initial: AutopilotConfig,
 }
@@ -79,6 +85,7 @@ impl Reconciler {
             info!(target: "agent.server", "cluster leadership acquired");
             self.lead(&cluster).await;
             self.health.forget();
+            self.warnings.set(WarningCode::ClientsOnConsul, None);
             info!(target: "agent.server", "cluster leadership lost");
         }
     }
@@ -107,12 +114,28 @@ impl Reconciler {
                 catalog
                     .sweep(&self.raft, &self.gossip, |node| checks.is_gone(node))
                     .await;
+                self.keep_clients_on_consul(&catalog.stale_nodes);
             }
             tokio::select! {
                 _ = timeout(self.poll_interval(), self.stopping_servers.announced()) => {}
                 () = checks.next() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
+            }
+        }
+    }
+
+    /// Warns of the clients that still run Consul, and renews their sessions. The holder of a lock
+    /// there would not learn that its session has ended here.
+    fn keep_clients_on_consul(&self, nodes: &StaleNodes) {
+        self.warnings
+            .set(WarningCode::ClientsOnConsul, nodes.warning());
+        if nodes.on_consul.is_empty() {
+            return;
+        }
+        for session in sessions(&self.raft, SessionsOf::All) {
+            if nodes.on_consul.contains(&session.node.to_ascii_lowercase()) {
+                self.session_timers.renew(&session);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Removes nodes from the catalog once they are no longer members of the cluster.
 //!
 //! A node that has to stay for its sessions gets a critical check instead, so that it leaves DNS.
+//! A client from a snapshot of Consul stays as it is, until it has had time to switch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,11 +14,18 @@ use crate::raft::Raft;
 use crate::state::{
     Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb,
 };
-use crate::types::{Check, Health, Member, MemberStatus, NOT_A_MEMBER, NodeId};
+use crate::types::{
+    Check, Health, META_ON_CONSUL, Member, MemberStatus, NOT_A_MEMBER, NodeId, short_list,
+};
+use crate::why::Warning;
 
 /// A node is removed from the catalog once it has been missing from the gossip member list for
 /// this long. The delay gives a newly started leader ample time to learn of all members.
 const STALE_AFTER: Duration = Duration::from_secs(15);
+
+/// How long a client that still runs Consul stays. Chosen: enough to roll out to a fleet, and longer
+/// than the ten minutes for which a blocking query can hide Consul's end from the holder of a lock.
+const SWITCH_WITHIN: Duration = Duration::from_mins(30);
 
 /// Retry delay after a failed catalog write. It limits log noise on a partitioned leader, where
 /// every write fails until the leader steps down.
@@ -78,6 +86,8 @@ impl Action {
 #[derive(Debug, Default)]
 pub(crate) struct StaleNodes {
     since: BTreeMap<NodeId, Instant>,
+    /// The lower-case names of the missing nodes that still have time to switch from Consul.
+    pub(super) on_consul: BTreeSet<String>,
     /// When the last write failed.
     failed_at: Option<Instant>,
 }
@@ -119,6 +129,18 @@ impl StaleNodes {
             .filter_map(|it| state.node_id(it.says.name.as_str()))
             .collect();
         self.observe(nodes.iter().map(|node| node.id), |id| status(id).is_none());
+        self.on_consul.clear();
+        nodes.retain(|node| {
+            let is_awaited = state.node_meta(node.id, META_ON_CONSUL).is_some()
+                && status(node.id).is_none()
+                && !taken_over.contains(&node.id)
+                && self.missing_for(node.id) < SWITCH_WITHIN;
+            if is_awaited {
+                self.on_consul
+                    .insert(node.name.as_str().to_ascii_lowercase());
+            }
+            !is_awaited
+        });
         for node in nodes {
             let id = node.id;
             // A replaced machine may have returned before its successor joined, and may stay alive.
@@ -149,6 +171,25 @@ impl StaleNodes {
             }
         }
         true
+    }
+
+    /// Names the clients that still run Consul.
+    pub(super) fn warning(&self) -> Option<Warning> {
+        (!self.on_consul.is_empty()).then(|| {
+            Warning::new(
+                format!(
+                    "{} of the clients in Consul's snapshot did not join yet, so their health is \
+                     frozen and their locks stay held: {}",
+                    self.on_consul.len(),
+                    short_list(&self.on_consul)
+                ),
+                format!(
+                    "Switch them to Quorate within {} minutes of the restore, or they leave the \
+                     catalog. `quorate catalog nodes -node-meta={META_ON_CONSUL}=pending` lists them.",
+                    SWITCH_WITHIN.as_secs() / 60
+                ),
+            )
+        })
     }
 
     /// The nodes that are missing from the member list, and not removed yet.
@@ -290,6 +331,33 @@ mod tests {
             .sweep_gone(&raft, &[server(1, "s1", MemberStatus::Left)])
             .await;
         assert_eq!(catalog(&raft), [""; 0], "who left goes at once");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_of_consul_stays_until_its_time_ends_or_its_name_is_taken() {
+        for (pause, name) in [(STALE_AFTER, "s8"), (Duration::ZERO, "s7")] {
+            let (raft, _follower) = two().await;
+            let mut record = raft.state().node_record("s7").unwrap().clone();
+            record
+                .meta
+                .push((META_ON_CONSUL.to_owned(), "pending".to_owned()));
+            raft.write(Command::RegisterNode(record)).await.unwrap();
+            let mut stale = StaleNodes::default();
+            let long_ago = Instant::now() - SWITCH_WITHIN.saturating_sub(STALE_AFTER);
+            stale.since = [1, STALE_NODE]
+                .map(|n| (NodeId::new(n.into()), long_ago))
+                .into();
+            stale.sweep_gone(&raft, &[]).await;
+            assert_eq!(catalog(&raft), ["s7"]);
+            assert_eq!(raft.state().health("s7", NOT_A_MEMBER), None);
+            assert!(stale.warning().unwrap().line.ends_with(": s7"));
+            tokio::time::sleep(pause).await;
+            stale
+                .sweep_gone(&raft, &[server(8, name, MemberStatus::Alive)])
+                .await;
+            assert_eq!(catalog(&raft), [""; 0]);
+            assert_eq!(stale.warning(), None);
+        }
     }
 
     #[tokio::test(start_paused = true)]
