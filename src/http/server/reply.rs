@@ -166,6 +166,14 @@ impl Refusal {
         self.status == StatusCode::INTERNAL_SERVER_ERROR
     }
 
+    /// Gives overload the status 500, which is the only one that Consul's Go client retries.
+    pub(in crate::http) fn retryable(mut self) -> Self {
+        if self.kind == ErrorKind::Overloaded {
+            self.status = StatusCode::INTERNAL_SERVER_ERROR;
+        }
+        self
+    }
+
     fn new(status: StatusCode, text: impl Into<String>) -> Self {
         Self {
             status,

@@ -37,6 +37,22 @@ async fn response_decodes_as_json() {
 }
 
 #[tokio::test]
+async fn overload_does_not_look_final_to_the_holder_of_a_lock() {
+    use crate::types::ErrorKind;
+    let served = serve_fake().await;
+    let client = client(served.addr);
+    for (kind, mode, status) in [
+        (ErrorKind::Overloaded, "consistent", "code: 500"),
+        (ErrorKind::Overloaded, "stale", "code: 429"),
+        (ErrorKind::RateLimited, "consistent", "code: 429"),
+    ] {
+        served.node.fail(kind.error(""));
+        let error = client.get("/v1/kv/", "a", &[(mode, "")]).await.unwrap_err();
+        assert!(error.to_string().contains(status), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn error_text_matches_consul() {
     let served = serve_fake().await;
     served.node.fail(NodeError::NoLeader);

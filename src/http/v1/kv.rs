@@ -31,6 +31,9 @@ pub(in crate::http) fn serve(
         delete(context, request).boxed()
     } else if request.params.has("keys") {
         keys(context, request).boxed()
+    } else if request.params.has("consistent") {
+        // The holder of a lock or semaphore watches it with this read, and gives it up after a 429.
+        async move { get(&context, &request).await.map_err(Refusal::retryable) }.boxed()
     } else {
         async move { get(&context, &request).await }.boxed()
     }
