@@ -9,6 +9,8 @@ mod recover;
 mod replace;
 mod usage;
 
+pub(super) use limits::warn_if_full;
+
 use super::{Failure, World};
 
 #[derive(Debug, clap::Subcommand)]
