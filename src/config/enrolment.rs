@@ -210,7 +210,7 @@ impl Platform {
         }
     }
 
-    const fn options(self) -> &'static [&'static str] {
+    pub(super) const fn options(self) -> &'static [&'static str] {
         match self {
             Self::Aws => &["partition", "sts_endpoint"],
             // Rules of version 0.3 have the last two, and must not keep a server from starting.

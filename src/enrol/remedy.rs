@@ -102,18 +102,26 @@ pub(super) fn not_enabled(setting: &str) -> Denial {
     refused(format!("{setting} is not set")).with_remedy(remedy)
 }
 
-/// Advises the rule that admits the identity whose claims `value_of` returns.
+/// Advises the rule that admits an identity. `value_of` returns what its proof has shown for a
+/// field, or else an empty text.
 pub(super) fn add_rule(platform: Platform, value_of: impl Fn(&str) -> String) -> String {
     let mut fields = vec![format!("platform = {:?}", platform.as_str())];
-    let claims = platform.claims().iter();
-    fields.extend(claims.map(|claim| format!("{claim} = {:?}", value_of(claim))));
-    if platform == Platform::Azure {
-        fields.push("audience = \"api://APPLICATION_ID\"".to_owned());
+    for &field in platform.claims().iter().chain(&["audience", "partition"]) {
+        let value = match (platform, field, value_of(field).as_str()) {
+            (_, "partition", "" | "aws") | (Platform::Aws | Platform::Gce, "audience", "") => {
+                continue;
+            }
+            (Platform::Azure, "audience", "") => "api://APPLICATION_ID".to_owned(),
+            (_, _, "") => field.to_uppercase(),
+            (_, _, value) => value.to_owned(),
+        };
+        fields.push(format!("{field} = {value:?}"));
     }
     format!(
         "If every machine with this identity may join, give all servers the rule `secure_join {{ rules \
-         {{ {}, services = [\"NAME\"], dns = true }} }}`, {RELOAD} List the services that it registers, and \
-         keep `dns` if its programs look up others. If the machine has the wrong role, change that instead.",
+         {{ {}, services = [], dns = true }} }}`, {RELOAD} List the services that it registers, and \
+         keep `dns` if its programs look up others. Copy any URL or file from the platform's other rules. \
+         If the machine has the wrong role, change that instead.",
         fields.join(", ")
     )
 }
@@ -139,4 +147,41 @@ pub(super) fn unverified(platform: Platform, failure: Failure) -> Denial {
         "The servers get no usable answer from {verifier}. Let them reach it, or correct its address \
          in `secure_join.rules`. Nothing is needed on the client."
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::check_files;
+    use crate::config::tests::rule_fields::smallest_rule;
+
+    #[test]
+    fn advised_rule_is_valid_and_has_all_that_the_proof_has_shown() {
+        for (name, extra) in [
+            ("aws", None),
+            ("aws", Some(("partition", "aws-cn"))),
+            ("azure", None),
+            ("gce", None),
+            ("gce", Some(("audience", "prod"))),
+            ("k8s", None),
+        ] {
+            let mut shown = smallest_rule(name);
+            shown.remove("platform");
+            shown.extend(extra);
+            let advice = add_rule(Platform::parse(name).unwrap(), |field| {
+                shown.get(field).copied().unwrap_or_default().to_owned()
+            });
+            let rule = advice.split('`').nth(1).unwrap();
+            let server =
+                r#"server = true data_dir = "/none" secure_join { secret_file = "/none" }"#;
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join("a.hcl"), server).unwrap();
+            std::fs::write(dir.path().join("b.hcl"), rule).unwrap();
+            let (config, _) = check_files(&[dir.path().to_owned()], None, |_| Ok(())).expect(rule);
+            let parsed = config.enrolment.secure_join.rules[0].of_platform().unwrap();
+            for (field, value) in shown {
+                assert_eq!(parsed.get(field), Some(value), "{rule}");
+            }
+        }
+    }
 }

@@ -110,6 +110,17 @@ pub(super) struct Group {
     rules: Vec<PlatformRule>,
 }
 
+impl Group {
+    /// What a proof that this group has verified shows for a rule's field.
+    fn shown(&self, identity: &Identity, field: &str) -> String {
+        let rule = self.rules.first().filter(|_| field == "audience");
+        let audience = rule.and_then(|rule| rule.get(field));
+        audience
+            .unwrap_or_else(|| identity.claims.get(field))
+            .to_owned()
+    }
+}
+
 impl Rules {
     /// # Errors
     /// A rule of `secure_join` cannot be used.
@@ -202,7 +213,7 @@ impl Rules {
     ) -> Result<Admitted, Denial> {
         let challenge = (platform != Platform::Kubernetes).then_some(challenge);
         let mut denial = refused(format!("no rule is for {}", platform.as_str()))
-            .with_remedy(remedy::add_rule(platform, str::to_uppercase));
+            .with_remedy(remedy::add_rule(platform, |_| String::new()));
         let (mut unavailable, mut mismatches) = (None, Vec::new());
         let mut other_name = None;
         for group in self.groups.iter().filter(|it| it.platform == platform) {
@@ -230,7 +241,7 @@ impl Rules {
                 mismatches.push(format!("{}: {mismatch}", rule.describe()));
             }
             let remedy = other_name.as_ref().map_or_else(
-                || remedy::add_rule(platform, |claim| identity.claims.get(claim).to_owned()),
+                || remedy::add_rule(platform, |field| group.shown(&identity, field)),
                 |admitted: &NodeName| remedy::rename(name, admitted.as_str()),
             );
             denial = refused(format!("no rule admits {} as {name}", identity.describe()))

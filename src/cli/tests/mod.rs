@@ -1,5 +1,6 @@
 //! The commands against the API of a real or a simulated agent, with captured output.
 
+mod advice;
 mod autopilot;
 mod catalog;
 mod discover;

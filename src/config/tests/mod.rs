@@ -13,6 +13,7 @@ mod misplaced;
 mod mistakes;
 mod needs;
 mod pages;
+pub(crate) mod rule_fields;
 mod services;
 mod shipped;
 mod sources;
