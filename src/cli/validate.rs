@@ -41,8 +41,10 @@ impl Validate {
         let ports = [config.tls_of_rpc(), config.tls_of_https()];
         // Only warnings, because the files may be on another machine, or for another user.
         let unusable: BTreeSet<_> = ports.iter().flat_map(Settings::unusable_files).collect();
+        let mut is_blocked = !unusable.is_empty();
         warnings.extend(unusable);
         if let Some(path) = &config.secret.file {
+            is_blocked |= open_regular(path).is_err();
             warnings.extend(check_secret_file(path)?);
         }
         let expiries: BTreeSet<_> = ports.iter().flat_map(Expiry::of_files).collect();
@@ -55,6 +57,7 @@ impl Validate {
             .filter(|_| config.mode == Mode::Server)
             && let Err(error) = DataDir::check_not_consul(dir.as_path())
         {
+            is_blocked = true;
             warnings.push(error.to_string());
         }
         for warning in warnings {
@@ -62,6 +65,11 @@ impl Validate {
         }
         if !self.quiet {
             world.out.line("Configuration is valid!");
+            // Scripts look for the line above, also where the files are not in place yet.
+            if is_blocked {
+                world.out.flush();
+                world.out.problem("But an agent would not start here as this user, because of the files named above.");
+            }
         }
         Ok(())
     }

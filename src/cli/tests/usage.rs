@@ -411,9 +411,11 @@ async fn validate_reads_the_secret_file_if_it_can() {
         (ran.code, ran.stderr.contains(words))
     };
     assert_eq!(says("cannot be read").await, (0, true));
+    assert_eq!(says("would not start").await, (0, true));
     run_alone(&["secure-join", "init", &path]).await;
     assert_eq!(says("secret file").await, (0, false));
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
+    assert_eq!(says("would not start").await, (0, false));
     assert_eq!(says("is open to all users").await, (0, true));
     std::fs::write(&path, "").unwrap();
     assert_eq!(says("is empty").await, (1, true));
