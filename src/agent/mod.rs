@@ -40,4 +40,6 @@ pub(crate) use join::lookup::{Listed, Lookup, Source};
 pub(crate) use lifecycle::secret::{load as load_secret, load_tls};
 pub(crate) use lifecycle::start::check_addresses;
 pub(crate) use ports::dns::open as open_dns;
+pub(crate) use ports::http::try_socket;
 pub(crate) use running::clocks::{advice as clock_advice, difference as clock_difference};
+pub(crate) use running::cloud::listed::listed_server;

@@ -63,6 +63,11 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
 
 fn load(matches: &ArgMatches, report: &mut impl FnMut(Finding)) -> Option<AgentConfig> {
     let loaded = Unchecked::from_matches(matches).and_then(|settings| {
+        for path in &settings.paths {
+            if let Some(finding) = preflight::unread_environment(path) {
+                report(finding);
+            }
+        }
         // The agent would wait for the interface.
         if let Some(missing) = settings.missing_interface() {
             report(Check::Address.failed(missing));

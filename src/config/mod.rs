@@ -215,7 +215,7 @@ pub(crate) struct Unchecked {
     merged: Merged,
     report: Report,
     dev: bool,
-    paths: Vec<PathBuf>,
+    pub(crate) paths: Vec<PathBuf>,
 }
 
 impl Unchecked {

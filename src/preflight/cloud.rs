@@ -1,10 +1,12 @@
 //! Asks the cloud for this machine's place and notices, and on a server about machines.
 
+use std::time::Duration;
+
 use quorate_providers::{MachineId, MachineState, OwnCloud, PROVIDERS, Place};
 
 use super::{Check, Finding, Subject, patiently};
+use crate::agent::listed_server;
 use crate::config::ProofKind;
-use crate::enrol::MachineList;
 use crate::types::{chain, short_list};
 
 pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
@@ -39,25 +41,20 @@ async fn by_list(subject: &Subject) -> Option<Finding> {
         let has_token = enrolment.proof_kind() == Some(ProofKind::JoinToken);
         return has_token.then(|| Check::Place.unknown("the servers tell it at the enrolment"));
     }
-    let address = subject.config.advertise_addr;
-    let removes_clients = enrolment.secure_join.lists_machines();
-    let mut finding = removes_clients.then(|| Check::Place.skipped("retry_join has no provider"));
-    for query in &subject.queries {
-        finding = Some(match MachineList::read(query, &subject.io).await {
-            Ok(ref list) if let [own] = list.at(address) => {
-                let own = &own.machine;
-                let detail = format!("{} of {}, in the zone {:?}", own.id, own.provider, own.zone);
-                return Some(Check::Place.passed(detail));
-            }
-            Ok(_) => Check::Place
-                .failed(format!(
-                    "retry_join does not list one running machine at {address}"
-                ))
-                .advising("Give this machine the servers' tag, or set `locality.zone`."),
-            Err(error) => Check::Place.failed_with(&error),
-        });
+    if subject.queries.is_empty() {
+        let removes_clients = enrolment.secure_join.lists_machines();
+        return removes_clients.then(|| Check::Place.skipped("retry_join has no provider"));
     }
-    finding
+    let address = subject.config.advertise_addr;
+    let mut pause = Duration::ZERO;
+    let found = listed_server(&subject.io, &subject.queries, address, &mut pause).await;
+    Some(match found {
+        Ok(own) => Check::Place.passed(format!(
+            "{} of {}, in the zone {:?}",
+            own.id, own.provider, own.zone
+        )),
+        Err(warning) => Check::Place.failed(warning.line).advising(&*warning.advice),
+    })
 }
 
 async fn ask(subject: &Subject, cloud: &OwnCloud) -> Vec<Finding> {

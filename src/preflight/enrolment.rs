@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{Check, Finding, Subject, patiently};
+use crate::config::ProofKind;
 use crate::enrol::{Client, NoToken, Rules};
 use crate::tls::Tls;
 
@@ -32,10 +33,14 @@ pub(super) fn client(subject: &Subject, tls: Tls) -> Option<Client> {
     })
 }
 
+fn has_enrolled(subject: &Subject) -> bool {
+    let dir = subject.config.data_dir.as_deref();
+    dir.is_some_and(crate::enrol::has_enrolled)
+}
+
 /// Something that would stop a first enrolment. A client that has enrolled may do without it.
 pub(super) fn obstacle(subject: &Subject, check: Check, detail: &str) -> Finding {
-    let dir = subject.config.data_dir.as_deref();
-    if dir.is_some_and(crate::enrol::has_enrolled) {
+    if has_enrolled(subject) {
         return check.warning(format!("{detail}; this client has enrolled before"));
     }
     check.failed(detail)
@@ -45,8 +50,13 @@ async fn proof(subject: &Subject) -> Finding {
     let Some(client) = client(subject, Tls::default()) else {
         return Check::Enrolment.skipped("secure_join is not set");
     };
+    if client.kind == ProofKind::JoinToken && has_enrolled(subject) {
+        return Check::Enrolment.passed("the data directory has credentials from an enrolment");
+    }
     match client.try_proof().await {
-        Ok(Some(proof)) => Check::Enrolment.passed(format!("has {proof}, which was not sent")),
+        Ok(Some(proof)) => Check::Enrolment.unknown(format!(
+            "has {proof}, which was not sent; only the start shows whether the servers accept it"
+        )),
         Ok(None) => Check::Enrolment.unknown("only the servers can check the agent's ACL token"),
         Err(failure) => {
             obstacle(subject, Check::Enrolment, &failure.error).advising(failure.remedy.as_deref())

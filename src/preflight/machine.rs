@@ -38,16 +38,9 @@ pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Op
 
 async fn address(subject: &Subject) -> Finding {
     let advertised = subject.config.advertise_addr;
-    let is_running = || {
-        subject
-            .config
-            .data_dir
-            .as_deref()
-            .is_some_and(DataDir::is_in_use)
-    };
     match bind_ports(subject).await {
         Ok(()) => Check::Address.passed(format!("advertises {advertised}; its ports are free")),
-        Err(error) if is_caused_by(&error, &[ErrorKind::AddrInUse]) && is_running() => {
+        Err(error) if is_caused_by(&error, &[ErrorKind::AddrInUse]) && subject.is_running() => {
             Check::Address.passed(format!("advertises {advertised}; the agent is running"))
         }
         // The service manager may give the agent a capability that this process lacks.
@@ -58,7 +51,7 @@ async fn address(subject: &Subject) -> Finding {
     }
 }
 
-/// Opens each port and closes it at once. Unix sockets are left alone, because they are files.
+/// Opens each port and closes it at once. Unix sockets are tried with the other files.
 async fn bind_ports(subject: &Subject) -> Result<(), AgentError> {
     let Subject { config, host, .. } = subject;
     check_addresses(&**host, config)?;

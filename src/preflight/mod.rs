@@ -5,6 +5,7 @@
 
 mod cloud;
 mod enrolment;
+mod files;
 mod finding;
 mod machine;
 mod peers;
@@ -22,9 +23,11 @@ use tokio::time::timeout;
 
 use crate::agent::Sources;
 use crate::config::{AgentConfig, Mode};
+use crate::datadir::DataDir;
 use crate::host::{Host, Real, leaving_from};
 use crate::types::chain;
 
+pub(crate) use files::unread_environment;
 pub(crate) use finding::{Check, Finding, Outcome};
 
 /// How long a service or a program may stay silent. The checks that wait for its result take up to
@@ -45,6 +48,14 @@ impl Subject {
     fn is_server(&self) -> bool {
         self.config.mode == Mode::Server
     }
+
+    /// Whether an agent runs on the data directory.
+    fn is_running(&self) -> bool {
+        self.config
+            .data_dir
+            .as_deref()
+            .is_some_and(DataDir::is_in_use)
+    }
 }
 
 /// Runs the checks side by side, and reports their findings in a fixed order as they come.
@@ -64,16 +75,17 @@ pub(crate) async fn run(config: AgentConfig, report: &mut (dyn FnMut(Finding) + 
     let found = sources::resolve(subject).boxed().shared();
     let steps = [
         machine::check(subject, found.clone()).boxed(),
+        files::check(subject).boxed(),
         async { secret::describe(subject, secrets.clone().await) }.boxed(),
         cloud::check(subject).boxed(),
         async { found.clone().await.findings }.boxed(),
         async {
-            let others = found.clone().await.others;
-            if machine::on_loopback(subject, &others).is_some() {
+            let found = found.clone().await;
+            if machine::on_loopback(subject, &found.others).is_some() {
                 // Their silence would look like a firewall.
                 return vec![Check::Peer.skipped("this agent is on loopback")];
             }
-            peers::check(subject, &others, secrets.clone().await.ok().as_deref()).await
+            peers::check(subject, &found, secrets.clone().await.ok().as_deref()).await
         }
         .boxed(),
         async { store::check(subject, secrets.clone().await.ok().as_deref()).await }.boxed(),

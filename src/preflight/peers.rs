@@ -2,7 +2,6 @@
 //!
 //! A port fails only if its machine is seen to be up, because a peer may not have started yet.
 
-use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -13,8 +12,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::secret::Secrets;
+use super::sources::Found;
 use super::{Check, Finding, Outcome, Subject, enrolment};
 use crate::agent::{clock_advice, clock_difference};
+use crate::config::ProofKind;
 use crate::gossip::knock;
 use crate::host::Stream;
 use crate::protocol::call::{self, CallError};
@@ -34,13 +35,16 @@ struct Visit {
     finding: Finding,
     /// What the peer's clock showed at the start of the visit.
     now_ms: Option<u64>,
+    /// Whether the connections to both of its ports have timed out.
+    has_timed_out: bool,
 }
 
 pub(super) async fn check(
     subject: &Subject,
-    others: &BTreeSet<SocketAddr>,
+    found: &Found,
     secrets: Option<&Secrets>,
 ) -> Vec<Finding> {
+    let others = &found.others;
     let now_ms = subject.host.now_ms();
     let tls = secrets.map(|secrets| &secrets.tls);
     let visits: Vec<_> = others
@@ -50,10 +54,26 @@ pub(super) async fn check(
         .collect();
     let visits = join_all(visits).await;
     let clocks: Vec<u64> = visits.iter().filter_map(|visit| visit.now_ms).collect();
+    let is_cut_off = !visits.is_empty() && visits.iter().all(|visit| visit.has_timed_out);
     let mut findings: Vec<_> = visits.into_iter().map(|visit| visit.finding).collect();
     if others.len() > PEERS_MAX {
         findings
             .push(Check::Peer.unknown(format!("{} more were not tried", others.len() - PEERS_MAX)));
+    }
+    if is_cut_off && found.should_answer {
+        let ports = &subject.config.ports;
+        let remedy = format!(
+            "Allow TCP port {}, and TCP and UDP port {}, from this machine to the servers in every \
+             firewall or security group. A machine that is still booting is silent too.",
+            ports.server, ports.serf_lan
+        );
+        let detail = "the provider lists the peers as running, but all connections time out";
+        findings.push(Check::Peer.warning(detail).advising(&*remedy));
+    }
+    if !clocks.is_empty() && !subject.is_running() {
+        findings.push(Check::Peer.unknown(
+            "only a join compares the gossip key, `bootstrap_expect` and the names of all members",
+        ));
     }
     findings.push(compare_clocks(now_ms, &clocks));
     findings
@@ -98,6 +118,7 @@ async fn visit(subject: &Subject, addr: SocketAddr, tls: Option<&Tls>) -> Visit 
     let without_clock = |finding| Visit {
         finding,
         now_ms: None,
+        has_timed_out: false,
     };
     let by_stream = async {
         let stream = connect(subject, addr).await?;
@@ -129,7 +150,11 @@ async fn visit(subject: &Subject, addr: SocketAddr, tls: Option<&Tls>) -> Visit 
                 .await
                 .err()
                 .map(|error| error.kind());
-            return without_clock(judge_silence(addr, error.kind(), server, at_server));
+            return Visit {
+                has_timed_out: error.kind() == ErrorKind::TimedOut
+                    && at_server == Some(ErrorKind::TimedOut),
+                ..without_clock(judge_silence(addr, error.kind(), server, at_server))
+            };
         }
     };
     let finding = match greeting.server_port {
@@ -140,6 +165,7 @@ async fn visit(subject: &Subject, addr: SocketAddr, tls: Option<&Tls>) -> Visit 
     Visit {
         finding,
         now_ms: Some(greeting.now_ms),
+        has_timed_out: false,
     }
 }
 
@@ -194,6 +220,10 @@ async fn server(
     let untried = Check::Peer.unknown(format!("{reached}, but no handshake was completed"));
     let Some(tls) = tls else { return untried };
     if let Some(client) = enrolment::client(subject, tls.clone()) {
+        // The token names the CA, and a client that has enrolled may have deleted it.
+        if client.kind == ProofKind::JoinToken && Box::pin(client.try_proof()).await.is_err() {
+            return untried;
+        }
         return match timeout(TIMEOUT, client.try_handshake(stream)).await {
             Ok(Some(Ok(()))) => Check::Peer.passed(reached),
             Ok(None | Some(Err(Fault::Interrupted))) | Err(_) => untried,
@@ -207,9 +237,12 @@ async fn server(
         };
     }
     drop(stream);
-    match greet(subject, addr, tls).await {
+    let pool = pool(subject, tls);
+    let (error, namesake) =
+        tokio::join!(greet(&pool, addr), Box::pin(namesake(subject, &pool, addr)));
+    match error {
         // Any answer shows that the handshake has passed.
-        None | Some(RpcError::Refused { .. }) => Check::Peer.passed(reached),
+        None | Some(RpcError::Refused { .. }) => namesake.unwrap_or_else(|| Check::Peer.passed(reached)),
         Some(RpcError::Hello { source: HelloError::Tls(Fault::WantsTls), .. }) => Check::Peer
             .failed(format!("{addr} requires TLS, and this agent has no certificate"))
             .advising("Add the `secure_join` block, with `ca_digest` or a join token on a client. With certificates of your own, add the `tls` block."),
@@ -221,8 +254,19 @@ async fn server(
     }
 }
 
-/// Sends a request that changes nothing, under a new node id so that no running agent is displaced.
-async fn greet(subject: &Subject, addr: SocketAddr, tls: &Tls) -> Option<RpcError> {
+/// Fails if the server at `addr` has this agent's name.
+async fn namesake(subject: &Subject, pool: &Pool, addr: SocketAddr) -> Option<Finding> {
+    let name = timeout(TIMEOUT, pool.party_at(addr)).await.ok()??.name;
+    // A running agent may have reached itself, through a virtual address.
+    (name.is_same(&subject.config.node_name) && !subject.is_running()).then(|| {
+        Check::Peer
+            .failed(format!("the server at {addr} is also called {name}"))
+            .advising("Give this machine another host name, or set `node_name`.")
+    })
+}
+
+/// Connects under a new node id, so that no running agent is displaced.
+fn pool(subject: &Subject, tls: &Tls) -> Pool {
     let config = &subject.config;
     let (_no_cluster, cluster) = watch::channel(None);
     let node_id = NodeId::random(rand::random());
@@ -232,12 +276,16 @@ async fn greet(subject: &Subject, addr: SocketAddr, tls: &Tls) -> Option<RpcErro
         config.datacenter.clone(),
         cluster,
     );
-    let pool = Pool::on(
+    Pool::on(
         Arc::clone(&subject.host),
         identity.proven_by(tls.clone()),
         Limits::default(),
-    );
-    match call::time().send(&pool, addr, TIMEOUT).await {
+    )
+}
+
+/// Sends a request that changes nothing.
+async fn greet(pool: &Pool, addr: SocketAddr) -> Option<RpcError> {
+    match call::time().send(pool, addr, TIMEOUT).await {
         Err(CallError::Rpc(error)) => Some(error),
         _ => None,
     }

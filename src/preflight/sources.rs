@@ -9,12 +9,15 @@ use super::{Check, Finding, Outcome, Subject, patiently};
 use crate::agent::{Listed, Lookup, Source};
 use crate::join::Cost;
 use crate::types::short_list;
+use crate::why::unbound_warning;
 
 #[derive(Clone, Default)]
 pub(super) struct Found {
     pub(super) findings: Vec<Finding>,
     /// The gossip addresses of other machines.
     pub(super) others: BTreeSet<SocketAddr>,
+    /// Whether a cloud lists them as running, and no mistake here would explain their silence.
+    pub(super) should_answer: bool,
 }
 
 pub(super) async fn resolve(subject: &Subject) -> Found {
@@ -38,9 +41,13 @@ pub(super) async fn resolve(subject: &Subject) -> Found {
     }
     // A source that has failed may be the one that lists this server.
     let is_missing = subject.is_server() && !is_listed && answers.iter().all(Result::is_ok);
+    found.should_answer = !is_missing && sources.iter().all(|source| source.cost() == Cost::Call);
     for (source, answer) in sources.into_iter().zip(answers) {
         found.findings.push(match answer {
-            Ok(listed) => judge(source, &listed, is_missing),
+            Ok(listed) if is_missing => {
+                blame_bind_addr(subject, &listed, judge(source, &listed, true))
+            }
+            Ok(listed) => judge(source, &listed, false),
             Err(finding) => finding,
         });
     }
@@ -94,6 +101,27 @@ fn own_addresses(subject: &Subject, listed: &Listed) -> BTreeSet<SocketAddr> {
         .filter(is_own)
         .chain(machines.flatten().copied())
         .collect()
+}
+
+/// Replaces `finding` if the answer lacks this server only because it listens on another address.
+fn blame_bind_addr(subject: &Subject, listed: &Listed, finding: Finding) -> Finding {
+    let all = listed
+        .addresses
+        .iter()
+        .chain(listed.machines.iter().flatten());
+    let local = subject.host.addresses();
+    let warning = unbound_warning(subject.config.gossip_bind(), all.copied(), &local);
+    let Some(warning) = warning.filter(|_| listed.gaps.is_empty()) else {
+        return finding;
+    };
+    // In a list that a person has written, the address may be that of a second agent.
+    let outcome = match finding.outcome {
+        Outcome::Failed => Outcome::Failed,
+        _ => Outcome::Warning,
+    };
+    Check::Join
+        .found(outcome, warning.line)
+        .advising(&*warning.advice)
 }
 
 /// `is_missing` says that this agent is a server which no source lists.

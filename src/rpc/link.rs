@@ -32,7 +32,7 @@ struct Waiter {
 /// An outbound connection that has completed the handshake.
 pub(super) struct Link<'a> {
     dialler: &'a Dialler,
-    remote: Remote,
+    pub(super) remote: Remote,
     waiting: HashMap<u64, Waiter>,
     next_id: u64,
     /// Whether the peer takes `Cancel` frames.

@@ -204,7 +204,7 @@ impl Dialler {
     }
 
     /// Connects and performs the handshake.
-    async fn dial(&self) -> Result<(Stream, Link<'_>), RpcError> {
+    pub(super) async fn dial(&self) -> Result<(Stream, Link<'_>), RpcError> {
         let addr = self.addr;
         let unreachable = |error| RpcError::Unreachable {
             addr,

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::identity::Peers;
 use super::outbound::{Connection, Dialler, Outgoing, Ticket};
-use super::{Identity, Limits, Outcome, RpcError};
+use super::{Identity, Limits, Outcome, Party, RpcError};
 use crate::host::{Host, Real, lock};
 use crate::types::Datacenter;
 
@@ -208,17 +208,27 @@ impl Pool {
             return connection.clone();
         }
         connections.retain(|_addr, connection| !connection.is_closed());
-        let dialler = Dialler {
+        let connection = Connection::open(self.dialler(addr), self.shared.failed.subscribe());
+        connections.insert(addr, connection.clone());
+        connection
+    }
+
+    /// Who answers at `addr`, as a handshake on a connection of its own shows.
+    pub(crate) async fn party_at(&self, addr: SocketAddr) -> Option<Party> {
+        let dialler = self.dialler(addr);
+        let (_stream, link) = dialler.dial().await.ok()?;
+        Some(link.remote.party)
+    }
+
+    fn dialler(&self, addr: SocketAddr) -> Dialler {
+        Dialler {
             addr,
             host: Arc::clone(&self.shared.host),
             identity: self.shared.identity.clone(),
             limits: self.shared.limits,
             frames_received: Arc::default(),
             abandoned: Arc::default(),
-        };
-        let connection = Connection::open(dialler, self.shared.failed.subscribe());
-        connections.insert(addr, connection.clone());
-        connection
+        }
     }
 
     /// Removes an unresponsive connection from the pool, so that the next request reconnects.

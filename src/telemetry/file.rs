@@ -47,12 +47,7 @@ pub(super) struct LogFile {
 impl LogFile {
     /// Opens or creates a log file. The parent directory must exist.
     pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
-        let is_directory = path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir();
-        let path = if is_directory {
-            path.join(FILE_NAME)
-        } else {
-            path.to_owned()
-        };
+        let path = active_log_file(path);
         let file = append(&path)?;
         let metadata = file.metadata()?;
         let opened = Self {
@@ -148,6 +143,15 @@ impl LogFile {
         old.iter()
             .take(too_many)
             .try_for_each(|(_, path)| fs::remove_file(path))
+    }
+}
+
+/// The file that is written for a configured path, which may be that of a directory.
+pub(crate) fn active_log_file(path: &Path) -> PathBuf {
+    if path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir() {
+        path.join(FILE_NAME)
+    } else {
+        path.to_owned()
     }
 }
 

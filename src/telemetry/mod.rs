@@ -40,6 +40,7 @@ mod time;
 
 pub(crate) use audit::{AuditLog, AuditSink};
 pub use file::Rotation;
+pub(crate) use file::active_log_file;
 pub use level::{Level, LevelError};
 pub use line::Format;
 pub(crate) use monitor::Monitor;

@@ -22,7 +22,7 @@ mod warning;
 mod words;
 
 pub(crate) use finding::{Finding, Problem};
-pub(crate) use loopback::loopback_warning;
+pub(crate) use loopback::{loopback_warning, unbound_warning};
 pub(crate) use observed::{Awaited, LookupNotes, LostCluster, ProbedServer, Signs, Stall};
 pub use report::{Details, Report};
 pub use table::decide;

@@ -42,6 +42,10 @@ pub(crate) struct Signs {
     pub(crate) lookups: BTreeMap<String, LookupNotes>,
     /// Join addresses that accept connections, but do not speak the gossip protocol.
     pub(crate) foreign: Vec<SocketAddr>,
+    /// Join addresses that have neither accepted nor refused the last connection.
+    pub(crate) timed_out: Vec<SocketAddr>,
+    /// Set on a new server that is listed at an address on which it does not listen.
+    pub(crate) unbound: Option<Warning>,
     /// The names of the clients among the join addresses.
     pub(crate) listed_clients: Vec<String>,
     pub(crate) lost_cluster: Option<LostCluster>,

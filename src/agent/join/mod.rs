@@ -102,6 +102,8 @@ struct Detail {
     silent: Option<Vec<SocketAddr>>,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
     foreign: Option<Vec<SocketAddr>>,
+    /// Addresses that have neither accepted nor refused a connection.
+    timed_out: Option<Vec<SocketAddr>>,
     /// Whether the API throttled a call of the lookup.
     was_throttled: bool,
     /// Whether a pause ended because a listed address began to accept connections.

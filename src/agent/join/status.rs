@@ -29,6 +29,8 @@ pub(crate) struct SourceStatus {
     pub(crate) notes: LookupNotes,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
     pub(crate) foreign: Vec<SocketAddr>,
+    /// Addresses that have neither accepted nor refused a connection.
+    pub(crate) timed_out: Vec<SocketAddr>,
     lookup_error: Option<String>,
 }
 
@@ -53,6 +55,7 @@ impl SourceStatus {
             listing: None,
             notes: LookupNotes::default(),
             foreign: Vec::new(),
+            timed_out: Vec::new(),
             lookup_error: None,
         }
     }
@@ -107,6 +110,7 @@ struct History {
     is_partial: bool,
     silent: Vec<SocketAddr>,
     foreign: Vec<SocketAddr>,
+    timed_out: Vec<SocketAddr>,
     /// The last successful lookup and when it finished.
     listing: Option<(Listing, Instant)>,
     notes: LookupNotes,
@@ -141,6 +145,9 @@ impl StatusTracker {
         }
         if let Some(silent) = detail.silent {
             history.silent = silent;
+        }
+        if let Some(timed_out) = detail.timed_out {
+            history.timed_out = timed_out;
         }
         if let Some(foreign) = detail.foreign {
             history.foreign = foreign;
@@ -233,6 +240,7 @@ impl StatusTracker {
                 listing: history.listing.clone(),
                 notes: history.notes.clone(),
                 foreign: history.foreign.clone(),
+                timed_out: history.timed_out.clone(),
                 lookup_error: history.lookup_error.clone().or(unloaded),
                 busy_at: history.busy_at.filter(|_| doing.is_busy()),
                 failed_at: failure.and(history.failed_at),

@@ -89,6 +89,7 @@ pub(super) async fn resolve(
                 refused: Some(Vec::new()),
                 silent: Some(Vec::new()),
                 foreign: Some(Vec::new()),
+                timed_out: Some(Vec::new()),
                 was_throttled: unresolved.kind == Kind::Throttled,
                 ..Detail::default()
             };
@@ -163,6 +164,10 @@ pub(super) async fn join(
         error: (!report.failed.is_empty()).then(|| failures(&report)),
         refused: Some(refused(&report)),
         silent: Some(failed_with(&report, GossipError::is_unanswered)),
+        timed_out: Some(failed_with(&report, |error| match error {
+            GossipError::Connect { source, .. } => source.kind() == std::io::ErrorKind::TimedOut,
+            other => other.is_unanswered(),
+        })),
         foreign: Some(failed_with(&report, |error| {
             matches!(
                 error,

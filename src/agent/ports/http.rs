@@ -110,15 +110,7 @@ pub(crate) async fn open(config: &AgentConfig, tls: &Tls) -> Result<Vec<ApiListe
 /// Listens on a unix socket at `path`, replacing a stale socket file from an earlier run. Fails if
 /// another process is listening there, or if the existing file is not a socket.
 async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener> {
-    if let Ok(found) = fs::symlink_metadata(path) {
-        if !found.file_type().is_socket() {
-            let why = "the file exists and is not a socket; remove it, or use another path";
-            return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
-        }
-        if UnixStream::connect(path).await.is_ok() {
-            let why = "another process is listening on it; stop it, or use another path";
-            return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
-        }
+    if is_stale(path).await? {
         warn!(target: "agent", path = %path.display(), "Replacing socket");
         fs::remove_file(path)?;
     }
@@ -128,6 +120,30 @@ async fn listen_at(path: &Path, owner: &UnixSockets) -> io::Result<UnixListener>
     // run.
     given.inspect_err(|_error| drop(fs::remove_file(path)))?;
     Ok(listener)
+}
+
+/// Whether an earlier run has left its socket at `path`. Fails if something else is there.
+async fn is_stale(path: &Path) -> io::Result<bool> {
+    let Ok(found) = fs::symlink_metadata(path) else {
+        return Ok(false);
+    };
+    if !found.file_type().is_socket() {
+        let why = "the file exists and is not a socket; remove it, or use another path";
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
+    }
+    if UnixStream::connect(path).await.is_ok() {
+        let why = "another process is listening on it; stop it, or use another path";
+        return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
+    }
+    Ok(true)
+}
+
+/// Takes the steps of [`listen_at`] with a temporary file, and leaves `path` alone.
+pub(crate) async fn try_socket(path: &Path, owner: &UnixSockets) -> io::Result<()> {
+    std::os::unix::net::SocketAddr::from_pathname(path)?;
+    is_stale(path).await?;
+    let file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    set_owner_and_mode(file.path(), owner)
 }
 
 /// Sets the owner and mode of a socket as configured.

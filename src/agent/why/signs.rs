@@ -11,7 +11,7 @@ use crate::gossip::members::{alive, alive_servers, holder, other_servers};
 use crate::host::lock;
 use crate::raft::Status;
 use crate::types::{Member, Reason};
-use crate::why::{LostCluster, ProbedServer, Signs, Stall};
+use crate::why::{LostCluster, ProbedServer, Signs, Stall, unbound_warning};
 
 /// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
 const SLOW_DISK: Duration = Duration::from_secs(1);
@@ -49,6 +49,7 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
     };
     for entry in inputs.why.source_statuses.borrow().iter() {
         signs.lookups.insert(entry.now().name, entry.notes.clone());
+        signs.timed_out.extend(&entry.timed_out);
     }
     if let Some((raft, status)) = inputs.raft.as_ref().zip(status) {
         if status.leader.is_some() {
@@ -66,6 +67,11 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         } else if own.cluster.is_none() {
             let members = inputs.gossip.members();
             signs.listed_clients = listed_clients(inputs, &members);
+            let listed = inputs.evidence.borrow().listed.clone();
+            if !listed.contains(&own.gossip_addr) {
+                let bound = inputs.gossip.local_addr();
+                signs.unbound = unbound_warning(bound, listed, &inputs.host.addresses());
+            }
             signs.lost_cluster = lost_cluster(&members);
             signs.restores_from = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
             signs.is_store_empty = *lock(&inputs.backups.finding) == Finding::Empty;

@@ -81,12 +81,32 @@ fn silent_peers(state: Said, signs: &Signs) -> Problem {
     if addresses.is_empty() {
         return Problem::new(state);
     }
+    if let Some(warning) = &signs.unbound {
+        let code = WarningCode::AddressUnreachable;
+        return Problem::caused_by(state.and(&warning.line), code, &warning.advice);
+    }
+    let port = signs.rpc_addr.map_or(8300, |addr| addr.port());
+    let open = format!(
+        "open that gossip port for TCP and UDP, and port {port} for TCP, between all servers"
+    );
+    let has_timed_out = |text: &&String| {
+        text.parse::<SocketAddr>()
+            .is_ok_and(|addr| signs.timed_out.contains(&addr))
+    };
+    let timed_out = short_list(state.missing.iter().filter(has_timed_out));
+    let first = if timed_out.is_empty() {
+        format!("Start the agents of this cluster's other servers. If they run, {open}.")
+    } else {
+        format!(
+            "Connections to {timed_out} time out. If those machines run, a firewall or a route \
+             drops the packets: {open}."
+        )
+    };
     let remedy = format!(
-        "If {addresses} belong to another cluster, or are gone for good, make `retry_join` leave them \
-         out: give each cluster its own tag, add `network=` with this network to a cloud's query, or \
-         shorten the list; then restart. If they are servers of this cluster, start their agents, and \
-         open that gossip port for TCP and UDP. If an address is this server's own, such as a virtual \
-         one that it cannot reach from inside, remove that entry."
+        "{first} If {addresses} belong to another cluster, or are gone for good, make `retry_join` \
+         leave them out: give each cluster its own tag, add `network=` with this network to a cloud's \
+         query, or shorten the list; then restart. If an address is this server's own, such as a \
+         virtual one that it cannot reach from inside, remove that entry."
     );
     Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
 }

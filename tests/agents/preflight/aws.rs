@@ -245,9 +245,7 @@ async fn each_closed_port_of_a_server_is_named() {
         aws.tag(&[number]);
         aws.run_as("client").await
     };
-    behind_firewall(3, "")
-        .await
-        .passes("place join peer enrolment");
+    behind_firewall(3, "").await.passes("place join peer");
     let pattern = Regex::new(r#"to = "server", protocol = "(\w+)", port = (\d+)"#).unwrap();
     assert!(pattern.is_match(ACCESS));
     for (number, rule) in (4..).zip(pattern.captures_iter(ACCESS)) {

@@ -90,13 +90,20 @@ async fn running_cluster_gains_no_member_and_its_join_token_stays_unspent() {
     let join = world.list([1]).remove(0);
     let flags = [join.as_str(), "-join-token", &token];
     let report = preflight(&world, 2, &flags).await;
-    report.passes("peer clock enrolment");
+    report.passes("peer clock");
+    assert_eq!(report.with("unknown"), ["peer", "enrolment"]);
     assert!(!report.output.stdout.contains(&token));
     let members = server
         .get_json(&format!("/v1/agent/members?token={management}"))
         .await;
     assert_eq!(members.as_array().unwrap().len(), 1);
     world.agent(3, &flags).led().await;
+
+    let deleted = format!("-join-token-file={}", world.path("deleted").display());
+    let data_of_3 = format!("-data-dir={}", world.path("data-3").display());
+    let enrolled = preflight(&world, 4, &[&join, &deleted, &data_of_3]).await;
+    enrolled.passes("enrolment");
+    assert_eq!(enrolled.with("warning"), [""; 0]);
 }
 
 #[tokio::test]
@@ -151,5 +158,72 @@ async fn plugin_is_tried_like_a_built_in_provider() {
         } else {
             report.blames("join", "tag");
         }
+    }
+}
+
+#[tokio::test]
+async fn name_of_a_running_server_fails() {
+    let world = World::new();
+    let file = secret_file(&world, "secret").await;
+    let _server = server(&world, &file, &[]).await;
+    let join = world.list([1]).remove(0);
+    preflight(
+        &world,
+        2,
+        &["-server", "-node=n1", &join, &secured_by(&file)],
+    )
+    .await
+    .blames("peer", "`node_name`");
+}
+
+#[tokio::test]
+async fn file_that_stops_the_start_fails() {
+    for setting in [
+        r#"log_file = "DIR/missing/log""#,
+        r#"log_file = "DIR/missing/""#,
+        r#"log_file = "DIR/data-1/log""#,
+        r#"pid_file = "DIR/missing/pid""#,
+        r#"pid_file = "DIR/""#,
+        r#"addresses { http = "unix://DIR/missing/socket" }"#,
+        r#"addresses { http = "unix://DIR/socket" } unix_sockets { user = "no-such-user" }"#,
+    ] {
+        let world = World::new();
+        let setting = setting.replace("DIR/", world.path("").to_str().unwrap());
+        let mut flags = world.flags(1);
+        flags.push(format!("-hcl={setting}"));
+        let report = Report::of(&flags, Env::new()).await;
+        assert_eq!(report.with("failed"), ["file"], "{setting}");
+        let words: Vec<_> = flags.iter().map(String::as_str).collect();
+        assert_eq!(quorate(&words, None).await.code, Some(1), "{setting}");
+    }
+}
+
+#[tokio::test]
+async fn files_in_folders_that_the_start_creates_pass_and_are_not_created() {
+    let world = World::new();
+    let settings = r#"-hcl=log_file = "DIR/" pid_file = "DIR/data-1/pid"
+        addresses { http = "unix://DIR/socket" }
+        audit { enabled = true sink "file" { path = "DIR/new/audit.json" } }"#;
+    let settings = settings.replace("DIR/", world.path("").to_str().unwrap());
+    let flags = ["-server", "-bootstrap", &settings];
+    preflight(&world, 1, &flags).await.passes("file");
+    assert_eq!(std::fs::read_dir(world.path("")).unwrap().count(), 0);
+
+    world.write("new", "");
+    preflight(&world, 1, &flags)
+        .await
+        .blames("file", "audit log");
+}
+
+#[tokio::test]
+async fn environment_file_is_named_until_its_variables_are_set() {
+    let world = World::new();
+    world.write("consul.env", "# NAME=value\nAPI_TOKEN=hush\n");
+    let mut flags = world.flags(1);
+    flags.push(format!("-config-dir={}", world.path("").display()));
+    let loaded = vec![("API_TOKEN".to_owned(), "hush".to_owned())];
+    for (env, is_named) in [(Env::new(), true), (loaded, false)] {
+        let output = Report::of(&flags, env).await.output;
+        assert_eq!(output.stdout.contains("consul.env"), is_named, "{output:?}");
     }
 }

@@ -3,6 +3,7 @@
 //! A list may be filtered and still look complete. So the backups never learn of such a machine, and
 //! no list confirms that a server is gone.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_providers::{Io, Place, Query};
@@ -47,26 +48,40 @@ async fn find_server(parts: &Parts, io: &Io, queries: &[Query]) {
     let address = parts.config.advertise_addr;
     let mut pause = FIRST_PAUSE;
     loop {
-        let line = format!("no provider in `retry_join` lists one running machine at {address}");
-        let mut warning = Warning::new(line, ADVICE);
-        for query in queries {
-            pause = pause.max(quorate_providers::pace(query).interval);
-            match MachineList::read(query, io).await {
-                Ok(ref list) if let [own] = list.at(address) => {
-                    return report(parts, Ok(own.machine.clone()));
-                }
-                Ok(_) => {}
-                Err(error) => {
-                    let what = "the place of this machine cannot be read";
-                    warning = trouble(what, &error, "The agent keeps trying.");
-                    pause = pause.max(asked_pause(&error));
-                }
-            }
+        let found = listed_server(io, queries, address, &mut pause).await;
+        let is_found = found.is_ok();
+        report(parts, found);
+        if is_found {
+            return;
         }
-        report(parts, Err(warning));
         sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
     }
+}
+
+/// Looks once for the machine at `address`. Raises `pause` to the time that the providers ask for
+/// before the next lookup.
+pub(crate) async fn listed_server(
+    io: &Io,
+    queries: &[Query],
+    address: IpAddr,
+    pause: &mut Duration,
+) -> Result<ListedMachine, Warning> {
+    let line = format!("no provider in `retry_join` lists one running machine at {address}");
+    let mut warning = Warning::new(line, ADVICE);
+    for query in queries {
+        *pause = quorate_providers::pace(query).interval.max(*pause);
+        match MachineList::read(query, io).await {
+            Ok(ref list) if let [own] = list.at(address) => return Ok(own.machine.clone()),
+            Ok(_) => {}
+            Err(error) => {
+                let what = "the place of this machine cannot be read";
+                warning = trouble(what, &error, "The agent keeps trying.");
+                *pause = asked_pause(&error).max(*pause);
+            }
+        }
+    }
+    Err(warning)
 }
 
 fn report(parts: &Parts, found: Result<ListedMachine, Warning>) {

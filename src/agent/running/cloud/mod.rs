@@ -6,7 +6,7 @@
 mod census;
 mod failed;
 pub(crate) mod late_plugin;
-mod listed;
+pub(crate) mod listed;
 mod notices;
 
 pub(super) use failed::report;
