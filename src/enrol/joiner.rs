@@ -17,7 +17,7 @@ use crate::acl::Secret;
 use crate::api::enrolment::Operation;
 use crate::config::ProofKind;
 use crate::gossip::{Gossip, Keys};
-use crate::host::lock;
+use crate::host::{boot_id, lock};
 use crate::tls::sha256;
 use crate::types::{JoinTokenText, MemberStatus, NodeName, Reason};
 use crate::why::Warning;
@@ -36,7 +36,7 @@ enum Purpose {
     /// This agent's gossip keys are known not to work.
     Join,
     Renewal,
-    /// The credentials are good, but the token or the address is new.
+    /// The credentials are good, but the token or the address is new, or the machine may be.
     Review,
 }
 
@@ -100,7 +100,7 @@ impl Joiner {
         Some(Operation::HasOtherCas(name, digests))
     }
 
-    /// Whether this client has another token, address or join sources than at its last renewal.
+    /// Whether this client has another token, address, boot or join sources than at its last renewal.
     pub(crate) async fn has_new_settings(&self) -> bool {
         // An enrolment that is under way has not stored its context yet.
         let _turn = self.turn.lock().await;
@@ -117,7 +117,8 @@ impl Joiner {
     /// See [`Context::claim`].
     fn claim(&self, token: &JoinTokenText) -> [u8; 32] {
         let address = self.client.config.advertise_addr.to_string();
-        sha256(&[&token.secret, address.as_bytes()].concat())
+        let boot = boot_id(&*self.client.host);
+        sha256(&[&token.secret, address.as_bytes(), boot.as_bytes()].concat())
     }
 
     /// Enrols, unless that is done, at the hosts of the gossip addresses `targets`.

@@ -42,7 +42,7 @@ pub(crate) struct Additions {
     pub(crate) needs_relay: bool,
     /// The public key with which its data directory was enrolled under another name. Since version 0.7.
     pub(crate) former_key: Option<Vec<u8>>,
-    /// Whether it has a new token or address, by which its group should judge it again. It has valid
+    /// Whether it has a new token, address or boot id, so that its group should judge it again. It has valid
     /// credentials, so a refusal does not shut it out. Since version 0.7.
     pub(crate) wants_review: bool,
 }

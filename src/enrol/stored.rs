@@ -28,7 +28,8 @@ const CONTEXT_RECORD: &str = "enrolment-context";
 /// The circumstances of the last enrolment or renewal. Losing them costs only another renewal.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Context {
-    /// The digest of the token and the address by which the servers last judged this client.
+    /// The digest of the token, the address and the boot id with which the servers last judged this client.
+    /// After a boot, the disk may be in another machine that has the same address.
     pub(super) claim: Option<[u8; 32]>,
     /// See [`sources_digest`].
     pub(super) sources: Option<[u8; 32]>,
