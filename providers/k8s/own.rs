@@ -71,7 +71,9 @@ impl Machines for Pods {
             let hint = "set POD_NAME to the pod's `metadata.name` if that is not its host name";
             let pod = rest.get(GET_POD, &path(namespace, &name)).json().await;
             let pod: Object = pod.map_err(|error: ResolveError| match error.kind() {
-                Kind::Denied => error.with("pod", &name),
+                Kind::Denied | Kind::Timeout | Kind::Unavailable | Kind::Throttled => {
+                    error.with("pod", &name)
+                }
                 _ => error.with("pod", &name).with("hint", hint),
             })?;
             let prefix = cluster.map(|cluster| cluster + "/").unwrap_or_default();

@@ -215,11 +215,12 @@ fn token_in(path: &Path) -> Result<Token, String> {
         let why = format!("larger than {} KiB", TOKEN_BYTES_MAX / 1024);
         return Err(fail(std::io::Error::other(why)));
     }
+    let token = token.trim_start_matches('\u{feff}').trim();
     // This is no error, because scripts also name a file where no token is needed.
-    if token.trim().is_empty() {
+    if token.is_empty() {
         crate::http::Seen::note_empty_file();
     }
-    Ok(Token::new(token.trim().to_owned()))
+    Ok(Token::new(token.to_owned()))
 }
 
 /// Reads the environment variable `QUORATE_<name>`, falling back to `CONSUL_<name>`. An empty
