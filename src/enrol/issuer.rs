@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -115,6 +116,7 @@ pub(crate) struct Issuer {
     /// The last other cluster that a joiner said it belongs to, and when.
     stranger: Mutex<Option<(ClusterId, Instant)>>,
     pub(super) comparison: Mutex<Comparison>,
+    reduced_by_reload: AtomicUsize,
 }
 
 /// Whom the servers admit. A reload replaces it.
@@ -173,6 +175,7 @@ impl Issuer {
             waiting: Mutex::default(),
             stranger: Mutex::default(),
             comparison: Mutex::default(),
+            reduced_by_reload: AtomicUsize::new(0),
         });
         issuer.admit_nodes()?;
         // Weak, because gossip must not keep raft alive.
@@ -185,10 +188,20 @@ impl Issuer {
 
     /// Applies reloaded settings to all further enrolments and renewals.
     pub(crate) fn reload(self: &Arc<Self>, settings: EnrolmentConfig, rules: Rules) {
+        let nodes = self.count_reduced(&settings.secure_join.rules);
+        if nodes > 0 {
+            warn!(target: "agent.server", nodes, "the new rules take rights from running nodes");
+        }
+        self.reduced_by_reload.store(nodes, Ordering::Relaxed);
         self.policy.store(Arc::new(Policy { settings, rules }));
         if let Err(error) = self.admit_nodes() {
             warn!(target: "agent.server", %error, "cannot accept enrolments");
         }
+    }
+
+    /// How many running nodes have fewer rights under the rules of the last reload.
+    pub(crate) fn reduced_by_reload(&self) -> usize {
+        self.reduced_by_reload.load(Ordering::Relaxed)
     }
 
     fn admit_nodes(self: &Arc<Self>) -> Result<(), tls::TlsError> {
@@ -421,6 +434,9 @@ impl Issuer {
         let holder = |name: &NodeName| self.holder(name, request, caller, &method);
         let origin = self.origin(request, &self.gossip.own());
         let replaced = decide::admit(state.enrolment(), &mut admission, origin, holder);
+        if caller.wants_review && replaced == Err(refusal::OTHER_NAME) {
+            Box::pin(self.release_machine(server, request)).await?;
+        }
         let mut replaced = replaced.map_err(refuse)?;
         // A renewal would neither spend the new join token nor take its grants.
         if matches!(basis, Basis::JoinToken(_)) {
@@ -446,6 +462,31 @@ impl Issuer {
             info!(target: "agent.server", member = %request.name, "node enrolled");
         }
         self.grant(request, &ca)
+    }
+
+    /// Frees the machine that a node has left, while its new one still counts as another node's.
+    /// Otherwise two nodes that have swapped their machines would each wait for the other.
+    async fn release_machine(
+        &self,
+        server: &impl Server,
+        request: &Request,
+    ) -> Result<(), NodeError> {
+        let record = self.renewable_record(request);
+        if let Some(mut record) = record.filter(|record| !record.instance.is_empty()) {
+            record.instance.clear();
+            let admission = Admission {
+                record,
+                basis: Basis::Record,
+                token: None,
+                is_name_in_use: false,
+            };
+            self.change(
+                server,
+                self.replacement(server, admission, Vec::new(), request.node_id),
+            )
+            .await?;
+        }
+        Ok(())
     }
 
     /// The change that admits a node, in the latest form that all servers can apply.

@@ -16,6 +16,7 @@ use tracing::{debug, warn};
 use super::{Issuer, Server};
 use crate::host::lock;
 use crate::tls::sha256;
+use crate::types::RaftId;
 use crate::why::Warning;
 
 /// How long the settings may differ before a server warns or hands over. Chosen: longer than a reload
@@ -48,11 +49,21 @@ impl PartialEq for Digests {
     }
 }
 
+/// What the result of a comparison depends on.
+#[derive(Debug, PartialEq)]
+struct Situation {
+    own: Digests,
+    is_leader: bool,
+    voters: Vec<RaftId>,
+    /// The generation and version of each server's announcement, which it renews for new rules.
+    announcements: Vec<(u64, u64)>,
+}
+
 /// What this server has found out about its settings.
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
-    /// The settings that a majority was seen to share, and whether this server led at that time.
-    shared: Option<(Digests, bool)>,
+    /// The situation in which a majority was seen to share them.
+    shared: Option<Situation>,
     /// What differs, and since when.
     difference: Option<(&'static str, Instant)>,
 }
@@ -76,17 +87,29 @@ impl Issuer {
     }
 
     /// Whether this server may apply its rules to the nodes that have enrolled. It asks the voters
-    /// after a start, a change of the rules or a change of its role, until a majority has agreed.
+    /// in each new [`Situation`], until a majority has agreed.
     pub(super) async fn compare_settings(&self, server: &impl Server, is_leader: bool) -> bool {
-        let own = (self.digests(), is_leader);
-        if lock(&self.comparison).shared.as_ref() == Some(&own) || !server.has_version_0_5() {
+        let status = self.raft.status();
+        let servers = self.gossip.servers();
+        let now = Situation {
+            own: self.digests(),
+            is_leader,
+            voters: status.voters().map(|voter| voter.id).collect(),
+            announcements: servers
+                .iter()
+                .map(|server| (server.says.generation, server.says.version))
+                .collect(),
+        };
+        if lock(&self.comparison).shared.as_ref() == Some(&now) || !server.has_version_0_5() {
             return true;
         } else if self.raft.contact().leader.is_none() {
+            // The last comparison may have failed only because the others were gone.
+            lock(&self.comparison).difference = None;
             return false;
         }
-        let majority = server.digests_of_majority(own.0.clone()).await;
+        let majority = server.digests_of_majority(now.own.clone()).await;
         let what = match &majority {
-            Some((theirs, _)) => own.0.difference(theirs),
+            Some((theirs, _)) => now.own.difference(theirs),
             // A follower that finds no majority may only be cut off.
             None => is_leader.then_some("`secure_join.rules`, `allow_tokens` or secret file"),
         };
@@ -95,7 +118,7 @@ impl Issuer {
             .difference
             .map_or_else(Instant::now, |it| it.1);
         *lock(&self.comparison) = Comparison {
-            shared: is_shared.then_some(own),
+            shared: is_shared.then_some(now),
             difference: what.map(|what| (what, since)),
         };
         if let Some((_, voter)) = majority.filter(|_| is_leader && self.difference().is_some()) {

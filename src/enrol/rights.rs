@@ -13,6 +13,8 @@ use crate::config::{JoinRule, PlatformRule};
 use crate::state::State;
 use crate::state::acl::{Acls, Change};
 use crate::state::enrolment::{Basis, Enrolment, Record};
+use crate::types::{MemberStatus, short_list};
+use crate::why::Warning;
 
 /// How many tokens are changed in one round, because each change wakes all blocking queries.
 const CHANGES_MAX: usize = 100;
@@ -41,6 +43,20 @@ impl<'a> Index<'a> {
         rules.filter(move |it| {
             Some(it.describe().as_str()) == claims && it.may_name(record.name.as_str())
         })
+    }
+
+    /// Whether a rule has admitted the node, and none can do so again.
+    fn lacks_rule(&self, record: &Record) -> bool {
+        record.method.rule().is_some_and(|(_, id)| {
+            self.0.iter().all(|(own, _)| Some(own.as_str()) != id)
+                && self.candidates(record).next().is_none()
+        })
+    }
+
+    /// The most that a node is granted.
+    fn most_rights(&self, state: &State, record: &Record) -> NodeRights {
+        let known = self.rights_of(state, record, Basis::Record);
+        known.unwrap_or_else(|| self.common_rights(record))
     }
 
     /// What all candidates grant.
@@ -166,11 +182,77 @@ impl Issuer {
     pub(super) fn grants<'a>(&self, state: &'a State) -> Vec<(&'a Record, NodeRights)> {
         let policy = self.policy.load();
         let rules = Index::new(&policy.settings.secure_join.rules);
-        let with_rights = |record: &'a Record| {
-            let known = rules.rights_of(state, record, Basis::Record);
-            (record, known.unwrap_or_else(|| rules.common_rights(record)))
-        };
-        state.enrolment().records().map(with_rights).collect()
+        let records = state.enrolment().records();
+        records
+            .map(|record| (record, rules.most_rights(state, record)))
+            .collect()
+    }
+
+    /// The records of the running nodes for which `is_wanted` holds, by name.
+    fn running<'a>(
+        &self,
+        state: &'a State,
+        is_wanted: impl Fn(&Record) -> bool,
+    ) -> Vec<&'a Record> {
+        let mut records: Vec<_> = state
+            .enrolment()
+            .records()
+            .filter(|record| !record.is_revoked && is_wanted(record))
+            .collect();
+        if !records.is_empty() {
+            let roster = self.gossip.roster();
+            let alive = roster
+                .iter()
+                .filter(|member| member.status == MemberStatus::Alive);
+            let names: BTreeSet<_> = alive.map(|member| &member.says.name).collect();
+            records.retain(|record| names.contains(&record.name));
+        }
+        records
+    }
+
+    /// How many running nodes would have fewer rights under the rules `next`.
+    pub(super) fn count_reduced(&self, next: &[JoinRule]) -> usize {
+        let state = self.raft.shared_state();
+        let policy = self.policy.load();
+        let now = Index::new(&policy.settings.secure_join.rules);
+        let next = Index::new(next);
+        let reduced = self.running(&state, |record| {
+            let before = now.most_rights(&state, record);
+            let after = next.most_rights(&state, record);
+            (next.lacks_rule(record) && !now.lacks_rule(record))
+                || (before.dns && !after.dns)
+                || before
+                    .services
+                    .iter()
+                    .any(|name| !after.services.contains(name))
+                || before
+                    .policies
+                    .iter()
+                    .any(|name| !after.policies.contains(name))
+        });
+        reduced.len()
+    }
+
+    /// The leader's warning about running nodes that no rule admits any more.
+    pub(crate) fn missing_rule_warning(&self) -> Option<Warning> {
+        if !self.raft.view().borrow().is_leader {
+            return None;
+        }
+        let state = self.raft.shared_state();
+        let policy = self.policy.load();
+        let rules = Index::new(&policy.settings.secure_join.rules);
+        let records = self.running(&state, |record| rules.lacks_rule(record));
+        let first = records.first()?;
+        let (claims, _) = first.method.rule()?;
+        let names = short_list(records.iter().map(|record| &record.name));
+        Some(Warning::new(
+            format!(
+                "running nodes match no rule, so they lose their services and DNS: {names}; {} has enrolled by `{claims}`",
+                first.name
+            ),
+            "Put their rule back into `secure_join.rules` on all servers, beside any new one, and run \
+             `quorate reload` on each. Remove it only once those machines are gone.",
+        ))
     }
 
     /// Whether a new proof may show which rule admits the node.

@@ -154,6 +154,12 @@ impl Source {
         self.last_failure
     }
 
+    /// Whether the last answer has led to this agent. `None` unless the source calls a provider's API:
+    /// a file or a name may rightly list only the other servers.
+    pub(crate) fn provider_lists_self(&self) -> Option<bool> {
+        (self.cost == Cost::Call).then(|| self.listing.has_own())
+    }
+
     /// Whether the source was queried, and its addresses were tried, at least once.
     pub const fn was_tried(&self) -> bool {
         match self.activity {

@@ -47,6 +47,7 @@ codes! {
     GossipPortClosed, "gossip-port-closed";
     SourceAwaited, "source-awaited";
     JoinLookupFailed, "join-lookup-failed";
+    ServerNotListed, "server-not-listed";
     NotQuorate, "not-a-quorate-agent";
     ListedClient, "listed-agent-is-client";
     ClusterGone, "cluster-gone";
@@ -77,6 +78,7 @@ codes! {
     NotEnrolled, "not-enrolled";
     EnrolmentRefused, "enrolment-refused";
     OtherSecretFile, "other-secret-file";
+    NodesWithoutRule, "nodes-without-rule";
     NodesLackCa, "nodes-lack-ca";
     ManyEnrolled, "many-enrolled-nodes";
     SecureJoinDiffers, "secure-join-differs";

@@ -41,11 +41,11 @@ use crate::enrol::Joiner;
 use crate::gossip::{Gossip, Roster};
 use crate::host::Host;
 use crate::join::{
-    Action, Actions, Engine, Event, Notice, Outcome, Policy, SourceId, Token, Window,
+    Action, Actions, Engine, Event, Notice, Outcome, Phase, Policy, SourceId, Token, Window,
 };
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
-use crate::types::{Address, chain};
+use crate::types::{Address, FleetInterval, chain};
 use crate::why::{Listing, LookupNotes, Refused};
 use lookup::{HostList, Lookup};
 
@@ -54,9 +54,18 @@ pub(crate) use log::failures;
 pub(crate) use lookup::announce::Announcement;
 use memory::StoredAddresses;
 pub(crate) use sources::{Entry, Sources};
-pub(crate) use status::SourceStatus;
 use status::StatusTracker;
+pub(crate) use status::{SourceStatus, provider_lacking_self};
 pub(crate) use work::enrol_and_join;
+
+/// An agent that has joined repeats a lookup that it warns about, so that the warning ends soon after its
+/// cause. The pause doubles up to three times.
+const RECHECK_PAUSE: FleetInterval = FleetInterval {
+    least: Duration::from_secs(5),
+    per_second: 1,
+};
+/// So many of those pauses last about as long as the interval of the periodic lookups.
+const RECHECKS_PER_REFRESH: u32 = 8;
 
 /// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
@@ -142,6 +151,9 @@ pub(crate) struct JoinDriver {
     memory: StoredAddresses,
     /// The [`Detail::retry_after`] of the result that is being handled. It replaces the backoff.
     retry_after: Option<Duration>,
+    /// When to repeat the lookups that the agent warns about, and how often it has done so.
+    recheck_at: Option<Instant>,
+    rechecks: u32,
 }
 
 /// Chooses the retry intervals and limits that this agent uses for joining.
@@ -203,6 +215,8 @@ impl JoinDriver {
             was_alone: true,
             servers_before: 0,
             retry_after: None,
+            recheck_at: None,
+            rechecks: 0,
         }
     }
 
@@ -217,6 +231,7 @@ impl JoinDriver {
                 .leader_due()
                 .into_iter()
                 .chain(self.memory.due_at())
+                .chain(self.recheck_at)
                 .min();
             tokio::select! {
                 Some(done) = self.work.next() => {
@@ -245,6 +260,7 @@ impl JoinDriver {
                 Ok(()) = cluster.changed() => self.check_leader(),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     self.check_leader();
+                    self.recheck_if_due();
                     if self.memory.is_overdue() {
                         let list = members.borrow().clone();
                         self.remember(&list).await;
@@ -320,8 +336,41 @@ impl JoinDriver {
                 Action::GiveUp(outcome) => self.give_up(outcome),
             }
         }
-        let statuses = self.tracker.source_statuses(&self.sources, &self.engine);
+        let statuses = self
+            .tracker
+            .source_statuses(&self.sources, &self.engine, &self.own());
         publish(&self.source_statuses, statuses);
+        self.plan_recheck();
+    }
+
+    fn warned_about(&self) -> Vec<SourceId> {
+        status::warned_about(&self.source_statuses.borrow(), self.raft.is_some())
+    }
+
+    fn plan_recheck(&mut self) {
+        if self.warned_about().is_empty() {
+            self.recheck_at = None;
+            self.rechecks = 0;
+        } else if self.recheck_at.is_none() && matches!(self.engine.phase(), Phase::Resting { .. })
+        {
+            let pause = RECHECK_PAUSE.at(self.sharing_quota()) * 2_u32.pow(self.rechecks.min(3));
+            self.recheck_at = Some(Instant::now() + pause.mul_f64(rand::random_range(1.0..1.5)));
+        }
+    }
+
+    fn recheck_if_due(&mut self) {
+        if self
+            .recheck_at
+            .take_if(|at| *at <= Instant::now())
+            .is_some()
+        {
+            self.rechecks = self.rechecks.saturating_add(1);
+            let actions = self.engine.recheck(
+                &self.warned_about(),
+                self.rechecks.is_multiple_of(RECHECKS_PER_REFRESH),
+            );
+            self.perform(actions);
+        }
     }
 
     fn join(&self, source: SourceId, token: Token, addresses: Vec<Address>, spare_members: bool) {

@@ -32,6 +32,34 @@ pub(crate) struct SourceStatus {
     /// Addresses that have neither accepted nor refused a connection.
     pub(crate) timed_out: Vec<SocketAddr>,
     lookup_error: Option<String>,
+    /// Whether a provider's complete answer lacks this machine; `None` for other sources.
+    lacks_self: Option<bool>,
+}
+
+/// The first provider's name, if the complete answers of all providers lack this machine.
+pub(crate) fn provider_lacking_self(statuses: &[SourceStatus]) -> Option<&str> {
+    let providers = || statuses.iter().filter(|status| status.lacks_self.is_some());
+    let is_missing = providers().all(|status| status.lacks_self == Some(true));
+    Some(
+        providers()
+            .next()
+            .filter(|_| is_missing)?
+            .source
+            .name
+            .as_str(),
+    )
+}
+
+/// The sources that the agent warns about.
+pub(super) fn warned_about(statuses: &[SourceStatus], is_server: bool) -> Vec<SourceId> {
+    let is_missing = is_server && provider_lacking_self(statuses).is_some();
+    let numbered = (0..=u16::MAX).map(SourceId).zip(statuses);
+    numbered
+        .filter(|(_, status)| {
+            status.lookup_error.is_some() || (is_missing && status.lacks_self.is_some())
+        })
+        .map(|(id, _)| id)
+        .collect()
 }
 
 impl SourceStatus {
@@ -57,6 +85,7 @@ impl SourceStatus {
             foreign: Vec::new(),
             timed_out: Vec::new(),
             lookup_error: None,
+            lacks_self: None,
         }
     }
 
@@ -117,6 +146,18 @@ struct History {
     busy_at: Option<Instant>,
     failed_at: Option<Instant>,
     next_at: Option<Instant>,
+}
+
+impl History {
+    /// Whether the last lookup was complete, and described no machine with one of these addresses.
+    fn lacks(&self, own: &Addresses) -> bool {
+        self.lookup_error.is_none()
+            && self
+                .listing
+                .as_ref()
+                .is_some_and(|(listing, _)| listing.is_complete)
+            && self.machines.iter().all(|machine| machine.is_disjoint(own))
+    }
 }
 
 /// The history of each join source.
@@ -210,7 +251,12 @@ impl StatusTracker {
     }
 
     /// The current state of all sources.
-    pub(super) fn source_statuses(&self, sources: &Sources, engine: &Engine) -> Vec<SourceStatus> {
+    pub(super) fn source_statuses(
+        &self,
+        sources: &Sources,
+        engine: &Engine,
+        own: &Addresses,
+    ) -> Vec<SourceStatus> {
         let numbered = (0..=u16::MAX).map(SourceId).zip(engine.sources());
         let none = History::default();
         let status_of = |(id, source): (SourceId, &crate::join::Source)| {
@@ -242,6 +288,9 @@ impl StatusTracker {
                 foreign: history.foreign.clone(),
                 timed_out: history.timed_out.clone(),
                 lookup_error: history.lookup_error.clone().or(unloaded),
+                lacks_self: source
+                    .provider_lists_self()
+                    .map(|is_listed| !is_listed && history.lacks(own)),
                 busy_at: history.busy_at.filter(|_| doing.is_busy()),
                 failed_at: failure.and(history.failed_at),
                 next_at: history.next_at.filter(|_| doing == Doing::Waiting),

@@ -68,6 +68,30 @@ impl Engine {
         }
     }
 
+    /// Looks these sources up once more, unless the agent is searching anyway.
+    ///
+    /// That restarts the timer of the periodic lookups, so the caller asks for those now and then.
+    #[must_use]
+    pub(crate) fn recheck(&mut self, ids: &[SourceId], with_refresh: bool) -> Actions {
+        let mut actions = Actions::new();
+        if !matches!(self.phase, Phase::Resting { .. }) {
+            return actions;
+        }
+        if with_refresh {
+            self.refresh(&mut actions);
+        }
+        for id in ids {
+            if let Some(source) = self.sources.get_mut(usize::from(id.0))
+                && source.is_startable()
+            {
+                self.phase = Phase::Seeking;
+                actions.push(source.resolve(1));
+            }
+        }
+        self.update_phase(&mut actions);
+        actions
+    }
+
     /// Decides whether the search for a cluster should go idle, give up or continue.
     ///
     /// The search goes idle once the agent has joined and a leader is known. However, it first lets

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::secret::init;
 use super::*;
-use crate::support::{Clock, quorate_with, within};
+use crate::support::{Clock, our_program, quorate_with, within};
 
 pub(super) const CLOUD: &str = "-hcl=cloud { enabled = true }";
 const API_TOKEN: &str = "never-shown";
@@ -99,13 +99,23 @@ impl Site {
             .await
     }
 
-    async fn run(&self, words: &[&str]) {
+    async fn run(&self, words: &[&str]) -> Output {
         let variables = [
             env("CONSUL_HTTP_ADDR", &self.server().url("")),
             env("CONSUL_HTTP_TOKEN", &self.root),
         ];
         let output = quorate_with(words, variables.concat()).await;
         assert_eq!(output.code, Some(0), "{output:?}");
+        output
+    }
+
+    /// Waits until the server has a warning, or no longer has it.
+    async fn warns(&self, code: &str, is_raised: bool) {
+        eventually(&format!("{code} is raised: {is_raised}"), || async {
+            let warnings = self.get("agent/why").await["Warnings"].to_string();
+            (warnings.contains(code) == is_raised).then_some(())
+        })
+        .await;
     }
 
     /// Starts a client, and waits until the server gives this cause for refusing it.
@@ -364,4 +374,123 @@ async fn record_follows_a_disk_to_another_machine_and_an_unknown_new_token_is_re
         .refuses(2, &[&unknown, &moved], "no rule has its digest")
         .await;
     says(&client, "ready", "").await;
+}
+
+#[tokio::test]
+#[ignore = "waits for several lists"]
+async fn records_follow_two_disks_that_swap_their_machines() {
+    let mut site = Site::new().await;
+    let (api, query) = Hetzner::start().await;
+    for n in [2, 3] {
+        api.lock().unwrap().set(&site.world, n, "web", "running");
+    }
+    let token = site.group("web", &format!("-machines={query}web")).await;
+    site.start(&[]).await;
+    let clients = [2, 3].map(|n| site.client(n, &[&token, CLOUD]));
+    site.places("n2", "2", "fsn2").await;
+    site.places("n3", "3", "fsn3").await;
+    for mut client in clients {
+        client.kill().await;
+    }
+    let _swapped = [(2, 3), (3, 2)].map(|(disk, machine)| {
+        site.client(
+            disk,
+            &[
+                &token,
+                CLOUD,
+                &format!("-bind={}", site.world.addr(machine)),
+            ],
+        )
+    });
+    site.places("n2", "3", "fsn3").await;
+    site.places("n3", "2", "fsn2").await;
+}
+
+#[tokio::test]
+#[ignore = "needs root to give the agent another boot id"]
+async fn record_follows_a_disk_to_a_new_machine_at_the_same_address_by_root() {
+    let mut site = Site::new().await;
+    let (api, query) = Hetzner::start().await;
+    api.lock().unwrap().set(&site.world, 2, "web", "running");
+    let token = site.group("web", &format!("-machines={query}web")).await;
+    site.start(&[]).await;
+    let mut client = site.client(2, &[&token, CLOUD]);
+    site.places("n2", "2", "fsn2").await;
+    client.kill().await;
+
+    api.lock().unwrap().servers[0].1["id"] = json!(77);
+    let boot_id = site.world.write("boot_id", "another");
+    let script = r#"mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@""#;
+    let words = [
+        "unshare",
+        "-m",
+        "sh",
+        "-c",
+        script,
+        boot_id.to_str().unwrap(),
+        our_program(),
+    ];
+    let flags = [
+        site.world.flags(2),
+        site.world.list([1]),
+        vec![token, CLOUD.to_owned()],
+    ]
+    .concat();
+    let _client = Agent::launch(
+        words.map(String::from).into(),
+        site.world.addr(2),
+        flags,
+        site.next_year.clone(),
+    );
+    site.places("n2", "77", "fsn2").await;
+}
+
+#[tokio::test]
+async fn reload_and_leader_warn_of_running_nodes_that_lose_their_rule() {
+    let mut site = Site::new().await;
+    let token = site.group("web", &site.network()).await;
+    site.start(&[]).await;
+    let client = site.client(2, &[&token]);
+    says(&client, "ready", "").await;
+    let rule = std::fs::read_to_string(site.world.path("rules/web.hcl")).unwrap();
+
+    site.world
+        .write("rules/web.hcl", &rule.replace("web", "web2"));
+    let output = site.run(&["reload"]).await;
+    assert!(
+        output
+            .stderr
+            .contains("1 of the running nodes will lose rights"),
+        "{output:?}"
+    );
+    site.warns("nodes-without-rule", true).await;
+
+    site.world.write("rules/web.hcl", &rule);
+    assert_eq!(site.run(&["reload"]).await.stderr, "");
+    site.warns("nodes-without-rule", false).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for several lists"]
+async fn warnings_of_a_lost_label_and_a_failed_lookup_end_without_a_reload() {
+    let mut site = Site::new().await;
+    let (api, query) = Hetzner::start().await;
+    api.lock().unwrap().set(&site.world, 1, "server", "running");
+    let token = site.group("web", &site.network()).await;
+    site.start(&[&format!("-retry-join={query}server")]).await;
+    // A server that is alone keeps looking anyway.
+    let client = site.client(2, &[&token]);
+    says(&client, "ready", "").await;
+
+    api.lock().unwrap().set(&site.world, 1, "other", "running");
+    site.run(&["reload"]).await;
+    site.warns("server-not-listed", true).await;
+    api.lock().unwrap().set(&site.world, 1, "server", "running");
+    site.warns("server-not-listed", false).await;
+
+    api.lock().unwrap().is_down = true;
+    site.run(&["reload"]).await;
+    site.warns("join-lookup-failed", true).await;
+    api.lock().unwrap().is_down = false;
+    site.warns("join-lookup-failed", false).await;
 }

@@ -207,6 +207,20 @@ async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
         (!warns().await).then_some(())
     })
     .await;
+
+    for (server, file) in cluster
+        .servers
+        .iter()
+        .zip(&files)
+        .filter(|(_, file)| *file != its_file)
+    {
+        std::fs::write(file, &right).unwrap();
+        server.signal("HUP").await;
+    }
+    eventually("the server that was left out warns", || async {
+        warns().await.then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -45,6 +45,13 @@ pub(super) async fn run(inputs: &Inputs) {
             (WarningCode::OtherSecretFile, other_file),
             (WarningCode::NodesLackCa, lacking),
             (
+                WarningCode::NodesWithoutRule,
+                inputs
+                    .issuer
+                    .as_ref()
+                    .and_then(|issuer| issuer.missing_rule_warning()),
+            ),
+            (
                 WarningCode::ManyEnrolled,
                 inputs.issuer.as_ref().and_then(|it| it.crowding()),
             ),

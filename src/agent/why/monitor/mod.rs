@@ -24,7 +24,7 @@ pub(crate) async fn run(inputs: Inputs, dir: DataDir, services: Services) {
         mistakes::run(&inputs),
         servers::ask_reasons(&inputs),
         servers::send_large(&inputs),
-        sources::run(&inputs.why),
+        sources::run(&inputs),
         voters::run(&inputs),
     );
 }

@@ -1,8 +1,8 @@
-//! Warns of join sources whose lookups fail. A ready agent does not miss them until it has to find
-//! its cluster again.
+//! Warns of join sources whose lookups fail, or lack this server. Nobody misses them until a machine
+//! has to find the cluster.
 
-use crate::agent::join::SourceStatus;
-use crate::agent::why::Why;
+use super::Inputs;
+use crate::agent::join::{SourceStatus, provider_lacking_self};
 use crate::types::short_list;
 use crate::why::{Warning, WarningCode};
 
@@ -12,11 +12,17 @@ const AFTERWARDS: &str = "After the repair, `quorate reload` looks it up again. 
     the entry or a plug-in's keys have changed.";
 
 /// Runs until the agent stops.
-pub(super) async fn run(why: &Why) {
+pub(super) async fn run(inputs: &Inputs) {
+    let why = &inputs.why;
     let mut statuses = why.source_statuses.clone();
     loop {
         let warning = failed_lookups(&statuses.borrow_and_update());
         why.warnings.set(WarningCode::JoinLookupFailed, warning);
+        // Behind a NAT, only the join shows which of the listed addresses is this server's.
+        if !why.sources().iter().any(|source| source.doing.is_busy()) {
+            let warning = not_listed(inputs, &statuses.borrow());
+            why.warnings.set(WarningCode::ServerNotListed, warning);
+        }
         if statuses.changed().await.is_err() {
             return;
         }
@@ -31,4 +37,16 @@ fn failed_lookups(statuses: &[SourceStatus]) -> Option<Warning> {
     let remedy = first.notes.remedy.as_deref().unwrap_or(UNKNOWN);
     let line = format!("a retry_join entry fails: {failed}");
     Some(Warning::new(line, format!("{remedy} {AFTERWARDS}")))
+}
+
+/// Without a leader, the agent's readiness tells what the lookups lack.
+fn not_listed(inputs: &Inputs, statuses: &[SourceStatus]) -> Option<Warning> {
+    inputs.raft_view.borrow().leader?;
+    let provider = provider_lacking_self(statuses)?;
+    let address = inputs.gossip.own().gossip_addr.ip();
+    Some(Warning::new(
+        format!("{provider} does not list this server ({address}), so new machines cannot find it"),
+        "Give this machine the tag or label that `retry_join` searches for. `quorate discover \
+         -explain` with that entry shows what the provider lists.",
+    ))
 }
