@@ -17,6 +17,7 @@ mod cache;
 mod decoding;
 pub(crate) mod enrolment;
 pub(crate) mod filter;
+pub(crate) mod fleet;
 pub(crate) mod limits;
 pub(crate) mod node;
 pub(crate) mod query;

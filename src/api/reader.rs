@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, TryFutureExt as _};
 
 use super::cache::Cache;
+use super::fleet::Fleet;
 use super::query::{Pick, Typed};
 use super::selection::Data;
 use super::source::mismatch;
@@ -143,6 +144,11 @@ impl Reader {
     /// Reports the quota and the heaviest callers.
     pub(crate) async fn limits(&self) -> Result<super::limits::Report, NodeError> {
         self.source.limits(&self.caller).await
+    }
+
+    /// Sums up the warnings of all agents, or of one.
+    pub(crate) async fn fleet(&self, only: Option<String>) -> Result<Fleet, NodeError> {
+        self.source.fleet(&self.caller, only).await
     }
 
     /// Lists the leader's warnings.

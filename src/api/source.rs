@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::audit::AgentChange;
 use super::enrolment;
+use super::fleet::Fleet;
 use super::limits::Report;
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
@@ -90,6 +91,16 @@ pub(crate) trait Source: Send + Sync + 'static {
         _caller: &'a ApiCaller,
     ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
         std::future::ready(Ok(Vec::new())).boxed()
+    }
+
+    /// Sums up the warnings of all agents, or of one.
+    fn fleet<'a>(
+        &'a self,
+        _caller: &'a ApiCaller,
+        _only: Option<String>,
+    ) -> BoxFuture<'a, Result<Fleet, NodeError>> {
+        let error = NodeError::Failed("this agent collects no warnings".to_owned());
+        std::future::ready(Err(error)).boxed()
     }
 
     /// Tells a server about a change, for its audit log.

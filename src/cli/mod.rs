@@ -16,6 +16,7 @@ mod debug;
 mod discover;
 mod event;
 mod explain;
+mod fleet;
 mod format;
 mod help;
 mod info;

@@ -1,17 +1,21 @@
-//! `status`: the leader, the servers, failing checks and all findings on one screen.
+//! `status`: the leader, the servers, failing checks and the warnings of all agents on one screen.
 
 use std::time::Duration;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::connect::AgentOptions;
+use super::fleet::{self, Row};
+use super::format::{Format, print_json};
 use super::out::sanitize_line;
 use super::{DONE, Failure, NOT_READY, World, why};
 use crate::api::backups::{Destination, Report};
+use crate::api::fleet::Fleet;
 use crate::http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
-use crate::why::ListedWarning;
 
 /// How many failing checks are listed, and how many characters of each one's output.
 const CHECKS_SHOWN: usize = 10;
@@ -20,18 +24,23 @@ const OUTPUT_SHOWN: usize = 80;
 /// request for seconds, and this command is needed most then.
 const PATIENCE: Duration = Duration::from_millis(400);
 
-/// Show the leader, how many servers may fail, failing checks and warnings
+/// Show the leader, how many servers may fail, failing checks and all agents' warnings
 ///
-/// Exits with code 2 if the agent is not ready. The leader and the servers need a token with
-/// operator:read. The warnings are those of the agent that answers, and of the leader.
+/// Exits with code 2 if the agent is not ready. The token needs operator:read, and node:read and
+/// agent:read for each agent that it should show.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  quorate status")]
+#[command(after_help = "Example:\n  quorate status -node=web-1")]
 pub(super) struct Status {
+    /// Show only the warnings and failing checks of this node
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+    #[command(flatten)]
+    format: Format,
     #[command(flatten)]
     agent: AgentOptions,
 }
 
-#[derive(serde::Deserialize)]
+#[derive(Serialize, serde::Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Check {
     node: String,
@@ -40,16 +49,13 @@ struct Check {
     output: String,
 }
 
-/// A label, and the text beside it.
-type Row = (&'static str, String);
-
 /// What the servers have answered, or why each part is unknown.
 struct Cluster {
     state: Result<AutopilotStateJson, String>,
     critical: Result<Vec<Check>, String>,
     warning: Result<Vec<Check>, String>,
     backups: Result<Report, String>,
-    leader_warnings: Result<Vec<ListedWarning>, String>,
+    fleet: Result<Fleet, String>,
 }
 
 impl Status {
@@ -58,29 +64,42 @@ impl Status {
         let done = CancellationToken::new();
         let (report, cluster) = tokio::join!(
             watch_agent(&client, &done),
-            Box::pin(Cluster::fetch(&client, &done))
+            Box::pin(Cluster::fetch(&client, self.node.as_deref(), &done))
         );
         let report = report.map_err(Failure::context("Error querying agent"))?;
-        let mut rows = vec![("Agent", why::headline(&report.why))];
-        if !report.why.ready {
-            rows.extend(to_do(&report.why.advice));
+        let code = if report.why.ready { DONE } else { NOT_READY };
+        if self.format.is_json() {
+            print_json(&cluster.to_json(&report), world)?;
+            return Ok(code);
         }
-        for finding in report.other_findings() {
-            let label = match finding.result.as_str() {
-                "warning" => "Warning",
-                "failed" => "Also",
-                _ => "Unknown",
-            };
-            rows.push((label, format!("{}: {}", finding.code, finding.line)));
-            rows.extend(to_do(&finding.advice));
-        }
-        rows.extend(cluster.leader_rows(&report));
+        let mut rows = match &self.node {
+            Some(node) => cluster.node_rows(node),
+            None => [agent_rows(&report), cluster.leader_rows(&report)].concat(),
+        };
         rows.extend(cluster.check_rows(&report));
         for (label, text) in rows {
             world.out.line(sanitize_line(&format!("{label:<9}{text}")));
         }
-        Ok(if report.why.ready { DONE } else { NOT_READY })
+        Ok(code)
     }
+}
+
+/// The findings of the agent that answers. They need no leader.
+fn agent_rows(report: &WarnedWhyJson) -> Vec<Row> {
+    let mut rows = vec![("Agent", why::headline(&report.why))];
+    if !report.why.ready {
+        rows.extend(to_do(&report.why.advice));
+    }
+    for finding in report.other_findings() {
+        let label = match finding.result.as_str() {
+            "warning" => "Warning",
+            "failed" => "Also",
+            _ => "Unknown",
+        };
+        rows.push((label, format!("{}: {}", finding.code, finding.line)));
+        rows.extend(to_do(&finding.advice));
+    }
+    rows
 }
 
 /// Reads the agent's report until the servers have answered. If the agent is not ready, or loses its
@@ -100,10 +119,11 @@ async fn watch_agent(
 }
 
 impl Cluster {
-    async fn fetch(client: &Client, done: &CancellationToken) -> Self {
+    async fn fetch(client: &Client, node: Option<&str>, done: &CancellationToken) -> Self {
         // Any server may list the checks, so that they also show while there is no leader.
         let any_server = [("stale", "")];
-        let (state, critical, warning, backups, leader_warnings) = tokio::join!(
+        let only = [("node", node.unwrap_or_default())];
+        let (state, critical, warning, backups, fleet) = tokio::join!(
             until(done, fetch(client, "/v1/operator/autopilot/state", &[])),
             until(
                 done,
@@ -111,19 +131,59 @@ impl Cluster {
             ),
             until(done, fetch(client, "/v1/health/state/warning", &any_server)),
             until(done, fetch(client, "/v1/operator/backups", &[])),
-            until(done, fetch(client, "/v1/operator/warnings", &[])),
+            until(done, fetch(client, "/v1/operator/fleet", &only)),
         );
         done.cancel();
         Self {
             state,
-            critical,
-            warning,
+            critical: critical.map(|checks| of_node(checks, node)),
+            warning: warning.map(|checks| of_node(checks, node)),
             backups,
-            leader_warnings,
+            fleet,
         }
     }
 
-    /// The servers, the backups, and those of the leader's warnings that the agent lacks.
+    fn to_json(&self, agent: &WarnedWhyJson) -> Value {
+        json!({
+            "Agent": agent,
+            "Servers": or_error(&self.state),
+            "Backups": or_error(&self.backups),
+            "Fleet": or_error(&self.fleet),
+            "CriticalChecks": or_error(&self.critical),
+            "WarningChecks": or_error(&self.warning),
+        })
+    }
+
+    fn node_rows(&self, node: &str) -> Vec<Row> {
+        let fleet = match &self.fleet {
+            Ok(fleet) => fleet,
+            Err(error) => return vec![("Node", format!("unknown: {error}"))],
+        };
+        let Some(version) = fleet.versions.keys().next() else {
+            let hidden = if fleet.filtered {
+                " that this token may read"
+            } else {
+                ""
+            };
+            return vec![(
+                "Node",
+                format!("unknown: no running agent{hidden} is named {node}"),
+            )];
+        };
+        let problems = fleet::problem_rows(fleet, &[]);
+        let verdict = if problems.is_empty() {
+            ", and reports no warning"
+        } else {
+            ""
+        };
+        [
+            vec![("Node", format!("{node} runs {version}{verdict}"))],
+            problems,
+        ]
+        .concat()
+    }
+
+    /// The servers, the backups and the warnings of all agents.
     fn leader_rows(&self, agent: &WarnedWhyJson) -> Vec<Row> {
         let mut rows = match &self.state {
             Ok(state) => servers(state),
@@ -138,15 +198,17 @@ impl Cluster {
             Ok(backups) => rows.extend(backups.destinations.iter().map(backup)),
             Err(error) => rows.push(("Backup", format!("unknown: {error}"))),
         }
-        if let Err(error) = &self.leader_warnings {
-            rows.push(("Warning", format!("unknown for the leader: {error}")));
-        }
-        let own = agent.other_findings();
-        for ListedWarning { code, line, advice } in self.leader_warnings.iter().flatten() {
-            if !own.iter().any(|own| own.code == *code && own.line == *line) {
-                rows.push(("Warning", format!("{code} (on the leader): {line}")));
-                rows.extend(to_do(advice));
+        match &self.fleet {
+            Ok(fleet) => {
+                let shown: Vec<_> = agent
+                    .other_findings()
+                    .into_iter()
+                    .map(|own| (own.code, own.line))
+                    .collect();
+                rows.extend(fleet::version_rows(fleet));
+                rows.extend(fleet::problem_rows(fleet, &shown));
             }
+            Err(error) => rows.push(("Agents", format!("unknown, as are their warnings: {error}"))),
         }
         rows
     }
@@ -177,6 +239,18 @@ impl Cluster {
                 rows
             }
         }
+    }
+}
+
+fn of_node(mut checks: Vec<Check>, node: Option<&str>) -> Vec<Check> {
+    checks.retain(|check| node.is_none_or(|node| node.eq_ignore_ascii_case(&check.node)));
+    checks
+}
+
+fn or_error(part: &Result<impl Serialize, String>) -> Value {
+    match part {
+        Ok(part) => json!(part),
+        Err(error) => json!({"Error": error}),
     }
 }
 

@@ -10,6 +10,7 @@ use super::{
     Payload, RaftAnswer, RaftMessage, Request, Response, Time, WireError, decode, encode_request,
 };
 use crate::acl::{Grant, Object};
+use crate::api::fleet::{Fleet, NodeReport};
 use crate::api::wan::{FailedOver, Failover};
 use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select};
 use crate::bootstrap;
@@ -201,6 +202,12 @@ calls! {
     }
     warnings() -> Vec<crate::why::ListedWarning> {
         Request::Warnings, Response::Warnings(warnings) => warnings
+    }
+    report(report: NodeReport) -> () {
+        Request::Report(Box::new(report)), Response::Changed => ()
+    }
+    fleet(node: Option<String>) -> Fleet {
+        Request::Fleet(node), Response::Fleet(fleet) => *fleet
     }
     stopping(server: RaftId) -> () {
         Request::Stopping(server), Response::Changed => ()

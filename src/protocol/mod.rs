@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::acl::{Grant, Initiator, Object};
 use crate::api::audit::AgentChange;
+use crate::api::fleet::{Fleet, NodeReport};
 use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
 use crate::bootstrap;
 use crate::bootstrap::machines::Addresses;
@@ -139,6 +140,10 @@ pub(crate) enum Request {
     Warnings,
     /// Reports a change that an agent has decided alone, for the audit log.
     Audit(Box<AgentChange>),
+    /// Reports an agent's warnings. A follower passes it on to the leader.
+    Report(Box<NodeReport>),
+    /// Asks the leader for the warnings of all agents, or of the one with this name.
+    Fleet(Option<String>),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -250,9 +255,11 @@ impl Request {
             | Self::Audit(_)
             | Self::Backups
             | Self::Warnings
+            | Self::Fleet(_)
             | Self::BackupView
             | Self::OwnAddresses(_)
             | Self::Stopping(_)
+            | Self::Report(_)
             | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -344,6 +351,7 @@ impl Request {
             | Self::BackupView
             | Self::OwnAddresses(_)
             | Self::Stopping(_)
+            | Self::Report(_)
             | Self::Time => true,
             Self::Write(_)
             | Self::Read(_)
@@ -368,6 +376,7 @@ impl Request {
             | Self::Audit(_)
             | Self::Backups
             | Self::Warnings
+            | Self::Fleet(_)
             | Self::Replication(_)
             | Self::To(_)
             | Self::Wan(_) => false,
@@ -407,7 +416,7 @@ pub(crate) enum Response {
     NotLeader,
     /// The request was refused or failed.
     Failed(NodeError),
-    /// The response to `RemovePeer`, `RemoveServer`, `TransferLeader`, `Stopping` and `Audit`.
+    /// The response to `RemovePeer`, `RemoveServer`, `TransferLeader`, `Stopping`, `Audit` and `Report`.
     Changed,
     /// The response to `Removal`: the record of the removal, if the server named in the request was
     /// removed.
@@ -467,6 +476,8 @@ pub(crate) enum Response {
     OwnAddresses(Addresses),
     /// The response to `Warnings`.
     Warnings(Vec<crate::why::ListedWarning>),
+    /// The response to `Fleet`.
+    Fleet(Box<Fleet>),
 }
 
 /// The result of a `Select`.

@@ -28,6 +28,8 @@ pub(crate) const V0_4: Version = Version::new(0, 4);
 pub(crate) const V0_5: Version = Version::new(0, 5);
 /// Adds the cluster version, the question for a machine's addresses, and the notice of a stop.
 pub(crate) const V0_6: Version = Version::new(0, 6);
+/// Adds the reports of all agents' warnings.
+pub(crate) const V0_7: Version = Version::new(0, 7);
 
 /// The first version that understands a request. What it carries may need a later one.
 pub(crate) fn request_since(request: &Request) -> Version {
@@ -40,6 +42,7 @@ pub(crate) fn request_since(request: &Request) -> Version {
             let query = select.selection.plain_query();
             query.map_or(V0_3, query_since).max(V0_3)
         }
+        Request::Report(_) | Request::Fleet(_) => V0_7,
         Request::OwnAddresses(_) | Request::Stopping(_) | Request::Warnings | Request::Audit(_) => {
             V0_6
         }

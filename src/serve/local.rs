@@ -17,6 +17,7 @@ use super::snapshots::Snapshots;
 use super::stopping::StoppingServers;
 use super::transfers::Transfers;
 use super::voters;
+use super::warnings::Reports;
 use super::writes::Writes;
 use crate::acl::{ApiCaller, Authorizer};
 use crate::api::{Workers, overloaded, rehearse};
@@ -39,7 +40,6 @@ use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, Sessio
 use crate::telemetry::AuditLog;
 use crate::types::duration::millis;
 use crate::types::{NodeName, RaftId, SessionId};
-use crate::warnings::Warnings;
 
 /// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]
@@ -67,7 +67,7 @@ pub(crate) struct Local {
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
     pub(crate) stopping_servers: Arc<StoppingServers>,
-    pub(super) warnings: Warnings,
+    pub(super) reports: Arc<Reports>,
 }
 
 impl Local {
@@ -127,7 +127,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             links: Arc::default(),
             stopping_servers: Arc::default(),
-            warnings: Warnings::default(),
+            reports: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config
                 .audit
@@ -305,6 +305,7 @@ impl Local {
             Request::Backups if self.is_leader() => Response::Backups(self.backups.report()),
             Request::Backups => Response::NotLeader,
             Request::Warnings => self.list_warnings(&authorizer),
+            Request::Fleet(node) => self.show_fleet(node.as_deref(), &authorizer),
             Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
             Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
                 .await
@@ -321,6 +322,7 @@ impl Local {
             | Request::BackupView
             | Request::OwnAddresses(_)
             | Request::Stopping(_)
+            | Request::Report(_)
             | Request::Audit(_)
             | Request::GossipKeys
             | Request::To(_)

@@ -20,6 +20,7 @@
 //! | Status of backups | `backups/`, which also takes them |
 //! | Notice of a server's stop | `stopping.rs` |
 //! | Removal of a server, or transfer of leadership | `voters.rs` |
+//! | The agents' warnings | `warnings.rs` |
 //! | Enrolment | `enrolment.rs` |
 //!
 //! If another server has to handle the request, the response is `NotLeader`. Finding that server is

@@ -45,3 +45,17 @@ pub(crate) use throughout::{Pulse, throughout};
 pub(crate) use timing::record_time;
 pub(crate) use world::{STEADY, World};
 pub(crate) use writer::Writer;
+
+/// The request by which an agent reports its warnings: for each the code, the line and the advice.
+pub(crate) fn report(
+    node_id: ::quorate::types::NodeId,
+    name: &str,
+    generation: u64,
+    warnings: &[[&str; 3]],
+) -> bytes::Bytes {
+    /// The flag for the last hop, and the number of the request.
+    const HEAD: [u8; 2] = [1, 37];
+    postcard::to_allocvec(&(HEAD, node_id, name, generation, warnings))
+        .unwrap()
+        .into()
+}

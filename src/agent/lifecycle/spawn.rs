@@ -322,6 +322,10 @@ pub(super) fn why(
         "monitor",
         why::monitor::run(inputs.clone(), parts.dir.clone(), parts.services.clone()),
     );
+    tasks.spawn(
+        "reporter",
+        why::reporter::run(inputs.clone(), Arc::clone(&parts.router)),
+    );
     tasks.spawn("why", why::run(inputs, publisher));
 }
 

@@ -159,7 +159,6 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
             tasks.stopping(),
             &config,
         )
-        .with_warnings(why.warnings.clone())
     });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
     let router = Router::new(

@@ -16,6 +16,7 @@ use crate::agent::running::register;
 use crate::agent::why;
 use crate::api::audit::AgentChange;
 use crate::api::enrolment::Operation;
+use crate::api::fleet::Fleet;
 use crate::api::limits;
 use crate::api::wan::Wan;
 use crate::api::{
@@ -202,6 +203,15 @@ impl Source for AgentNode {
     ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
         let node = self.for_caller(caller.clone());
         async move { node.ask(call::warnings()).await }.boxed()
+    }
+
+    fn fleet<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        only: Option<String>,
+    ) -> BoxFuture<'a, Result<Fleet, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::fleet(only)).await }.boxed()
     }
 
     fn audit(

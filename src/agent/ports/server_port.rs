@@ -17,6 +17,7 @@ use crate::agent::peers::Peers;
 use crate::agent::route::Router;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
+use crate::api::fleet::NodeReport;
 use crate::bootstrap::{Offer, Speech};
 use crate::gossip::Gossip;
 use crate::gossip::members::alive_servers;
@@ -118,6 +119,7 @@ impl ServerPort {
                 let generation = party.generation;
                 reply(async move { Ok(self.note_stop(server, generation).await) })
             }
+            Request::Report(report) => self.take_report(caller, *report)?,
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             // After a partition heals, TCP may deliver a write that a killed process sent long ago.
             // That write would undo those of the restarted agent.
@@ -134,6 +136,26 @@ impl ServerPort {
                 reply(serve(router, user, envelope.is_last_hop, request))
             }
         })
+    }
+
+    /// A node speaks only for itself. A report that a server has passed on travels no further.
+    fn take_report(self: Arc<Self>, caller: &Caller, report: NodeReport) -> Result<Reply, Refusal> {
+        let is_own = report.name == caller.remote.party.name;
+        if !is_own && !self.is_server(caller) {
+            return Err(Refusal::new("a node may report only its own warnings"));
+        }
+        Ok(reply(async move {
+            let has_arrived = match self.router.local() {
+                Some(local) if is_own => local.deliver_report(report).await,
+                Some(local) => local.store_report(report),
+                None => false,
+            };
+            Ok(if has_arrived {
+                Response::Changed
+            } else {
+                Response::NotLeader
+            })
+        }))
     }
 
     /// Returns the node whose agent has sent a request. Only a server may forward a request in
@@ -439,6 +461,7 @@ fn is_heavy(request: &Request) -> bool {
         Request::Read(_)
         | Request::PullAcls(_)
         | Request::AskPrimary(_)
+        | Request::Fleet(_)
         | Request::Write(Command::Txn(_)) => true,
         _ => false,
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::running::Parts;
 use crate::api::AccessControl as _;
+use crate::api::fleet::Fleet;
 use crate::gossip::{Counters, KeyUse, ShownKeys};
 use crate::http::{AutopilotReport, Stats};
 use crate::protocol::cluster_version::cluster_version;
@@ -39,6 +40,9 @@ pub(crate) fn collect(parts: &Parts) -> Stats {
             stats.insert("raft".to_owned(), consensus(&node));
             if let Some(report) = parts.router.local().and_then(Local::health) {
                 stats.insert("autopilot".to_owned(), autopilot(&report));
+            }
+            if let Some(summary) = parts.router.local().and_then(Local::fleet) {
+                stats.insert("fleet".to_owned(), fleet(&summary));
             }
             stats.extend(
                 backup(&parts.backups.report()).map(|section| ("backup".to_owned(), section)),
@@ -124,6 +128,13 @@ fn quorate(parts: &Parts) -> Group {
     {
         let version = cluster_version(raft, &parts.gossip);
         own.insert("cluster_version".to_owned(), version.to_string());
+    }
+    if let Some(count @ 1..) = parts
+        .router
+        .local()
+        .map(|local| local.issuer().reduced_by_reload())
+    {
+        own.insert("nodes_reduced_by_reload".to_owned(), count.to_string());
     }
     if let Some(server) = parts.gossip.own().server() {
         own.insert("raft_id".to_owned(), server.raft_id.to_string());
@@ -245,6 +256,15 @@ fn autopilot(report: &AutopilotReport) -> Group {
         ("healthy_voters", healthy.to_string()),
         ("voters", voters().count().to_string()),
     ])
+}
+
+/// The number of agents for each reported code, and under `unknown` of those without a report.
+fn fleet(summary: &Fleet) -> Group {
+    let mut counts = group([("unknown", summary.unknown.count.to_string())]);
+    for warning in &summary.warnings {
+        counts.insert(warning.code.clone(), warning.count.to_string());
+    }
+    counts
 }
 
 /// The last verified backup. With several destinations, that of the one that is furthest behind.

@@ -9,6 +9,7 @@ mod comeback;
 mod facts;
 pub(crate) mod monitor;
 mod peers;
+pub(crate) mod reporter;
 mod signs;
 
 #[cfg(test)]

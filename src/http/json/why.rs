@@ -70,7 +70,7 @@ pub(crate) struct DetailedWhyJson {
 }
 
 /// The parts of `/v1/agent/why` that `status` and `info -why` print.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct WarnedWhyJson {
     #[serde(flatten)]

@@ -47,6 +47,7 @@ impl Metrics {
         let host = crate::host::host_name().filter(|_| !config.disable_hostname);
         let mut gauges = own_gauges(&node.why(), &own.stats);
         gauges.extend(warning_gauges(&node.why_details()));
+        gauges.extend(fleet_gauges(&own.stats));
         gauges.extend(consul::gauges(node, &own).into_iter().map(|gauge| {
             let with_host = |host: &str| config.name(&format!("{}.{}", host.trim(), gauge.name));
             Gauge {
@@ -130,6 +131,18 @@ fn warning_gauges(details: &Details) -> impl Iterator<Item = Gauge> {
         let value = u8::from(is_cause || details.warnings.contains_key(code)).into();
         gauge("warning", value, "1 for each current warning or cause").with("code", code.as_str())
     })
+}
+
+/// Builds `quorate.fleet.warning` on the leader, with a series for each code that an agent reports.
+fn fleet_gauges(stats: &Stats) -> impl Iterator<Item = Gauge> {
+    stats
+        .get("fleet")
+        .into_iter()
+        .flatten()
+        .map(|(code, count)| {
+            let help = "The number of agents that report a code, or whose state is unknown";
+            gauge("fleet.warning", count.parse().unwrap_or_default(), help).with("code", code)
+        })
 }
 
 fn gauge(name: &str, value: f64, help: &str) -> Gauge {

@@ -341,6 +341,7 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         &limits::limits,
     ),
     cluster("/v1/operator/backups", GET, Servers, &operator::backups),
+    cluster("/v1/operator/fleet", GET, Servers, &why::of_fleet),
     cluster("/v1/operator/warnings", GET, Servers, &why::of_leader),
     local("/v1/operator/why", GET, HANDLER, &why::servers),
     local(

@@ -1,5 +1,6 @@
-//! Serves two endpoints that Consul does not have. `/v1/agent/why` explains why this agent is or is
-//! not ready. `/v1/operator/why` collects such an explanation from every server.
+//! Serves endpoints that Consul does not have. `/v1/agent/why` explains why this agent is or is
+//! not ready. `/v1/operator/why` collects such an explanation from every server, and
+//! `/v1/operator/fleet` sums up the warnings of all agents.
 
 use std::time::Duration;
 
@@ -53,4 +54,10 @@ pub(in crate::http) async fn servers(context: Context, request: ApiRequest) -> H
 /// The leader's warnings.
 pub(in crate::http) async fn of_leader(context: Context, request: ApiRequest) -> HandlerResult {
     Reply::json(&request.params, &context.reader.leader_warnings().await?)
+}
+
+/// The warnings of all agents by cause, or those of `?node`.
+pub(in crate::http) async fn of_fleet(context: Context, request: ApiRequest) -> HandlerResult {
+    let node = request.params.non_empty("node").map(str::to_owned);
+    Reply::json(&request.params, &context.reader.fleet(node).await?)
 }

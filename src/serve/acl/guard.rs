@@ -521,7 +521,7 @@ impl Guard {
             Request::Select(select) => self.permit_read(&select.selection, authorizer),
             Request::Read(read) => read.query.permit(authorizer, self.config.guards_key_lists),
             Request::RenewSession(id) => state().permit_session(*id, authorizer),
-            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) | Request::Backups | Request::Warnings => {
+            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) | Request::Backups | Request::Warnings | Request::Fleet(_) => {
                 authorizer.require(Operator, Read, "")
             }
             Request::RemovePeer(_) | Request::RemoveServer { .. } | Request::TransferLeader(_) => {
@@ -555,6 +555,7 @@ impl Guard {
             | Request::BackupView
             | Request::OwnAddresses(_)
             | Request::Stopping(_)
+            | Request::Report(_)
             | Request::Audit(_)
             | Request::GossipKeys
             | Request::To(_)

@@ -76,6 +76,8 @@ fn class_of(request: &Request, state: Option<&State>) -> Class {
         | Request::OwnAddresses(_)
         | Request::Stopping(_)
         | Request::Warnings
+        | Request::Report(_)
+        | Request::Fleet(_)
         | Request::Audit(_) => Class::Vital,
     }
 }

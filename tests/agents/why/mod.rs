@@ -6,6 +6,7 @@ mod clients;
 mod cloud;
 mod clusters;
 mod corrected;
+mod fleet;
 mod survivors;
 mod tls;
 mod unheard;

@@ -2,7 +2,8 @@
 //! plays against three real servers.
 //!
 //! `just fleet` prints both. `--only real` or `--only played` runs one part, `--clients 400,1000`
-//! and `--played 10000` set the sizes, and `--seconds 30` the length of each idle period.
+//! and `--played 10000` set the sizes, and `--seconds 30` the length of each idle period. With
+//! `--warnings all`, the played clients raise a warning before the leader is killed.
 
 #![expect(
     clippy::unwrap_used,
@@ -211,6 +212,9 @@ async fn played(program: &Program, count: u32, idle: Duration) -> Figures {
             private_mib(&servers[at]),
         ),
     ];
+    if option("--warnings").is_some() {
+        rows.extend(all_warn(&player, &servers[at], &servers[(at + 1) % 3], count).await);
+    }
     let killed = Instant::now();
     servers.remove(at).kill().await;
     let is_written = || async { servers[0].try_put("/v1/kv/fleet", "y").await == Some(200) };
@@ -223,6 +227,42 @@ async fn played(program: &Program, count: u32, idle: Duration) -> Figures {
     ));
     let named = |(what, value)| (format!("{count} played clients: {what}"), value);
     rows.into_iter().map(named).collect()
+}
+
+/// Measures `status` on a follower, once all played clients have the same warning.
+async fn all_warn(
+    player: &Player,
+    leader: &Agent,
+    follower: &Agent,
+    count: u32,
+) -> [(&'static str, f64); 4] {
+    let status = async || {
+        support::quorate(&["status"], Some(follower.url("")))
+            .await
+            .stdout
+    };
+    let memory_before = private_mib(leader);
+    player.raise_warning();
+    let shows_all = || async {
+        status()
+            .await
+            .contains(&format!("acl-dns-denied on {count} agents"))
+    };
+    let arrived = until_every(LOOK_EVERY, "all warnings", Instant::now(), shows_all).await;
+    let asked = Instant::now();
+    let lines = status().await.lines().count();
+    [
+        ("all warn, seconds until `status` counts them", arrived),
+        (
+            "all warn, seconds of `status`",
+            asked.elapsed().as_secs_f64(),
+        ),
+        ("all warn, lines of `status`", number(lines)),
+        (
+            "all warn, added memory of the leader, MiB",
+            private_mib(leader) - memory_before,
+        ),
+    ]
 }
 
 /// The milliseconds of CPU that each agent uses in a second.

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::support::World;
+use crate::support::{World, report};
 
 /// The played clients share so many loopback addresses. Every message names the node that it is for.
 const ADDRESSES: u8 = 16;
@@ -47,6 +47,7 @@ struct Shared {
     members: Vec<Announcement>,
     servers: Vec<Ipv4Addr>,
     is_probing: AtomicBool,
+    has_warning: AtomicBool,
     served: AtomicU32,
 }
 
@@ -81,6 +82,7 @@ impl Player {
             members: members.collect(),
             servers: servers.to_vec(),
             is_probing: true.into(),
+            has_warning: false.into(),
             served: 0.into(),
         });
         let mut tasks = JoinSet::new();
@@ -111,6 +113,11 @@ impl Player {
     /// Stops or resumes the probes on the server port. The connections stay open.
     pub(crate) fn set_probing(&self, is_probing: bool) {
         self.shared.is_probing.store(is_probing, Ordering::Relaxed);
+    }
+
+    /// Lets every client report a warning with each probe, which is more often than a real one.
+    pub(crate) fn raise_warning(&self) {
+        self.shared.has_warning.store(true, Ordering::Relaxed);
     }
 
     /// How many clients got an answer to their last probe.
@@ -203,6 +210,17 @@ async fn probe_servers(n: usize, shared: Arc<Shared>) {
             let is_served = Box::pin(pool.call(addr, WHY, Duration::from_secs(1)))
                 .await
                 .is_ok();
+            if shared.has_warning.load(Ordering::Relaxed) {
+                let line = format!("{} {}", says.name, "word ".repeat(40));
+                let warning = ["acl-dns-denied", &line, &"word ".repeat(60)];
+                let report = report(
+                    says.node_id,
+                    says.name.as_str(),
+                    says.generation,
+                    &[warning],
+                );
+                drop(Box::pin(pool.call(addr, report, Duration::from_secs(3))).await);
+            }
             shared.served.fetch_add(is_served.into(), Ordering::Relaxed);
             shared
                 .served

@@ -1,0 +1,178 @@
+//! What each agent reports to the leader, and the summary that `/v1/operator/fleet` returns (ADR 66).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::{FleetInterval, NodeId, NodeName, Reason};
+use crate::why::{ListedWarning, WarningCode};
+
+/// How often an agent repeats an unchanged report.
+pub(crate) const REPORT_INTERVAL: FleetInterval = FleetInterval {
+    least: Duration::from_secs(10),
+    per_second: 100,
+};
+/// Maximum number of warnings in a report.
+const WARNINGS_MAX: usize = 32;
+/// Maximum size of a warning's line or advice, and of all those of a report.
+const TEXT_BYTES_MAX: usize = 1_500;
+const REPORT_BYTES_MAX: usize = 8_000;
+/// Replaces a code that this version does not know.
+const OTHER_CODE: &str = "other";
+/// How many nodes of a group are named.
+const NAMES_MAX: usize = 3;
+
+/// The warnings of one agent, and the reason if it is not ready.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeReport {
+    pub(crate) node_id: NodeId,
+    pub(crate) name: NodeName,
+    /// A report says nothing about a later process of that node.
+    pub(crate) generation: u64,
+    pub(crate) warnings: Vec<ListedWarning>,
+}
+
+impl NodeReport {
+    /// Cuts the report down to its limits, and to one warning for each known code.
+    pub(crate) fn bounded(self) -> Self {
+        let mut bytes_left = REPORT_BYTES_MAX;
+        let mut warnings: Vec<ListedWarning> = Vec::new();
+        for warning in self.warnings.iter().take(WARNINGS_MAX) {
+            let code = known_code(&warning.code);
+            if warnings.iter().all(|earlier| earlier.code != code) {
+                warnings.push(ListedWarning {
+                    code: code.to_owned(),
+                    line: shorten(&warning.line, &mut bytes_left),
+                    advice: shorten(&warning.advice, &mut bytes_left),
+                });
+            }
+        }
+        Self { warnings, ..self }
+    }
+}
+
+/// Codes become labels of a metric, so a node must not invent them.
+fn known_code(code: &str) -> &'static str {
+    let warnings = WarningCode::ALL.iter().map(|code| code.as_str());
+    let mut all = warnings.chain(Reason::ALL.iter().map(|reason| reason.code()));
+    all.find(|known| *known == code).unwrap_or(OTHER_CODE)
+}
+
+fn shorten(text: &str, bytes_left: &mut usize) -> String {
+    let (kept, rest) = text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX.min(*bytes_left)));
+    *bytes_left -= kept.len();
+    [kept, if rest.is_empty() { "" } else { "..." }].concat()
+}
+
+/// The running agents that a caller may read.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Fleet {
+    pub(crate) agents: usize,
+    /// The number of agents for each version.
+    pub(crate) versions: BTreeMap<String, usize>,
+    /// The agents without a current report.
+    pub(crate) unknown: Unreported,
+    pub(crate) warnings: Vec<WarningGroup>,
+    /// Whether ACLs hide further agents.
+    pub(crate) filtered: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Unreported {
+    pub(crate) count: usize,
+    /// The first few names.
+    pub(crate) nodes: Vec<String>,
+}
+
+/// The agents that report one code. The texts are those of the first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct WarningGroup {
+    pub(crate) code: String,
+    pub(crate) count: usize,
+    /// The first few names.
+    pub(crate) nodes: Vec<String>,
+    pub(crate) message: String,
+    pub(crate) hint: String,
+}
+
+impl Fleet {
+    /// Counts an agent. `warnings` is `None` if it has not reported.
+    pub(crate) fn add(&mut self, node: &str, version: &str, warnings: Option<&[ListedWarning]>) {
+        self.agents += 1;
+        *self.versions.entry(version.to_owned()).or_default() += 1;
+        let Some(warnings) = warnings else {
+            self.unknown.count += 1;
+            return add_name(&mut self.unknown.nodes, node);
+        };
+        for warning in warnings {
+            let mut groups = self.warnings.iter_mut();
+            if let Some(group) = groups.find(|group| group.code == warning.code) {
+                group.count += 1;
+                add_name(&mut group.nodes, node);
+            } else {
+                self.warnings.push(WarningGroup {
+                    code: warning.code.clone(),
+                    count: 1,
+                    nodes: vec![node.to_owned()],
+                    message: warning.line.clone(),
+                    hint: warning.advice.clone(),
+                });
+            }
+        }
+    }
+}
+
+fn add_name(names: &mut Vec<String>, name: &str) {
+    if names.len() < NAMES_MAX {
+        names.push(name.to_owned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::why::Warning;
+
+    #[test]
+    fn report_is_cut_to_its_limits_and_to_known_codes() {
+        let long = Warning::new("€".repeat(9_999), "€".repeat(9_999));
+        let codes = WarningCode::ALL.iter();
+        let mut warnings: Vec<_> = codes
+            .map(|code| ListedWarning::new(*code, long.clone()))
+            .collect();
+        warnings[0].code = "\"} 1\n".to_owned();
+        warnings[1].code = "invented".to_owned();
+        let report = NodeReport {
+            node_id: NodeId::new(1),
+            name: "n1".parse().unwrap(),
+            generation: 1,
+            warnings,
+        };
+        let report = report.bounded();
+        assert_eq!(report.warnings[0].code, OTHER_CODE);
+        assert_eq!(report.warnings.len(), WARNINGS_MAX - 1);
+        assert!(postcard::to_allocvec(&report).unwrap().len() < 10_000);
+    }
+
+    #[test]
+    fn group_counts_all_agents_but_names_few() {
+        let mut fleet = Fleet::default();
+        for number in 0..10_000 {
+            let name = format!("n{number}");
+            let warning = ListedWarning::new(WarningCode::DiskSlow, Warning::new(&name, ""));
+            fleet.add(&name, "0.7.0", Some(&[warning]));
+        }
+        fleet.add("old", "0.6.0", None);
+        let [group] = &fleet.warnings[..] else {
+            panic!("{fleet:?}")
+        };
+        assert_eq!((group.count, group.message.as_str()), (10_000, "n0"));
+        assert_eq!(group.nodes, ["n0", "n1", "n2"]);
+        assert_eq!(fleet.unknown.nodes, ["old"]);
+        assert_eq!(fleet.versions["0.6.0"], 1);
+    }
+}

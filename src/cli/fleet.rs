@@ -1,0 +1,79 @@
+//! The rows of `status` about all agents: their versions, and their warnings by cause.
+
+use crate::api::fleet::{Fleet, WarningGroup};
+use crate::types::short_list;
+
+/// A label, and the text beside it.
+pub(super) type Row = (&'static str, String);
+
+const UNKNOWN_ADVICE: &str = "To do: If this lasts for two minutes, check that they reach the server \
+    port (8300), and that they and all servers run version 0.7 or later.";
+
+pub(super) fn version_rows(fleet: &Fleet) -> Vec<Row> {
+    let versions = fleet.versions.iter().rev();
+    let versions = short_list(versions.map(|(version, count)| format!("{count} on {version}")));
+    let mut rows = Vec::new();
+    if fleet.agents > 0 {
+        rows.push(("Agents", format!("{} running: {versions}", fleet.agents)));
+    }
+    if fleet.filtered {
+        rows.push((
+            "Unknown",
+            "ACLs hide agents from this token, which lacks node:read".to_owned(),
+        ));
+    }
+    rows
+}
+
+/// The codes and messages in `shown` are on the screen already, and are not repeated.
+pub(super) fn problem_rows(fleet: &Fleet, shown: &[(String, String)]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    if fleet.unknown.count > 0 {
+        let who = names(fleet.unknown.count, &fleet.unknown.nodes);
+        rows.push(("Unknown", format!("no report from {who}")));
+        rows.push(("", UNKNOWN_ADVICE.to_owned()));
+    }
+    for group in &fleet.warnings {
+        let heading = format!("{} on {}", group.code, names(group.count, &group.nodes));
+        if !shown
+            .iter()
+            .any(|(code, message)| *code == group.code && *message == group.message)
+        {
+            rows.push(("Warning", heading));
+            rows.extend(quote(group));
+        } else if group.count > 1 {
+            rows.push(("Warning", format!("{heading} (see above)")));
+        }
+    }
+    rows
+}
+
+/// Any node can write these texts, so each row names its author.
+fn quote(group: &WarningGroup) -> Vec<Row> {
+    let author = group.nodes.first().map_or("", String::as_str);
+    let mut rows = vec![(
+        "",
+        format!("{author} says: {}", single_spaced(&group.message)),
+    )];
+    if !group.hint.is_empty() {
+        rows.push((
+            "",
+            format!("{author} advises: {}", single_spaced(&group.hint)),
+        ));
+    }
+    rows
+}
+
+/// With padding, a text that wraps could look like a row of its own.
+fn single_spaced(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn names(count: usize, first: &[String]) -> String {
+    let named = first.join(", ");
+    match count {
+        1 => named,
+        _ if count == first.len() => format!("{count} agents: {named}"),
+        _ => format!("{count} agents, such as {named}"),
+    }
+}

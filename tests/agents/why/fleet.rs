@@ -1,0 +1,153 @@
+//! One server shows the warnings of all agents.
+
+use std::net::SocketAddr;
+
+use quorate::rpc::{Identity, Pool};
+use quorate::types::{ClusterId, NodeId};
+use serde_json::json;
+
+use super::*;
+use crate::support::{STEADY, all_vote};
+
+/// Waits until `status` with these flags prints all of `parts`.
+async fn shows(agent: &Agent, flags: &[&str], parts: &[&str]) -> String {
+    eventually(&format!("status shows {parts:?}"), || async {
+        let shown = quorate(&[&["status"], flags].concat(), Some(agent.url("")))
+            .await
+            .stdout;
+        parts
+            .iter()
+            .all(|part| shown.contains(part))
+            .then_some(shown)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn warnings_of_clients_are_grouped_reach_a_new_leader_and_end_with_their_cause() {
+    let world = World::new();
+    let mut servers = world.servers(3, &[]);
+    all_vote(&Vec::from_iter(&servers)).await;
+    let file = format!("-config-file={}", world.write("client.hcl", "").display());
+    let join = world.list([1]).concat();
+    let clients = [4, 5].map(|n| world.agent(n, &[&join, &file]));
+    let reload_with = async |settings: &str| {
+        world.write("client.hcl", settings);
+        for client in &clients {
+            client.put("/v1/agent/reload", "").await;
+        }
+    };
+    for node in ["-node=n4", "-node=n5"] {
+        shows(&servers[0], &[node], &["reports no warning"]).await;
+    }
+
+    reload_with("no_such_setting = 1").await;
+    let warned = [
+        "reload-failed on 2 agents: n4, n5",
+        "n4 says: the last reload",
+        "n4 advises: Correct",
+    ];
+    for server in &servers {
+        shows(server, &[], &warned).await;
+    }
+    shows(
+        &servers[0],
+        &["-node=n5"],
+        &["n5 says:", "0 critical, 0 warning"],
+    )
+    .await;
+    shows(
+        &servers[0],
+        &["-node=n9"],
+        &["no running agent is named n9"],
+    )
+    .await;
+    shows(
+        &servers[0],
+        &["-format=json"],
+        &["\"Agents\": 5", "\"Count\": 2"],
+    )
+    .await;
+
+    let leader: SocketAddr = servers[0].led().await.parse().unwrap();
+    let at = servers
+        .iter()
+        .position(|server| server.addr() == leader.ip())
+        .unwrap();
+    servers.remove(at).kill().await;
+    shows(&servers[0], &[], &warned).await;
+    eventually("the leader exports the count", || async {
+        let path = "/v1/agent/metrics?format=prometheus";
+        let metrics = servers[0].get(path).await.1 + &servers[1].get(path).await.1;
+        metrics
+            .contains("quorate_fleet_warning{code=\"reload-failed\"} 2")
+            .then_some(())
+    })
+    .await;
+
+    reload_with("").await;
+    shows(&servers[0], &["-node=n4"], &["reports no warning"]).await;
+}
+
+#[tokio::test]
+async fn token_sees_only_the_nodes_and_the_texts_that_it_may_read() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", STEADY, acl]);
+    let join = world.list([1]).concat();
+    let service = r#"-hcl=service { name = "payroll" }"#;
+    let _clients = [2, 3].map(|n| world.agent(n, &[&join, service]));
+    shows(
+        &server,
+        &["-token=root"],
+        &["2 agents: n2, n3", "acl-sync-denied"],
+    )
+    .await;
+
+    let policy =
+        json!({"Name": "few", "Rules": r#"operator = "read" node "n3" { policy = "read" }"#});
+    server
+        .put("/v1/acl/policy?token=root", &policy.to_string())
+        .await;
+    let (_, token) = server
+        .put(
+            "/v1/acl/token?token=root",
+            r#"{"Policies": [{"Name": "few"}]}"#,
+        )
+        .await;
+    let token: Value = serde_json::from_str(&token).unwrap();
+    let token = format!("-token={}", token["SecretID"].as_str().unwrap());
+    let parts = [
+        "acl-sync-denied on n3",
+        "n3 says: details need",
+        "ACLs hide agents",
+    ];
+    let shown = shows(&server, &[&token], &parts).await;
+    assert!(
+        !shown.contains("n2") && !shown.contains("payroll"),
+        "{shown}"
+    );
+    assert_eq!(server.get("/v1/operator/fleet").await.0, 403);
+}
+
+#[tokio::test]
+async fn node_cannot_report_for_another() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    shows(&server, &["-node=n1"], &["n1 runs"]).await;
+    let cluster: ClusterId = server.cluster_id().await.parse().unwrap();
+    let (_sender, cluster) = tokio::sync::watch::channel(Some(cluster));
+    let identity = Identity::new(
+        NodeId::new(7),
+        "n7".parse().unwrap(),
+        "dc1".parse().unwrap(),
+        cluster,
+    );
+    let server_id: NodeId = server.node_id().await.parse().unwrap();
+    let report = crate::support::report(server_id, "n1", 1, &[]);
+    let pool = Pool::new(identity);
+    let error = Box::pin(pool.call((server.addr(), 8300).into(), report, BOUND))
+        .await
+        .unwrap_err();
+    assert!(format!("{error:?}").contains("only its own"), "{error:?}");
+}
