@@ -8,7 +8,7 @@ use rmpv::Value;
 use super::consul::{Outcome, Reader, loose, text};
 use super::records::{bytes, field};
 use super::report::Report;
-use crate::acl::{Body, Kind, Links, Object};
+use crate::acl::{Body, Kind, Links, MANAGEMENT_ID, Object};
 use crate::config::AclRules;
 use crate::http::json::acl::{decode, id_field};
 use crate::http::server::reply::Refusal;
@@ -51,13 +51,24 @@ pub(super) fn report_selectors(state: &State, report: &mut Report) {
     }
 }
 
+/// Whether a token has rights beside its links. An older Consul gives its first token both the legacy
+/// type and the policy that replaces it.
+fn is_legacy(token: &Value) -> bool {
+    let mut policies = field(token, "Policies").as_array().into_iter().flatten();
+    let manages = policies.any(|link| text(link, "ID") == MANAGEMENT_ID);
+    !(text(token, "Rules").is_empty() && (manages || text(token, "Type").is_empty()))
+}
+
 fn object(kind: Kind, record: &Value) -> Outcome<Object> {
     let mut body = loose(record)?;
     // The API has this time as text. The lifetime was already added to it.
     body.take("ExpirationTime");
     body.take("ExpirationTTL");
-    if kind == Kind::Token && !(text(record, "Type") + &text(record, "Rules")).is_empty() {
-        return Err("it is a legacy token; migrate it in Consul first".into());
+    if kind == Kind::Token {
+        if is_legacy(record) {
+            return Err("it is a legacy token; migrate it in Consul first".into());
+        }
+        body.take("Type");
     }
     let (mut object, _) = decode(kind, body).map_err(Refusal::into_text)?;
     match &mut object.body {

@@ -87,6 +87,16 @@ fn import_keeps_token_expiry_and_acl_bootstrap_index() {
 }
 
 #[test]
+fn legacy_type_is_accepted_only_beside_the_management_policy() {
+    let management = json!([{"ID": crate::acl::MANAGEMENT_ID}]);
+    for (policies, is_accepted) in [(management, true), (json!([]), false)] {
+        let token = json!({"AccessorID": SESSION, "SecretID": "s", "Type": "management", "Policies": policies});
+        let read = consul::read(&mut &state_bin(&[(17, token)])[..]);
+        assert_eq!(read.is_ok(), is_accepted);
+    }
+}
+
+#[test]
 fn import_marks_only_live_clients() {
     let agent = |name: &str, status: &str| {
         let check = json!({"Node": name, "CheckID": "serfHealth", "Status": status});
