@@ -77,7 +77,7 @@ const ROWS: [Row; 33] = [
     (
         "Kubernetes, a StatefulSet",
         "",
-        "provider=dns name=quorate.default.svc.cluster.local",
+        "provider=dns name=quorate-servers.default.svc.cluster.local",
     ),
     (
         "Linode",
