@@ -1,4 +1,6 @@
 //! Parses the rules of an ACL policy. They are written in HCL or JSON, like configuration files.
+//!
+//! Every error names its line, as `At 3:1` or `in line 3`. The web page marks that line.
 
 use super::syntax::{Entry, Format, Tree};
 use crate::acl::{Level, Resource, Rule};
@@ -39,7 +41,8 @@ impl AclRules {
         for resource in Resource::ALL.into_iter().filter(|it| !it.is_named()) {
             let word = parsed.attribute(&entries, resource.as_str())?;
             if !word.is_empty() {
-                let level = level(resource, word, resource.as_str())?;
+                let line = line_of(&entries, resource.as_str()).unwrap_or(1);
+                let level = level(resource, word, resource.as_str(), line)?;
                 parsed.rules.push(Rule::new(resource, "", level));
             }
         }
@@ -56,10 +59,13 @@ impl AclRules {
         for named in blocks(entry)?.into_iter().flatten() {
             let what = format!("{} {:?}", entry.key, named.key);
             for attributes in blocks(named)? {
-                let level = level(resource, self.attribute(attributes, "policy")?, &what)?;
+                let line = |name: &str| line_of(attributes, name).unwrap_or(named.pos.line);
+                let word = self.attribute(attributes, "policy")?;
+                let level = level(resource, word, &what, line("policy"))?;
                 let intentions = self.attribute(attributes, "intentions")?;
                 if resource == Resource::Service && !intentions.is_empty() {
-                    self::level(resource, intentions, &format!("{what} intentions"))?;
+                    let what = format!("{what} intentions");
+                    self::level(resource, intentions, &what, line("intentions"))?;
                 }
                 self.rules.push(Rule {
                     resource,
@@ -111,12 +117,21 @@ fn blocks(entry: &Entry) -> Result<Vec<&[Entry]>, String> {
     blocks.collect()
 }
 
-fn level(resource: Resource, word: &str, what: &str) -> Result<Level, String> {
+/// The line in which an attribute is set last.
+fn line_of(entries: &[Entry], name: &str) -> Option<usize> {
+    let last = entries
+        .iter()
+        .rfind(|entry| entry.key.eq_ignore_ascii_case(name));
+    last.map(|entry| entry.pos.line)
+}
+
+fn level(resource: Resource, word: &str, what: &str, line: usize) -> Result<Level, String> {
     let level = Level::parse(word).filter(|it| *it != Level::List || resource == Resource::Key);
     level.ok_or_else(|| {
         let kind = resource.as_str();
         format!(
-            "Invalid {kind} policy: {what} has {word:?}; use read, write, deny, or list for keys"
+            "Invalid {kind} policy: {what} has {word:?} in line {line}; use read, write, deny, or \
+             list for keys"
         )
     })
 }
@@ -155,6 +170,19 @@ mod tests {
                 AclRules::parse(text).unwrap().repetition.is_some(),
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn invalid_level_is_reported_with_its_line() {
+        for text in [
+            "\nacl = \"reed\"",
+            "node \"a\" {\npolicy = \"reed\" }",
+            "\nnode \"a\" {\npolcy = \"read\" }",
+            "service \"a\" { policy = \"read\"\nintentions = \"reed\" }",
+        ] {
+            let error = AclRules::parse(text).unwrap_err();
+            assert!(error.contains("in line 2;"), "{error}");
         }
     }
 
