@@ -7,11 +7,12 @@ use crate::chromium::Browser;
 use crate::tab::Tab;
 use crate::world::{Agent, World};
 
-const ROOT: &str = "11111111-1111-4111-8111-111111111111";
-const WEAK: &str = "22222222-2222-4222-8222-222222222222";
+pub(crate) const ROOT: &str = "11111111-1111-4111-8111-111111111111";
+pub(crate) const WEAK: &str = "22222222-2222-4222-8222-222222222222";
 
 /// What the page may say only to a reader who sees everything.
-const CLAIMS: [&str; 7] = [
+const CLAIMS: [&str; 8] = [
+    "no warning",
     "Every check passes",
     "No service is registered",
     "No instance of",
@@ -21,7 +22,7 @@ const CLAIMS: [&str; 7] = [
     "unknown voter",
 ];
 
-async fn put(agent: &Agent, path: &str, body: &Value) -> Value {
+pub(crate) async fn put(agent: &Agent, path: &str, body: &Value) -> Value {
     let separator = if path.contains('?') { '&' } else { '?' };
     let request = format!("PUT /v1/{path}{separator}token={ROOT}");
     let (status, body) = agent.ask(&request, body.to_string().as_bytes()).await;
@@ -30,7 +31,7 @@ async fn put(agent: &Agent, path: &str, body: &Value) -> Value {
 }
 
 /// A server with a critical service, a locked key, and a token that may read only raft's peers.
-async fn secured(world: &World) -> Agent {
+pub(crate) async fn secured(world: &World) -> Agent {
     let acl = format!(
         r#"-hcl=acl {{ enabled = true default_policy = "deny" tokens {{ initial_management = "{ROOT}" agent = "{ROOT}" }} }}"#
     );
@@ -52,7 +53,7 @@ async fn secured(world: &World) -> Agent {
     agent
 }
 
-async fn use_token(tab: &Tab, agent: &Agent, secret: &str, result: &str) {
+pub(crate) async fn use_token(tab: &Tab, agent: &Agent, secret: &str, result: &str) {
     tab.open(&agent.page("settings")).await;
     tab.enter("input[type=password]", secret).await;
     tab.click("Use token").await;

@@ -39,6 +39,9 @@ const LINKS: &[(&str, &str)] = &[
     ("dc1/intentions", "Not here"),
     ("dc2/services", "Services"),
     ("dc1/acls/tokens", "Access"),
+    ("dc1/acls/policies/create", "New policy"),
+    ("dc1/acls/roles/create", "New role"),
+    ("dc1/acls/tokens/create", "New token"),
     ("#/dc1/services", "Services"),
     ("#/dc1/kv/a/b/edit", "a/b"),
 ];

@@ -124,6 +124,9 @@ pub(crate) fn cluster(asked: &Asked, word: &str) -> Option<Made> {
         "operator/why" => {
             json!([{"Node": word, "ID": "id-1", "Code": "no-leader", "Line": word, "Missing": [word], "Error": ""}])
         }
+        "operator/fleet" => {
+            json!({"Agents": 1, "Versions": {word: 1}, "Unknown": {"Count": 0, "Nodes": []}, "Warnings": []})
+        }
         "catalog/nodes" => json!([{"ID": "id-1", "Node": word, "Address": word}]),
         "internal/ui/services" => {
             json!([{"Name": word, "Tags": [word], "InstanceCount": 1, "ChecksPassing": 0, "ChecksWarning": 0, "ChecksCritical": 1}])
@@ -174,6 +177,8 @@ pub(crate) fn pages(word: &str) -> Vec<String> {
         "dc1/services",
         "dc1/checks",
         "dc1/acls",
+        "dc1/acls/policies/create",
+        "dc1/acls/tokens/create",
         "dc1/sessions",
         "dc1/kv/",
         "dc1/kv/create",

@@ -12,11 +12,13 @@
 )]
 
 mod access;
+mod acl_objects;
 mod chromium;
 mod datacenters;
 mod editor;
 #[path = "../support/eventually.rs"]
 mod eventually;
+mod fleet;
 mod foreign;
 mod hidden;
 mod keys;

@@ -11,10 +11,10 @@ pages.access = (at) => ({
     listing("Enrolled nodes", "secure-join/nodes", ["Node", "State", "Method", "Instance", "Renewed"], (node) =>
       [node.Node, node.Revoked ? "revoked" : "enrolled", node.Method, node.Instance, node.RenewTime]),
     listing("Tokens", "acl/tokens", ["Description", "Accessor", "Grants", "Scope", "Expires"], (one) =>
-      [one.Description || "(none)", one.AccessorID, grants(one).join(", "), one.Local ? "local" : "global", one.ExpirationTime ?? "never"]),
-    listing("Roles", "acl/roles", ["Name", "Description", "Grants"], (role) => [role.Name, role.Description, grants(role).join(", ")]),
+      [one.Description || "(none)", one.AccessorID, grantsText(one), one.Local ? "local" : "global", one.ExpirationTime ?? "never"], "token"),
+    listing("Roles", "acl/roles", ["Name", "Description", "Grants"], (role) => [role.Name, role.Description, grantsText(role)], "role"),
     listing("Policies", "acl/policies", ["Name", "Description", "Datacenters"], (policy) =>
-      [policy.Name, policy.Description, policy.Datacenters?.join(", ") || "all"], (policy) => links.page("acls", "policies", policy.ID)),
+      [policy.Name, policy.Description, policy.Datacenters?.join(", ") || "all"], "policy"),
   ],
 });
 
@@ -42,8 +42,8 @@ function serviceToken(at) {
       : [`The token for ${at.made.name}, which this page shows only now: `, command(at.made.secret, "token")]));
 }
 
-/** A panel with one row of texts for each entry of a list. */
-function listing(title, path, columns, textsOf, hrefOf) {
+/** A panel with one row of texts for each entry of a list. Entries with a `kind` have their own pages. */
+function listing(title, path, columns, textsOf, kind) {
   const answer = askState(path);
   const text = query("filter").toLowerCase();
   const rows = (answer.value ?? []).map((entry) => [entry, ...textsOf(entry)])
@@ -51,28 +51,29 @@ function listing(title, path, columns, textsOf, hrefOf) {
   return panel(title, path,
     // These lists are whole or refused, so nothing is hidden in an answer.
     (answer.error || answer.value === undefined) && trouble(answer),
-    answer.value && h("p", { key: "count", class: "faint" }, count(rows.length, "entry", "entries")),
+    answer.value && h("p", { key: "count", class: "tools faint" },
+      kind && h("a", { class: "button", href: links.acl(kind, "create") }, `New ${kind}`), count(rows.length, "entry", "entries")),
     rows.length > 0 && table(title, columns, cut(rows, ACCESS_MOST, columns.length, ([entry, name, ...rest]) => h("tr", { key: entry.AccessorID ?? name },
-      h("th", { scope: "row" }, hrefOf ? h("a", { href: hrefOf(entry) }, name) : name),
+      h("th", { scope: "row" }, kind ? h("a", { href: links.acl(kind, aclId(entry)) }, name) : name),
       ...rest.map((cell) => h("td", {}, cell))))));
 }
 
-const grants = (one) => [
-  ...(one.Policies ?? []).map((policy) => policy.Name),
-  ...(one.Roles ?? []).map((role) => `role ${role.Name}`),
-  ...(one.ServiceIdentities ?? []).map((identity) => `service ${identity.ServiceName}`),
-  ...(one.NodeIdentities ?? []).map((identity) => `node ${identity.NodeName}`),
-  ...(one.TemplatedPolicies ?? []).map((policy) => [policy.TemplateName, policy.TemplateVariables?.Name].join(" ").trim()),
-];
-
-pages.policy = ({ id }) => {
-  const path = `acl/policy/${part(id)}`;
-  const answer = askState(path);
-  const policy = answer.value;
-  return {
-    title: policy?.Name ?? "Policy",
-    body: panel("Rules", path, policy
-      ? [h("p", {}, policy.Description), h("pre", { tabindex: "0", "aria-label": "Rules" }, policy.Rules)]
-      : trouble(answer)),
-  };
+/** What a token or role can be granted, by the API's field. `list` is where names are suggested from. */
+const GRANTS = {
+  Policies: { word: "policy", list: "acl/policies", entryOf: (name) => ({ Name: name }) },
+  Roles: { word: "role", list: "acl/roles", entryOf: (name) => ({ Name: name }) },
+  ServiceIdentities: { word: "service", entryOf: (name) => ({ ServiceName: name }) },
+  NodeIdentities: { word: "node", entryOf: (name) => ({ NodeName: name, Datacenter: shownDatacenter() }) },
+  TemplatedPolicies: { word: "template", list: "acl/templated-policies", entryOf: (text) => {
+    const [template, ...variable] = text.split(/\s+/);
+    return { TemplateName: template, TemplateVariables: { name: variable.join(" ") } };
+  } },
 };
+
+const grants = (object) => Object.entries(GRANTS).flatMap(([field, { word }]) => (object[field] ?? []).map((entry) => {
+  const name = entry.Name ?? entry.ServiceName ?? entry.NodeName ?? entry.TemplateName;
+  const scope = entry.Datacenter ?? entry.Datacenters?.join(", ");
+  return { field, entry, text: [word, name, entry.TemplateVariables?.name, scope && `(in ${scope})`].filter(Boolean).join(" ") };
+}));
+
+const grantsText = (object) => grants(object).map((grant) => grant.text).join("\n");

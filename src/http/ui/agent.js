@@ -4,7 +4,7 @@
 pages.agent = () => ({
   title: "This agent",
   body: why.value?.Ready
-    ? [verdict(), findings(), h("div", { key: "cluster", class: "two" }, healthPanel(), glancePanel()), serversPanel("Servers", false), sources()]
+    ? [verdict(), findings(), fleetPanel(), h("div", { key: "cluster", class: "two" }, healthPanel(), glancePanel()), serversPanel("Servers", false), sources()]
     : isOutage()
       ? [verdict(), findings(), serversPanel("Servers", true), sources()]
       : [verdict(), findings(), why.value?.Line !== "" && founding(why.value?.Founding), sources(), serversPanel("Servers", Boolean(why.value))],
@@ -34,8 +34,12 @@ const withoutLookups = (list) => (list ?? []).filter((name) => !name.includes("p
 function otherFindings() {
   const own = why.value?.Findings ?? [];
   if (!isLed()) return own.slice(1);
+  const fleet = askFleet();
+  // The reports include the leader's, unless it runs an earlier release or is hidden from this token.
+  if (!fleet.error && !mayHide(fleet)) return own;
+  const shown = [...own, ...fleet.value?.Warnings ?? []];
   const ofLeader = ask("operator/warnings", { every: 2 * CALM, isOptional: true }).value ?? [];
-  const others = ofLeader.filter((warning) => !own.some((finding) => finding.Code === warning.Code));
+  const others = ofLeader.filter((warning) => !shown.some((finding) => finding.Code === warning.Code));
   return [...own, ...others.map((warning) => ({ ...warning, Code: `${warning.Code} (on the leader)` }))];
 }
 

@@ -87,7 +87,7 @@ const MENU = [
   ["Services", ["services", "service", "checks"], () => links.page("services")],
   ["Keys", ["keys", "key", "create"], () => links.folder("")],
   ["Sessions", ["sessions"], () => links.page("sessions")],
-  ["Access", ["access", "policy"], () => links.page("acls")],
+  ["Access", ["access", "acl"], () => links.page("acls")],
 ];
 
 /** The state of the agent in a word. */

@@ -36,6 +36,7 @@ const SCRIPT: &[&str] = &[
     include_str!("token.js"),
     include_str!("frame.js"),
     include_str!("agent.js"),
+    include_str!("fleet.js"),
     include_str!("cloud.js"),
     include_str!("glance.js"),
     include_str!("servers.js"),
@@ -45,6 +46,8 @@ const SCRIPT: &[&str] = &[
     include_str!("editor.js"),
     include_str!("sessions.js"),
     include_str!("access.js"),
+    include_str!("acl_object.js"),
+    include_str!("acl_form.js"),
     include_str!("start.js"),
 ];
 

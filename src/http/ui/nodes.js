@@ -120,6 +120,7 @@ pages.node = ({ name }) => {
             ])),
         node && Object.keys(node.Meta ?? {}).length > 0 && panel("Metadata", "", h("dl", { class: "pairs" },
           Object.entries(node.Meta).map(([key, value]) => fact(key, value))))),
+      (member || node) && fleetPanel(name),
       node && panel("Services", "", node.Services?.length
         ? table("Services", ["Service", "Id", "Address", "Tags"], node.Services.map((one) => h("tr", { key: one.ID },
           h("th", { scope: "row" }, h("a", { href: links.page("services", one.Service) }, one.Service)),

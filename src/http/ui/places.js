@@ -29,10 +29,13 @@ function keyPath(key) {
   return isPlain ? parts.map(part).join("/") + (key.endsWith("/") ? "/" : "") : part(key);
 }
 
+const ACL_LISTS = { policy: "policies", role: "roles", token: "tokens" };
+
 const links = {
   agent: () => PAGE.href,
   settings: () => new URL("settings", PAGE).href,
   page: (name, ...parts) => new URL([shownDatacenter(), name, ...parts].map(part).join("/"), PAGE).href,
+  acl: (kind, id) => links.page("acls", ACL_LISTS[kind], id),
   folder: (prefix) => links.page("kv") + (prefix ? `/${keyPath(prefix)}` : "/"),
   key: (key) => `${links.page("kv")}/${key.endsWith("/") ? part(key) : keyPath(key)}/edit`,
   create: (prefix) => `${links.page("kv")}/${prefix ? `${keyPath(prefix).replace(/\/$/, "")}/` : ""}create`,
@@ -82,8 +85,10 @@ function routeWithin(page, rest, raw) {
     case "checks":
     case "sessions":
       return { page };
-    case "acls":
-      return name === "policies" && rest[1] ? { page: "policy", id: rest[1] } : { page: "access" };
+    case "acls": {
+      const kind = Object.keys(ACL_LISTS).find((one) => ACL_LISTS[one] === name);
+      return kind && rest[1] ? { page: "acl", kind, id: rest[1] } : { page: "access" };
+    }
     case "kv":
       return routeKey(rest, raw);
     default:

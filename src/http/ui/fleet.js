@@ -1,0 +1,41 @@
+// The warnings that the agents have reported to the leader. Any client can write a report, so its
+// text is quoted as that node's words, and is never formatted like the page's own advice.
+
+const fleetPath = (node) => (node ? `operator/fleet?node=${part(node)}` : "operator/fleet");
+
+/** Only a leader has the reports, and a request would wait for one. */
+const askFleet = (node) => (isLed()
+  ? ask(fleetPath(node), { every: 2 * CALM, isOptional: true })
+  : { ...NONE, error: why.value ? "this agent is not ready, so it cannot ask the leader." : "" });
+
+/** The warnings of all agents, or of one node. */
+function fleetPanel(node) {
+  const answer = askFleet(node);
+  const fleet = answer.value;
+  return panel(node ? "Warnings" : "Warnings of all agents", fleetPath(node), trouble(answer), fleet && [
+    h("p", { key: "summary", class: "tools" }, fleetSummary(answer, node),
+      !node && h("span", {}, tags(Object.entries(fleet.Versions).map(([version, number]) => `version ${version || "unknown"}: ${count(number, "agent")}`)))),
+    fleet.Warnings.map((warning) => h("div", { class: "report" },
+      h("p", {}, state("warn", warning.Code), !node && [" on ", someNodes(warning)]),
+      (warning.Message || warning.Hint) && [
+        h("p", { class: "faint" }, h("bdi", {}, warning.Nodes[0]), " says:"),
+        h("blockquote", {}, [warning.Message, warning.Hint].map((text) => text && h("p", {}, text))),
+      ])),
+    fleet.Unknown.Count > 0 && h("p", { key: "unknown", class: "report" }, state("idle", "Unknown"),
+      ": there is no report from ", node ? "this node" : someNodes(fleet.Unknown), ". Agents of 0.6 and earlier send none."),
+  ]);
+}
+
+/** Green needs a current and complete answer, in which every agent has reported. */
+function fleetSummary(answer, node) {
+  const { Agents: agents, Unknown: unknown, Warnings: warnings } = answer.value;
+  if (!agents) return state("idle", node ? "No running agent of this name is visible." : "No agent is visible.");
+  if (warnings.length || unknown.Count || answer.error || mayHide(answer)) return !node && tally(count(agents, "agent"), answer);
+  return state("good", node ? "This node reports no warning." : `${count(agents, "agent reports", "agents report")} no warning.`);
+}
+
+const someNodes = ({ Count: all, Nodes: named }) => [
+  `${count(all, "node")}: `,
+  named.map((name, at) => [at > 0 && ", ", h("a", { href: links.page("nodes", name) }, name)]),
+  all > named.length && ` and ${(all - named.length).toLocaleString("en")} more`,
+];
