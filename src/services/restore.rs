@@ -119,6 +119,37 @@ impl Services {
         valid.collect()
     }
 
+    /// Renames the files of an older Consul, which named them by MD5. Call it before
+    /// [`Self::restore`], and only before the first join: later such files are outdated.
+    pub(crate) async fn adopt_old_files(&self) {
+        const MD5_DIGITS: usize = 32;
+        for (folder, id_path) in [
+            (SERVICES, "/Service/ID"),
+            (CHECKS, "/Check/CheckID"),
+            (STATES, "/CheckID"),
+        ] {
+            let stored = self.0.keeper.kept(folder).await.unwrap_or_default();
+            let change = |name, content| FileChange {
+                folder,
+                name,
+                content,
+                is_synced: true,
+            };
+            for (old, bytes) in stored.iter().filter(|(name, _)| name.len() == MD5_DIGITS) {
+                let value: Value = serde_json::from_slice(bytes).unwrap_or_default();
+                let new = value
+                    .pointer(id_path)
+                    .and_then(Value::as_str)
+                    .map(files::name_of);
+                if let Some(new) = new.filter(|new| stored.iter().all(|(name, _)| name != new)) {
+                    let renaming =
+                        vec![change(new, Some(bytes.clone())), change(old.clone(), None)];
+                    drop(self.persist(renaming).await);
+                }
+            }
+        }
+    }
+
     /// Reloads the services and checks that were registered over the API before the agent
     /// restarted. If a configuration file defines one of their ids, the configuration file takes
     /// precedence.

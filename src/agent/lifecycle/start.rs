@@ -317,6 +317,9 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMa
         .take_files(&definitions.services, &definitions.checks)
         .await;
     services.set_boot(crate::host::boot_id(&*base.host));
+    if base.former.is_none() && gossip.own().cluster.is_none() {
+        Box::pin(services.adopt_old_files()).await;
+    }
     services.restore().await;
     services
 }

@@ -67,3 +67,16 @@ async fn restore_through_a_client_keeps_keys_locks_and_queries() {
     assert_eq!(leader[0].get("Session"), None);
     assert_eq!(client.get("/v1/query/bound/execute").await.0, 404);
 }
+
+#[tokio::test]
+async fn registration_of_an_older_consul_is_adopted() {
+    let world = World::new();
+    let folder = world.path("data-1").join("services");
+    std::fs::create_dir_all(&folder).unwrap();
+    let file = folder.join("8a5da52ed126447d359e70c05721a8aa");
+    std::fs::write(&file, r#"{"Service": {"ID": "api", "Service": "api"}}"#).unwrap();
+    let server = world.agent(1, &["-server", "-bootstrap"]);
+    server.write("started", "yes").await;
+    assert_eq!(server.get("/v1/agent/service/api").await.0, 200);
+    assert!(!file.exists());
+}
