@@ -45,7 +45,7 @@ use crate::acl::{AgentTokens, ApiCaller};
 use crate::definition::Probe;
 use crate::state::{CheckEntry, NodeInfo};
 use crate::tls;
-use crate::types::Service;
+use crate::types::{Health, Service};
 pub use files::{FileChange, Keeper};
 pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
 pub use run::hand_over;
@@ -190,6 +190,18 @@ impl Services {
             let rows = table.services.iter();
             rows.map(|(id, row)| (id.clone(), Arc::clone(&row.service)))
                 .collect()
+        })
+    }
+
+    /// Names a service that the catalog lacks, or else a critical check.
+    pub(crate) fn first_unavailable(&self) -> Option<String> {
+        self.read(|table| {
+            if let Some((id, _)) = table.services.iter().find(|(_, row)| !row.is_listed) {
+                return Some(format!("the service {id:?} is not in the catalog"));
+            }
+            let mut checks = table.checks.iter();
+            let (id, _) = checks.find(|(_, row)| row.check.status == Health::Critical)?;
+            Some(format!("the check {id:?} is critical"))
         })
     }
 

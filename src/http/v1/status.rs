@@ -28,8 +28,20 @@ pub(in crate::http) async fn live(context: Context, _request: ApiRequest) -> Han
     Ok(probe(&context, |report| report.is_live).await)
 }
 
-/// Whether the agent serves requests.
-pub(in crate::http) async fn ready(context: Context, _request: ApiRequest) -> HandlerResult {
+/// Whether the agent serves requests. With `?services`, its services must also be in the catalog,
+/// and none of its checks may be critical.
+pub(in crate::http) async fn ready(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.params.has("services")
+        && let Some(cause) = context.services()?.first_unavailable()
+    {
+        // The agent's log, which the same permission shows, names services and checks too.
+        let text = if context.shows_details().await {
+            format!("services-unavailable: {cause}\n")
+        } else {
+            "services-unavailable\n".to_owned()
+        };
+        return Ok(Reply::probe(false, text));
+    }
     Ok(probe(&context, Report::is_ready).await)
 }
 
