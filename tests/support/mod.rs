@@ -5,7 +5,6 @@ mod cli;
 mod clock;
 mod cluster;
 mod disk;
-#[cfg(feature = "aws")]
 #[expect(
     dead_code,
     reason = "the tests of the providers use more of the stand-in"
@@ -13,7 +12,10 @@ mod disk;
 pub(crate) mod ec2;
 mod eventually;
 mod gate;
-#[cfg(feature = "aws")]
+#[cfg_attr(
+    not(feature = "aws"),
+    expect(dead_code, reason = "the tests of that provider use more of it")
+)]
 pub(crate) mod imds;
 mod listing;
 mod manager;
@@ -21,7 +23,6 @@ pub(crate) mod manual;
 mod names;
 mod netns;
 mod preload;
-#[cfg(feature = "aws")]
 pub(crate) mod scaling_group;
 mod throughout;
 mod timing;

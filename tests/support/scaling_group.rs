@@ -35,7 +35,8 @@ pub(crate) enum Operation {
     Resize(usize),
     /// An instance refresh.
     Deploy,
-    /// An instance refresh to an image whose agent does not start. The group rolls it back.
+    /// An instance refresh to an image whose agent does not start. After the first failed launch,
+    /// the operator goes back to the previous image, which AWS would not do by itself.
     DeployBroken,
     /// This many instances are terminated through the group.
     Terminate(usize),
@@ -44,6 +45,9 @@ pub(crate) enum Operation {
     /// This many instances end without warning.
     Lose(usize),
     LoseZone,
+    /// This many instances hang, and EC2 still lists them as running. The group finds them
+    /// unhealthy. As in a refresh, it replaces one at a time, and waits until that replacement is ready.
+    Hang(usize),
 }
 
 /// What happens to one instance.
@@ -61,6 +65,7 @@ pub(crate) enum Event {
     SpotNotice {
         lead_ms: u64,
     },
+    Hang,
     Sigterm,
     Terminated,
 }
@@ -80,6 +85,7 @@ struct Instance {
     state: State,
     zone: char,
     is_broken: bool,
+    is_hung: bool,
     /// Whether a refresh has yet to replace it.
     is_outdated: bool,
 }
@@ -127,9 +133,10 @@ impl Group {
                 self.set_outdated(true);
                 Vec::new()
             }
-            Operation::Terminate(count) | Operation::Interrupt(count) | Operation::Lose(count) => {
-                all.sample(&mut self.rng, count)
-            }
+            Operation::Terminate(count)
+            | Operation::Interrupt(count)
+            | Operation::Lose(count)
+            | Operation::Hang(count) => all.sample(&mut self.rng, count),
             Operation::LoseZone => {
                 self.lost_zone = ZONES.into_iter().choose(&mut self.rng);
                 all.filter(|id| Some(self.instances[id].zone) == self.lost_zone)
@@ -138,8 +145,10 @@ impl Group {
         };
         for &id in &victims {
             match operation {
-                Operation::Lose(_) | Operation::LoseZone => {
-                    self.enter(id, State::ShuttingDown(now));
+                Operation::Lose(_) | Operation::LoseZone => self.lose(id, now),
+                Operation::Hang(_) => {
+                    self.events.push((id, Event::Hang));
+                    self.instances.get_mut(&id).unwrap().is_hung = true;
                 }
                 Operation::Interrupt(_) => {
                     let lead_ms = self.policy.spot_notice_ms;
@@ -150,6 +159,11 @@ impl Group {
             }
         }
         victims.len()
+    }
+
+    /// Ends an instance behind the group's back, as EC2's `TerminateInstances` does.
+    pub(crate) fn lose(&mut self, id: u8, now: u64) {
+        self.enter(id, State::ShuttingDown(now));
     }
 
     /// Returns what happens up to `now`. `is_ready` says whether an instance has completed its
@@ -184,11 +198,11 @@ impl Group {
         while self.capacity() < self.desired {
             self.launch(now);
         }
-        if let Some(outdated) = self.outdated().filter(|_| self.are_all_in_service()) {
+        if let Some(old) = self.next_to_replace().filter(|_| self.are_all_in_service()) {
             if self.policy.launches_first && self.instances.len() == self.desired {
                 self.launch(now);
             } else {
-                self.terminate(outdated, now);
+                self.terminate(old, now);
             }
         }
         std::mem::take(&mut self.events)
@@ -198,7 +212,7 @@ impl Group {
     pub(crate) fn is_settled(&self) -> bool {
         self.instances.len() == self.desired
             && self.are_all_in_service()
-            && self.outdated().is_none()
+            && self.next_to_replace().is_none()
     }
 
     fn are_all_in_service(&self) -> bool {
@@ -206,9 +220,9 @@ impl Group {
         all.all(|instance| instance.state == State::InService)
     }
 
-    fn outdated(&self) -> Option<u8> {
+    fn next_to_replace(&self) -> Option<u8> {
         let mut all = self.instances.iter();
-        all.find_map(|(id, instance)| instance.is_outdated.then_some(*id))
+        all.find_map(|(id, instance)| (instance.is_outdated || instance.is_hung).then_some(*id))
     }
 
     fn set_outdated(&mut self, is_outdated: bool) {
@@ -239,6 +253,7 @@ impl Group {
             state: State::Pending(now + self.rng.random_range(self.policy.boot_ms.clone())),
             zone,
             is_broken: self.is_image_broken,
+            is_hung: false,
             is_outdated: false,
         };
         self.launched += 1;

@@ -19,6 +19,14 @@ locals {
     server = [
       local.find_servers,
       local.report_ready["server"],
+      # With these two, the user data terminates servers that hang.
+      { Effect = "Allow", Action = ["autoscaling:DescribeAutoScalingGroups"], Resource = "*" },
+      {
+        Effect    = "Allow"
+        Action    = ["ec2:TerminateInstances"]
+        Resource  = "arn:${data.aws_partition.current.partition}:ec2:${local.region}:${data.aws_caller_identity.current.account_id}:instance/*"
+        Condition = { StringEquals = { "aws:ResourceTag/aws:autoscaling:groupName" = "${var.name}-server" } }
+      },
       { Effect = "Allow", Action = ["secretsmanager:GetSecretValue"], Resource = aws_secretsmanager_secret.cluster.arn },
       { Effect = "Allow", Action = ["s3:ListBucket"], Resource = aws_s3_bucket.backups.arn },
       {
@@ -84,6 +92,19 @@ resource "aws_vpc_security_group_ingress_rule" "agents" {
   ip_protocol                  = each.value.protocol
   from_port                    = each.value.port
   to_port                      = each.value.port
+}
+
+resource "aws_vpc_security_group_ingress_rule" "ssh" {
+  for_each = {
+    for pair in setproduct(local.roles, var.ssh_networks) :
+    "${pair[0]}-${pair[1]}" => { to = pair[0], from = pair[1] }
+  }
+
+  security_group_id = aws_security_group.agent[each.value.to].id
+  cidr_ipv4         = each.value.from
+  ip_protocol       = "tcp"
+  from_port         = 22
+  to_port           = 22
 }
 
 resource "aws_vpc_security_group_egress_rule" "all" {

@@ -96,8 +96,22 @@ locals {
   backup_url = "s3://${aws_s3_bucket.backups.bucket}?region=${local.region}"
 
   groups = {
-    server = { size = var.server_count, type = var.server_instance_type, settings = local.server_settings, tags = { quorate-server = var.name } }
-    client = { size = var.client_count, type = var.client_instance_type, settings = local.client_settings, tags = {} }
+    server = {
+      size          = var.server_count
+      max_size      = null
+      type          = var.server_instance_type
+      settings      = local.server_settings
+      tags          = { quorate-server = var.name }
+      target_groups = null
+    }
+    client = {
+      size          = var.client_count
+      max_size      = var.client_max_count
+      type          = var.client_instance_type
+      settings      = local.client_settings
+      tags          = {}
+      target_groups = var.client_target_group_arns
+    }
   }
 }
 
@@ -114,13 +128,15 @@ resource "aws_launch_template" "agent" {
   name_prefix            = "${var.name}-${each.key}-"
   image_id               = local.images[each.key]
   instance_type          = each.value.type
+  key_name               = var.ssh_key_name
   vpc_security_group_ids = [aws_security_group.agent[each.key].id]
 
   user_data = base64encode(templatefile("${path.module}/user-data.tftpl", {
-    settings  = "${local.common_settings}\n${each.value.settings}"
-    is_server = each.key == "server"
-    group     = "${var.name}-${each.key}"
-    region    = local.region
+    settings           = "${local.common_settings}\n${each.value.settings}"
+    is_server          = each.key == "server"
+    waits_for_services = each.key == "client" && var.client_waits_for_services
+    group              = "${var.name}-${each.key}"
+    region             = local.region
   }))
 
   # The data directory holds tokens and keys.
@@ -149,9 +165,12 @@ resource "aws_autoscaling_group" "agent" {
 
   name                = "${var.name}-${each.key}"
   min_size            = each.value.size
-  max_size            = each.value.size
-  desired_capacity    = each.value.size
+  max_size            = coalesce(each.value.max_size, each.value.size)
   vpc_zone_identifier = var.subnet_ids
+  target_group_arns   = each.value.target_groups
+
+  # Within a range, an apply must not undo what a scaling policy has chosen.
+  desired_capacity = each.value.max_size == null ? each.value.size : null
 
   # No machine is ready before the secret is stored, which happens after the first apply.
   wait_for_capacity_timeout = "0"
@@ -210,7 +229,17 @@ resource "aws_autoscaling_group" "agent" {
       condition     = length(distinct(data.aws_subnet.given[*].availability_zone)) >= 3
       error_message = "subnet_ids must cover three zones, or the loss of one zone can stop the cluster."
     }
+
+    precondition {
+      condition     = coalesce(each.value.max_size, each.value.size) >= each.value.size
+      error_message = "client_max_count must be at least client_count."
+    }
   }
 
-  depends_on = [aws_iam_role_policy.agent]
+  # `tofu destroy` must keep these until the agents have left and the last backup is stored.
+  depends_on = [
+    aws_iam_role_policy.agent,
+    aws_vpc_security_group_egress_rule.all,
+    aws_vpc_security_group_ingress_rule.agents,
+  ]
 }

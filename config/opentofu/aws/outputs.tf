@@ -8,6 +8,11 @@ output "backup_url" {
   value       = local.backup_url
 }
 
+output "client_group_name" {
+  description = "The clients' scaling group. Attach your scaling policies to it."
+  value       = aws_autoscaling_group.agent["client"].name
+}
+
 output "client_role" {
   description = "Machines with this role may enrol as clients. Attach your application's policies to it."
   value       = aws_iam_role.agent["client"].name

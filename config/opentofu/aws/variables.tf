@@ -40,6 +40,18 @@ variable "ca_digest" {
   }
 }
 
+variable "ssh_key_name" {
+  description = "The EC2 key pair that may log in to all machines. A shell on a server can read the secret file."
+  type        = string
+  default     = null
+}
+
+variable "ssh_networks" {
+  description = "The IPv4 networks that may reach port 22, such as that of a VPN, a bastion or an EC2 Instance Connect Endpoint."
+  type        = set(string)
+  default     = []
+}
+
 variable "server_count" {
   description = "How many servers run. With 0, the data waits in the bucket for the next servers."
   type        = number
@@ -94,9 +106,27 @@ variable "client_instance_type" {
 }
 
 variable "client_count" {
-  description = "How many clients run."
+  description = "How many clients run. With client_max_count, it is the minimum."
   type        = number
   default     = 1
+}
+
+variable "client_max_count" {
+  description = "How far your scaling policies may grow the clients' group. An apply then keeps the group's present size."
+  type        = number
+  default     = null
+}
+
+variable "client_target_group_arns" {
+  description = "The load balancers' target groups that the clients join. With null, the module leaves attachments alone."
+  type        = list(string)
+  default     = null
+}
+
+variable "client_waits_for_services" {
+  description = "Whether a new client counts only once its services are registered and no check is critical. Turn it off if your programs start only after cloud-init or the launch hook."
+  type        = bool
+  default     = true
 }
 
 variable "client_services" {

@@ -165,7 +165,10 @@ async fn each_missing_permission_is_named() {
         aws.heal();
         match &found[1] {
             // The user data and EC2 use these, and the agent does not.
-            "autoscaling:CompleteLifecycleAction" | "sts:AssumeRole" => {}
+            "autoscaling:CompleteLifecycleAction"
+            | "autoscaling:DescribeAutoScalingGroups"
+            | "ec2:TerminateInstances"
+            | "sts:AssumeRole" => {}
             action @ "ec2:DescribeInstances" => {
                 let body = format!(
                     "<Response><Errors><Error><Code>UnauthorizedOperation</Code><Message>{}</Message></Error></Errors></Response>",

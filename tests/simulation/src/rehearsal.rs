@@ -4,6 +4,10 @@
 pub mod comparison;
 pub mod forks;
 #[path = "../../support/scaling_group.rs"]
+#[expect(
+    dead_code,
+    reason = "servers that hang need the user data, which runs only with real agents"
+)]
 mod scaling_group;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -333,6 +337,7 @@ impl Run {
             // The provider assumes this time, because the group names none.
             Event::ScaleInNotice => announce(30_000),
             Event::SpotNotice { lead_ms } => announce(lead_ms),
+            Event::Hang => self.world.computers[at].pause(),
             Event::Sigterm => self.world.computers[at].send_sigterm(),
             Event::Terminated => {
                 self.end(at);

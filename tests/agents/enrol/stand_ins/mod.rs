@@ -3,7 +3,6 @@
 
 mod aws;
 mod kubernetes;
-#[cfg(feature = "aws")]
 mod opentofu;
 mod proxmox;
 #[cfg(feature = "aws")]

@@ -7,12 +7,11 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
+use super::machine::{Machine, instance_id};
 use super::*;
-use crate::agents::cloud::aws::env as on;
 use crate::agents::recovery::backups::verified;
 use crate::agents::serving::dns;
 use crate::support::ec2::{Instance, StandIn};
-use crate::support::imds::Imds;
 use crate::support::scaling_group::{Event, Group, Operation, Policy};
 use crate::support::within;
 
@@ -26,7 +25,7 @@ const OPERATIONS: [Operation; 13] = [
     Operation::Terminate(3),
     Operation::LoseZone,
     Operation::Lose(1),
-    Operation::Lose(2),
+    Operation::Hang(2),
     Operation::Lose(3),
     Operation::Resize(0),
     Operation::Resize(3),
@@ -34,15 +33,6 @@ const OPERATIONS: [Operation; 13] = [
 const OPERATION_TIMEOUT: Duration = Duration::from_mins(5);
 /// The number of the client's instance.
 const CLIENT: u8 = 200;
-/// Notes the calls that the test carries out itself, in the machine's folder.
-const STUBS: &str =
-    r#"systemctl() { touch "$1"; }; aws() { touch "$2"; }; runuser() { touch "$5"; false; }"#;
-
-struct Machine {
-    agent: Agent,
-    imds: Imds,
-    _user_data: Child,
-}
 
 struct Region<'a> {
     account: &'a Account,
@@ -99,7 +89,9 @@ pub(super) async fn run(account: &Account, server_variables: Env) {
             has_keys_and_dns(client, &token, &keys).await;
         }
     }
-    assert!(region.has_completed_hook(CLIENT));
+    assert!(machine.has_completed_hook());
+    let server = region.machines.values().next().unwrap();
+    account.creates_first_token(&server.agent).await;
 }
 
 /// Writes the last of the keys, and checks that the cluster has the earlier ones.
@@ -119,10 +111,6 @@ async fn has_keys_and_dns(client: &Agent, token: &str, keys: &[String]) {
     assert_eq!(found, keys);
 }
 
-fn instance_id(number: u8) -> String {
-    format!("i-{number:017x}")
-}
-
 impl Region<'_> {
     async fn operate(&mut self, group: &mut Group, operation: Operation) {
         let began = Instant::now();
@@ -133,7 +121,7 @@ impl Region<'_> {
             let logs = || {
                 self.machines
                     .values()
-                    .map(|machine| machine.agent.log_text())
+                    .map(|machine| machine.console() + &machine.agent.log_text())
                     .collect::<Vec<_>>()
                     .join("\n\n")
             };
@@ -143,8 +131,16 @@ impl Region<'_> {
                 logs()
             );
             let now = began.elapsed().as_millis().try_into().unwrap();
+            for (number, machine) in &self.machines {
+                if machine.is_terminated_by_another() {
+                    group.lose(*number, now);
+                }
+            }
             for (number, event) in group.advance(now, |number| self.has_completed_hook(number)) {
-                let is_sudden = matches!(operation, Operation::Lose(_) | Operation::LoseZone);
+                let is_sudden = matches!(
+                    operation,
+                    Operation::Lose(_) | Operation::LoseZone | Operation::Hang(_)
+                );
                 self.carry_out(number, event, is_sudden).await;
                 self.ec2
                     .set_instances(self.instances.values().cloned().collect());
@@ -154,8 +150,9 @@ impl Region<'_> {
     }
 
     fn has_completed_hook(&self, number: u8) -> bool {
-        let folder = self.account.world.path(&instance_id(number));
-        folder.join("complete-lifecycle-action").exists()
+        self.machines
+            .get(&number)
+            .is_some_and(Machine::has_completed_hook)
     }
 
     async fn carry_out(&mut self, number: u8, event: Event, is_sudden: bool) {
@@ -183,6 +180,7 @@ impl Region<'_> {
                     .imds
                     .set_spot_notice(Some(Duration::from_millis(lead_ms)));
             }
+            Event::Hang => self.machines[&number].hang().await,
             Event::Sigterm => self.machines[&number].agent.signal("TERM").await,
             Event::Terminated => {
                 let mut machine = self.machines.remove(&number).unwrap();
@@ -196,51 +194,9 @@ impl Region<'_> {
         }
     }
 
-    /// Runs the user data, and starts the agent when that restarts the unit.
     async fn boot(&self, number: u8, script: &str, credentials: Env) -> Machine {
-        let Account { url, world } = self.account;
-        let id = instance_id(number);
-        let ip = world.addr(number);
-        let folder = world.path(&id);
-        std::fs::create_dir(&folder).unwrap();
-        let imds = Imds::start(&id, &format!("eu-west-1{}", self.zones[&number]))
-            .await
-            .unwrap();
-        imds.set_address(ip);
-        // The machine's paths, and the one endpoint that no variable can redirect.
-        let root = folder.display().to_string();
-        let script = script
-            .replace("/etc/consul.d", &root)
-            .replace("/opt/consul", &format!("{root}/data"))
-            .replace(
-                "partition =",
-                &format!("sts_endpoint = {url:?}\npartition ="),
-            );
-        let user_data = Command::new("/bin/sh")
-            .args(["-c", &format!("{STUBS}\n{script}")])
-            .current_dir(&folder)
-            .envs(on(&imds))
-            .env("CONSUL_HTTP_ADDR", format!("{ip}:8500"))
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
-        eventually("the user data restarts the unit", || async {
-            folder.join("restart").exists().then_some(())
-        })
-        .await;
-        assert!(folder.join("preflight").exists());
-        let flags = [
-            "agent".to_owned(),
-            format!("-config-file={root}/consul.hcl"),
-            format!("-node={id}"),
-            format!("-client={ip}"),
-        ];
         let ec2 = env("AWS_ENDPOINT_URL_EC2", &self.ec2.url());
-        let variables = [self.account.variables(), ec2, on(&imds), credentials];
-        Machine {
-            agent: Agent::start_with(ip, flags.into(), variables.concat()),
-            imds,
-            _user_data: user_data,
-        }
+        let variables = [ec2, credentials].concat();
+        Machine::boot(self.account, number, self.zones[&number], script, variables).await
     }
 }
