@@ -100,6 +100,7 @@ async fn guides_for_a_running_cluster_print_what_they_show() {
     for (name, heading, count) in [
         ("acl.md", "Give a program a token", 4),
         ("acl.md", "Why is this denied?", 3),
+        ("acl.md", "A token for daily work", 3),
         ("tls.md", "Set it up", 3),
         ("quota.md", "Limits for one caller", 2),
         ("backups.md", "Snapshots by hand", 3),
