@@ -76,11 +76,16 @@ compare CONSUL *ARGS:
     cargo build {{small}} --bin quorate
     tests/compare/run "{{CONSUL}}" "${CARGO_TARGET_DIR:-target}/debug/quorate" {{ARGS}}
 
-# Run consul-template, Prometheus and HAProxy, which have to be on the path, against three servers: without ACLs, then with default deny.
-programs:
+# Run Vault, Nomad, Patroni, Traefik and Prometheus through restarts, crashes and a rotation; needs root and micromamba: just programs [vault]
+programs *NAMES:
     cargo build {{small}} --bin quorate
-    tests/programs.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"
-    tests/programs.sh "${CARGO_TARGET_DIR:-target}/debug/quorate" deny
+    .ci/programs "${CARGO_TARGET_DIR:-target}/debug/quorate" {{NAMES}}
+
+# Run consul-template, Prometheus and HAProxy, which have to be on the path, against three servers: without ACLs, then with default deny.
+readers:
+    cargo build {{small}} --bin quorate
+    tests/readers.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"
+    tests/readers.sh "${CARGO_TARGET_DIR:-target}/debug/quorate" deny
 
 # Run `nomad setup consul` and a job under default deny. Nomad has to be on the path.
 nomad:

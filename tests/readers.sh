@@ -2,8 +2,8 @@
 # Runs consul-template, Prometheus and HAProxy against three servers. Each has to find an instance of a service, and then follow
 # a change: a second instance appears, and the check of the first one fails.
 #
-# tests/programs.sh PATH-TO-QUORATE [deny]. With `deny`, ACLs deny by default, and each program has a token with only the rules that
-# it needs. Everything runs in namespaces of its own: the network has only loopback, and no process outlives the script.
+# tests/readers.sh PATH-TO-QUORATE [deny]. With `deny`, ACLs deny by default, and each program has a token with its policy from
+# programs.md. Everything runs in namespaces of its own: the network has only loopback, and no process outlives the script.
 #
 # The programs have to be on the PATH: haproxy from Debian, consul-template from HashiCorp, and prometheus from conda-forge or its
 # makers (Debian 12 builds it without consul_sd_configs).
@@ -19,6 +19,7 @@ if [[ -z "${QUORATE_PROGRAMS_INSIDE:-}" ]]; then
 fi
 
 ip link set lo up
+page=$(realpath "$(dirname "$0")/../src/docs/programs.md")
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
@@ -42,6 +43,8 @@ token_with() {
     token "\"Policies\": [{\"Name\": \"$1\"}]"
 }
 
+policy_of() { sed -n "/^# $1-policy.hcl/,/^\`/p" "$page" | sed '1d;$d' | tr '\n' ' '; }
+
 # expect TEXT FUNCTION: waits until the function prints the text.
 expect() {
     local began=$SECONDS seen
@@ -63,7 +66,7 @@ register() {
 }
 
 healthy_servers() { get -H "X-Consul-Token: $root" '127.0.0.1:8500/v1/health/service/consul?passing' | grep -o '"Service":"consul"' | wc -l; }
-anonymous_read() { get --output /dev/null --write-out '%{http_code}' 127.0.0.1:8500/v1/kv/colour; }
+anonymous_read() { get --output /dev/null --write-out '%{http_code}' 127.0.0.1:8500/v1/kv/app/colour; }
 rendered_template() { cat rendered; }
 prometheus_targets() { get '127.0.0.1:9090/api/v1/targets?state=active' | grep -o '"instance":"[^"]*' | cut -d'"' -f4; }
 haproxy_backends() { for _ in 1 2 3 4; do get 127.0.0.1:8080 && echo; done | sort -u; }
@@ -76,9 +79,9 @@ expect 3 healthy_servers
 
 finds_web='service "web" { policy = "read" } node_prefix "s" { policy = "read" }'
 of_web=$(token_with web 'service "web" { policy = "write" }')
-of_operator=$(token_with operator 'key "colour" { policy = "write" }')
-of_template=$(token_with template "$finds_web key \"colour\" { policy = \"read\" }")
-of_prometheus=$(token_with prometheus "$finds_web agent \"s2\" { policy = \"read\" }")
+of_operator=$(token_with operator 'key "app/colour" { policy = "write" }')
+of_template=$(token_with template "$(policy_of consul-template)")
+of_prometheus=$(token_with prometheus "$(policy_of prometheus)")
 if [[ -n "$root" ]]; then
     for n in 1 2 3; do
         of_agent=$(token "\"NodeIdentities\": [{\"NodeName\": \"s$n\", \"Datacenter\": \"dc1\"}]")
@@ -87,10 +90,10 @@ if [[ -n "$root" ]]; then
     put "$root" 3 agent/token/dns "{\"Token\": \"$(token_with dns "$finds_web")\"}"
 fi
 register 1
-put "$of_operator" 1 kv/colour blue
+put "$of_operator" 1 kv/app/colour blue
 [[ -z "$root" ]] || expect 403 anonymous_read
 
-echo '{{ key "colour" }}{{ range service "web" }} {{ .Address }}:{{ .Port }}{{ end }}' >template
+echo '{{ key "app/colour" }}{{ range service "web" }} {{ .Address }}:{{ .Port }}{{ end }}' >template
 cat >prometheus.yml <<END
 scrape_configs:
   - job_name: web
@@ -129,7 +132,7 @@ expect 127.0.1.1:9001 haproxy_backends
 
 register 2
 put "$of_web" 1 agent/check/fail/service:web
-put "$of_operator" 3 kv/colour green
+put "$of_operator" 3 kv/app/colour green
 
 expect 'green 127.0.1.2:9002' rendered_template
 expect 127.0.1.2:9002 prometheus_targets
