@@ -92,6 +92,8 @@ async fn hidden_entries_are_never_called_absent() {
     use_token(&tab, &agent, "mistyped", "Unknown token").await;
     use_token(&tab, &agent, WEAK, "pager").await;
     claims_nothing(&tab, &agent, "hidden", "weak").await;
+    tab.click("Agent").await;
+    tab.until("[...document.querySelectorAll('.panel')].some((one) => /hidden by ACLs[^]*No agent is visible/.test(one.innerText))").await;
     tab.click("Access").await;
     tab.shows("Not allowed").await;
 }
@@ -105,6 +107,7 @@ async fn management_token_sees_lock_holder_tokens_and_policies() {
     tab.click("Agent").await;
     // Only a check of its node fails.
     tab.shows("1 unhealthy service").await;
+    tab.shows(": 1 agent").await;
     tab.keep_screenshot("management-home").await;
 
     tab.click("Access").await;

@@ -36,7 +36,7 @@ function otherFindings() {
   if (!isLed()) return own.slice(1);
   const fleet = askFleet();
   // The reports include the leader's, unless it runs an earlier release or is hidden from this token.
-  if (!fleet.error && !mayHide(fleet)) return own;
+  if (!fleet.error && !fleet.isFiltered) return own;
   const shown = [...own, ...fleet.value?.Warnings ?? []];
   const ofLeader = ask("operator/warnings", { every: 2 * CALM, isOptional: true }).value ?? [];
   const others = ofLeader.filter((warning) => !shown.some((finding) => finding.Code === warning.Code));

@@ -3,10 +3,12 @@
 
 const fleetPath = (node) => (node ? `operator/fleet?node=${part(node)}` : "operator/fleet");
 
-/** Only a leader has the reports, and a request would wait for one. */
-const askFleet = (node) => (isLed()
-  ? ask(fleetPath(node), { every: 2 * CALM, isOptional: true })
-  : { ...NONE, error: why.value ? "this agent is not ready, so it cannot ask the leader." : "" });
+function askFleet(node) {
+  // Only a leader has the reports, and a request would wait for one.
+  if (!isLed()) return { ...NONE, error: why.value ? "this agent is not ready, so it cannot ask the leader." : "" };
+  const answer = ask(fleetPath(node), { every: 2 * CALM, isOptional: true });
+  return { ...answer, isFiltered: !node && Boolean(answer.value?.Filtered) };
+}
 
 /** The warnings of all agents, or of one node. */
 function fleetPanel(node) {
@@ -30,7 +32,7 @@ function fleetPanel(node) {
 function fleetSummary(answer, node) {
   const { Agents: agents, Unknown: unknown, Warnings: warnings } = answer.value;
   if (!agents) return state("idle", node ? "No running agent of this name is visible." : "No agent is visible.");
-  if (warnings.length || unknown.Count || answer.error || mayHide(answer)) return !node && tally(count(agents, "agent"), answer);
+  if (warnings.length || unknown.Count || answer.error || answer.isFiltered) return !node && tally(count(agents, "agent"), answer);
   return state("good", node ? "This node reports no warning." : `${count(agents, "agent reports", "agents report")} no warning.`);
 }
 
