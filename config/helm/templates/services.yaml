@@ -1,0 +1,39 @@
+{{- $name := include "quorate.name" . -}}
+# Clients find the servers through this Service, even while none is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-servers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: {{ $name }}}
+  ports:
+    - {name: server, port: 8300}
+    - {name: gossip, port: 8301}
+    - {name: gossip-udp, port: 8301, protocol: UDP}
+---
+# For applications.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+spec:
+  selector: {app.kubernetes.io/name: {{ $name }}}
+  ports:
+    - {name: http, port: 8500}
+    - {name: https, port: 8501}
+    - {name: dns, port: 53, targetPort: 8600}
+    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
+---
+# For resolvers. Without a quorum no pod is ready, but each still answers DNS from its own data.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-dns
+spec:
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: {{ $name }}}
+  ports:
+    - {name: dns, port: 53, targetPort: 8600}
+    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
