@@ -173,7 +173,12 @@ book:
     config/release/manual "${CARGO_TARGET_DIR:-target}/book"
     mdbook build "${CARGO_TARGET_DIR:-target}/book"
 
-# Test the entrypoint and the Kubernetes manifest without a container engine; needs root and `just stand-ins`.
+# Operate the Helm chart on five real kubelets, for about 40 minutes; needs root, `nft` and micromamba: just kubernetes [drain scale]
+kubernetes *STEPS:
+    cargo build --profile ci --bin quorate
+    tests/kubernetes/run "${CARGO_TARGET_DIR:-target}/ci/quorate" "$(tests/released/build 624c95ee)" {{STEPS}}
+
+# Test the entrypoint without a container engine; needs root and tini.
 containers:
     cargo build {{small}} --bin quorate
     tests/containers.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"

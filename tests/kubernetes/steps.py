@@ -1,0 +1,296 @@
+"""Takes an installation through an operator's work. `run` starts this inside a cluster."""
+
+import argparse
+import json
+import os
+import re
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+
+from installation import ROOT, Failure, Installation, example, request, wait_until
+
+IMAGE = "registry.example/quorate:0.7.0"
+RELEASED_IMAGE = "registry.example/quorate:0.6.0"
+RELEASED_COMMIT = "624c95ee"
+
+
+def report_start(site: Installation) -> None:
+    """Like the other tests, this enforces a bound on wall time only with QUORATE_TIMINGS."""
+    statuses = [pod["status"] for pod in site.pods()]
+    started = max(status["containerStatuses"][0]["state"]["running"]["startedAt"] for status in statuses)
+    ready = min(item["lastTransitionTime"] for status in statuses for item in status["conditions"] if item["type"] == "Ready")
+    seconds = (datetime.fromisoformat(ready) - datetime.fromisoformat(started)).total_seconds()
+    print(f"  serves {seconds:.0f} s after the last container's start", flush=True)
+    assert seconds <= 15 or "QUORATE_TIMINGS" not in os.environ
+
+
+def check_warnings(site: Installation) -> None:
+    """Some warnings take time to appear, and a true one takes time to end. Both get a minute."""
+    time.sleep(60)
+    for pod in site.pods() + site.pods("quorate-client"):
+        status = site.run(f"quorate status -http-addr={pod['status']['podIP']}:8500")
+        codes = set(re.findall(r"^Warning +([\w-]+)", status, re.MULTILINE))
+        assert codes <= site.expected_warnings, f"{pod['metadata']['name']}:\n{status}"
+
+
+def install(site: Installation) -> None:
+    site.run("config/container/generate-manifest | diff config/container/kubernetes.yaml -")
+    site.follow("Install", "secure-join init")
+    site.enable_clients()
+    site.apply()
+    site.await_voters()
+    report_start(site)
+    site.await_client()
+    assert "3, of which 3 vote" in site.follow("Connect", "quorate status")
+    assert site.run(f"curl -s -o /dev/null -w '%{{http_code}}' -X PUT {site.address}:8500/v1/kv/anonymous") == "403"
+    site.run(f"""
+        curl -fsS {site.address}:8500/ui/
+        quorate secure-join show ca secrets/cluster.secret >ca.pem
+        CONSUL_TLS_SERVER_NAME=server.dc1.consul quorate members -ca-file=ca.pem -http-addr=https://{site.address}:8501
+    """)
+
+
+def rollout(site: Installation) -> None:
+    """Changes a setting that needs a restart, on servers and clients."""
+    for role in ("server", "client"):
+        site.set_values(f"{role}:\n  extraConfig: {{node_meta: {{state: changed}}, limits: {{kv_max_value_size: 1048576}}}}")
+    with site.writing(), site.writing(service="quorate-client"):
+        site.apply()
+        site.await_voters()
+        site.await_client()
+    for pod in site.pods() + site.pods("quorate-client"):
+        assert request(pod["status"]["podIP"], site.token, "agent/self")["Meta"]["state"] == "changed"
+
+
+def mistakes(site: Installation) -> None:
+    upgrade = "helm upgrade quorate config/helm -f values.yaml --set"
+    for value, cause in {"server.replica=5": "replica", "server.replicas=1": "quorum", "client.caDigest=": "ca-digest"}.items():
+        assert cause in site.run(f"! {upgrade} {value} 2>&1")
+    for action in ("get secrets", "delete pods", "list pods --all-namespaces"):
+        assert site.run(f"! kubectl auth can-i --as=system:serviceaccount:production:quorate-server {action}") == "no"
+    with site.writing():
+        site.run(f"{upgrade} server.extraConfig.log_level=loud")
+        wait_until("a pod names the mistake", lambda: "loud" in site.run("kubectl logs quorate-2 --previous"))
+        site.apply()
+        site.await_voters()
+
+
+def sidecar_and_dns(site: Installation) -> None:
+    site.set_values(example("Clients", "enrolmentRules"))
+    with site.writing():
+        site.apply()
+    shop = Installation("shop")
+    shop.run(f"""
+        sed 's/CA_DIGEST/{site.secret("ca-digest")}/; s/default.svc/production.svc/' config/container/sidecar.yaml | kubectl apply -f -
+        kubectl rollout status deployment/web
+    """)
+    site.follow("DNS", "token create")
+    site.follow("Change and upgrade", "kubectl replace")
+    with Path(os.environ["CLUSTER"], "Corefile").open("a") as corefile:
+        corefile.write(example("DNS", "forward").replace("DNS_ADDRESS", site.service("quorate-dns")))
+    address = shop.run("kubectl get pods -o jsonpath={.items[0].status.podIP}")
+    lookup = "kubectl exec deployment/web -c web -- curl -sv web.service.consul:8080 2>&1 || true"
+    wait_until("a pod resolves the service", lambda: f"Trying {address}:" in shop.run(lookup))
+    shop.run("kubectl delete deployment web --cascade=foreground")
+    wait_until("the service is gone", lambda: not site.get("catalog/service/web"))
+
+
+def drain(site: Installation) -> None:
+    leader = site.get("status/leader").split(":")[0]
+    (node,) = [pod["spec"]["nodeName"] for pod in site.pods() if pod["status"]["podIP"] == leader]
+    with site.writing():
+        site.run(f"kubectl drain {node} --ignore-daemonsets --delete-emptydir-data")
+        site.await_voters()
+    site.run(f"kubectl uncordon {node}")
+
+
+def scale(site: Installation) -> None:
+    with site.writing():
+        for count in (5, 3):
+            site.set_values(f"server:\n  replicas: {count}")
+            site.apply()
+            site.await_voters(count)
+        site.follow("Change and upgrade", "delete pvc")
+
+
+def delete_all_pods(site: Installation) -> None:
+    with site.writing(may_refuse=True):
+        site.run("kubectl delete pods -l app.kubernetes.io/name=quorate")
+        site.await_voters()
+    report_start(site)
+
+
+def lose_one_volume(site: Installation) -> None:
+    with site.writing():
+        site.follow("Recovery", "pod/quorate-1")
+        site.await_voters()
+
+
+def lose_two_volumes(site: Installation) -> None:
+    site.run("kubectl delete pvc/data-quorate-{1,2} pod/quorate-{1,2}")
+    site.follow("Recovery", "raft recover")
+    site.apply()
+    site.await_voters()
+    site.check_data()
+
+
+def rotate(site: Installation) -> None:
+    old_key = site.secret("gossip-key")
+    old_token = site.token
+    with site.writing(), site.writing(service="quorate-client"):
+        for step in ("add", "switch", "finish"):
+            site.run(f"quorate secure-join rotate {step} secrets/cluster.secret")
+            site.follow("Change and upgrade", "kubectl replace")
+            site.follow("Change and upgrade", "rollout restart")
+            site.connect()
+        key = site.secret("gossip-key")
+        site.run(f"quorate keyring -install {key}; quorate keyring -use {key}; quorate keyring -remove {old_key}")
+        site.run("quorate secure-join rotate-ca")
+        site.enable_clients()
+        site.apply()
+        site.await_client()
+    assert "403" in site.run(f"! quorate kv put -token={old_token} old token 2>&1")
+
+
+def second_release(site: Installation) -> None:
+    """One has the same name in another namespace, and one has another name in the same namespace."""
+    with site.writing():
+        site.run("""
+            quorate secure-join init other.secret
+            kubectl create secret generic other-quorate-config --from-file=cluster.secret=other.secret
+            helm install other config/helm -f values.yaml --set server.replicas=1,client.enabled=false --wait
+        """)
+        staging = Installation("staging")
+        install(staging)
+        site.await_voters()
+        site.run("helm uninstall other")
+        uninstall(staging)
+        # The new client enrols only if the servers may still review its token.
+        site.run("kubectl delete pods -l app.kubernetes.io/name=quorate-client")
+        site.await_client()
+
+
+def reinstall(site: Installation) -> None:
+    site.follow("Uninstall", "helm uninstall")
+    site.apply()
+    site.await_voters()
+    report_start(site)
+    site.check_data()
+
+
+def lose_all_volumes(site: Installation) -> None:
+    keys = {"AWS_ACCESS_KEY_ID": "minioadmin", "AWS_SECRET_ACCESS_KEY": "minioadmin", "AWS_REGION": "us-east-1"}
+    url = "s3://example-backups/quorate?endpoint=http://10.10.0.1:9000"
+    Path("store/example-backups").mkdir(parents=True)
+    # `setpriv` ends the store with this script.
+    minio = "setpriv --pdeathsig KILL env MINIO_UPDATE=off MINIO_BROWSER=off minio server --quiet --certs-dir certs store"
+    subprocess.Popen(minio.split(), stdout=subprocess.DEVNULL)
+    wait_until("the store runs", lambda: not site.run("curl -fs 10.10.0.1:9000/minio/health/cluster"))
+    site.run("kubectl create secret generic store " + " ".join(f"--from-literal={key}={value}" for key, value in keys.items()))
+    variables = {key: {"secretName": "store", "secretKey": key} for key in keys}
+    site.set_values(f"server:\n  extraSecretEnvironmentVars: {json.dumps(variables)}")
+    site.set_values(example("Backups", "backup:").replace("s3://example-backups/quorate", url))
+    with site.writing():
+        site.apply()
+    wait_until("a backup is stored", lambda: "verified" in site.run("quorate status"))
+    # The servers take a last backup as they stop, so even the latest writes return.
+    with site.writing(may_refuse=True):
+        site.run("kubectl delete pvc,pods -l app.kubernetes.io/name=quorate")
+        site.await_voters()
+    site.expected_warnings.add("backup-restored")
+
+
+def uninstall(site: Installation) -> None:
+    site.follow("Uninstall", "helm uninstall")
+    site.follow("Uninstall", "delete secret")
+    assert not site.run("kubectl get pods,pvc -l app.kubernetes.io/name=quorate -o name")
+
+
+def upgrade_image(_production: Installation) -> None:
+    site = Installation("old-image")
+    site.follow("Install", "secure-join init")
+    site.set_values(f"global:\n  image: {RELEASED_IMAGE}")
+    site.apply()
+    site.await_voters()
+    with site.writing():
+        site.set_values(f"global:\n  image: {IMAGE}")
+        site.apply()
+        site.await_voters()
+    check_warnings(site)
+    uninstall(site)
+
+
+def upgrade_manifest(_production: Installation) -> None:
+    site = Installation("old-manifest")
+    site.follow("Install", "secure-join init")
+    site.follow("Without Helm", "security.hcl")
+    site.follow("Change and upgrade", "kubectl replace")
+
+    def apply(source: str, image: str) -> None:
+        site.run(f"{source} | sed '/# your namespace$/s/default/old-manifest/; s|quorate:latest|{image}|' >manifest.yaml")
+        site.run("kubectl apply --warnings-as-errors -f manifest.yaml")
+        site.connect()
+        site.await_voters()
+
+    apply(f"git -C '{ROOT}' show {RELEASED_COMMIT}:config/container/kubernetes.yaml", RELEASED_IMAGE)
+    # The released pods have no preStop hook, and none can be added to a running pod.
+    with site.writing(may_refuse=True):
+        apply("cat config/container/kubernetes.yaml", IMAGE)
+    site.run("kubectl delete clusterrole/quorate-server clusterrolebinding/quorate-server-old-manifest")
+    check_warnings(site)
+    site.run("kubectl delete -f manifest.yaml")
+
+
+# These make an installation of their own.
+UPGRADES: list[Callable[[Installation], None]] = [upgrade_image, upgrade_manifest]
+STEPS: list[Callable[[Installation], None]] = [
+    rollout,
+    mistakes,
+    sidecar_and_dns,
+    drain,
+    scale,
+    delete_all_pods,
+    lose_one_volume,
+    lose_two_volumes,
+    rotate,
+    second_release,
+    reinstall,
+    lose_all_volumes,
+    *UPGRADES,
+]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", type=Path)
+    parser.add_argument("--brief", action="store_true", help="do not wait for warnings after each step")
+    parser.add_argument("steps", nargs="*")
+    arguments = parser.parse_intermixed_args()
+    by_name = {step.__name__: step for step in STEPS}
+    if not set(arguments.steps) <= set(by_name):
+        parser.error(f"the steps are: {' '.join(by_name)}")
+    steps = [install, *(by_name[name] for name in arguments.steps or by_name)]
+
+    os.chdir(tempfile.mkdtemp(dir=os.environ["CLUSTER"]))
+    Path("quorate").symlink_to(arguments.program)
+    os.environ["PATH"] = f"{Path.cwd()}:{os.environ['PATH']}"
+    site = Installation("production")
+    for step in steps:
+        began = time.monotonic()
+        try:
+            step(site)
+            if not arguments.brief and step not in UPGRADES:
+                check_warnings(site)
+        except (Failure, AssertionError):
+            print(site.run('kubectl get pods -A -o wide; kubectl events -A | tail -n 30; tail -n 40 "$CLUSTER"/node-*/log/pods/*/*/* || true'))
+            raise
+        print(f"ok: {step.__name__}, in {time.monotonic() - began:.0f} s", flush=True)
+    print(f"{len(steps)} passed, 0 failed")
+
+
+if __name__ == "__main__":
+    main()
