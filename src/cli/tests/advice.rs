@@ -36,8 +36,8 @@ fn collect(path: &Path, quotes: &mut BTreeSet<String>) {
         let lines = lines.map(str::trim).filter(|line| !line.starts_with("//"));
         let code = lines.collect::<Vec<_>>().join("\n").replace("\\\n", "");
         for line in code.lines() {
-            let quoted = line.split('`').skip(1).step_by(2);
-            quotes.extend(quoted.map(|quote| quote.replace("\\\"", "\"")));
+            let spans = line.split('`').skip(1).step_by(2);
+            quotes.extend(spans.map(|quote| quote.replace("\\\"", "\"")));
         }
     }
 }
