@@ -56,6 +56,8 @@ impl World {
             leaderless: Some(Instant::now()),
             was_alone: true,
             retry_after: None,
+            recheck_at: None,
+            rechecks: 0,
             servers_before: 0,
         };
         driver.handle(Event::Started);
