@@ -19,12 +19,16 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the summary for the agent's statistics is reused, because many requests read those.
 const SUMMARY_KEPT: Duration = Duration::from_secs(1);
 
+/// A report, and when it expires.
+type StoredReport = (NodeReport, Instant);
+/// The summary of all agents, and when it was made.
+type Summary = (Arc<Fleet>, Instant);
+
 /// What the leader knows of the agents' warnings.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    /// Each report, and when it expires.
-    by_node: Mutex<BTreeMap<NodeId, (NodeReport, Instant)>>,
-    summary: Mutex<Option<(Arc<Fleet>, Instant)>>,
+    by_node: Mutex<BTreeMap<NodeId, StoredReport>>,
+    summary: Mutex<Option<Summary>>,
 }
 
 impl Local {
