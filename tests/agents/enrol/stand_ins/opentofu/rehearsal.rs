@@ -78,10 +78,7 @@ pub(super) async fn run(account: &Account, server_variables: Env) {
     for operation in OPERATIONS {
         if operation == Operation::Lose(3) {
             // Only what a backup has can outlast this. The last loss has left a young cluster.
-            let index = client
-                .header(&format!("/v1/kv/?keys&token={token}"), "x-consul-index")
-                .await;
-            verified(client, &token, index.parse().unwrap()).await;
+            has_backup_of_keys(client, &token).await;
         }
         region.operate(&mut group, operation).await;
         if operation != Operation::Resize(0) {
@@ -92,6 +89,13 @@ pub(super) async fn run(account: &Account, server_variables: Env) {
     assert!(machine.has_completed_hook());
     let server = region.machines.values().next().unwrap();
     account.creates_first_token(&server.agent).await;
+}
+
+async fn has_backup_of_keys(client: &Agent, token: &str) {
+    let index = client
+        .header(&format!("/v1/kv/?keys&token={token}"), "x-consul-index")
+        .await;
+    verified(client, token, index.parse().unwrap()).await;
 }
 
 /// Writes the last of the keys, and checks that the cluster has the earlier ones.
