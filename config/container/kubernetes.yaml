@@ -182,7 +182,6 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          # The probes run inside the pod, so plain HTTP may be off or only on loopback.
           # A server that replays a long log opens its port late.
           startupProbe:
             exec: {command: [sh, -c, "curl -fs http://127.0.0.1:8500$0 || curl -fsk https://127.0.0.1:8501$0", /v1/status/live]}

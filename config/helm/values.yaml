@@ -1,5 +1,8 @@
 # A value has its name from Consul's chart if it means the same. Where that chart takes YAML or JSON
 # as a string, this one takes both the string and the structure.
+#
+# To take over an installation of kubernetes.yaml, name the release `quorate`, and give Helm 4
+# --take-ownership --force-conflicts once.
 
 global:
   # The prefix of all objects, called NAME below. By default it is the release's name, followed by
@@ -18,6 +21,8 @@ global:
     secretName: ""
     # With "", the chart leaves secure_join, ports.https and cloud.enabled to the Secret's settings.
     secretKey: cluster.secret
+  # Runs the probes inside the pod, so that plain HTTP may be off or only on loopback. This costs CPU time.
+  execProbes: false
   metrics:
     # Adds the annotations prometheus.io/* to the pods. Prometheus needs a token with agent:read.
     enableAgentMetrics: false
@@ -34,17 +39,17 @@ server:
   affinity: null
   # By default the servers spread over the zones where they can.
   topologySpreadConstraints: null
-  nodeSelector: {}
+  nodeSelector: null
   tolerations: []
   priorityClassName: ""
-  annotations: {}
+  annotations: null
   extraLabels: {}
   serviceAccount:
     # For example the cloud role that may write the backups.
-    annotations: {}
+    annotations: null
   # Any settings of the agent, such as {log_level: debug}. Whoever may read pods can read these,
   # so put tokens and keys into the Secret.
-  extraConfig: {}
+  extraConfig: null
   extraEnvironmentVars: {}
   # For example AWS_SECRET_ACCESS_KEY: {secretName: store, secretKey: key}
   extraSecretEnvironmentVars: {}
@@ -62,15 +67,15 @@ client:
   grants: {dns: true, services: [], policies: []}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
-  affinity: {}
-  nodeSelector: {}
+  affinity: null
+  nodeSelector: null
   tolerations: []
   priorityClassName: ""
-  annotations: {}
+  annotations: null
   extraLabels: {}
   serviceAccount:
-    annotations: {}
-  extraConfig: {}
+    annotations: null
+  extraConfig: null
   extraEnvironmentVars: {}
   extraSecretEnvironmentVars: {}
 

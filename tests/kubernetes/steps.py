@@ -41,6 +41,7 @@ def install(site: Installation) -> None:
     site.run("config/container/generate-manifest | diff config/container/kubernetes.yaml -")
     site.follow("Install", "secure-join init")
     site.enable_clients()
+    site.run(f"helm template config/helm -f values.yaml -f '{ROOT}/tests/kubernetes/all-values.yaml' | kubectl create --dry-run=server -f -")
     site.apply()
     site.await_voters()
     report_start(site)
@@ -49,6 +50,7 @@ def install(site: Installation) -> None:
     assert site.run(f"curl -s -o /dev/null -w '%{{http_code}}' -X PUT {site.address}:8500/v1/kv/anonymous") == "403"
     site.run(f"""
         curl -fsS {site.address}:8500/ui/
+        curl -fsS --oauth2-bearer {site.token} '{site.address}:8500/v1/agent/metrics?format=prometheus'
         quorate secure-join show ca secrets/cluster.secret >ca.pem
         CONSUL_TLS_SERVER_NAME=server.dc1.consul quorate members -ca-file=ca.pem -http-addr=https://{site.address}:8501
     """)

@@ -77,11 +77,11 @@ securityContext:
 {{- include "quorate.fields" (list 0 (pick .values "affinity" "topologySpreadConstraints" "nodeSelector" "tolerations" "priorityClassName")) }}
 {{- end }}
 
-{{- define "quorate.probe" -}}
-exec: {command: [sh, -c, "curl -fs http://127.0.0.1:8500$0 || curl -fsk https://127.0.0.1:8501$0", /v1/status/{{ . }}]}
-{{- end }}
-
-{{- define "quorate.container" -}}
+{{- define "quorate.container" }}
+{{- $probe := "httpGet: {port: http, path: /v1/status/%s}" }}
+{{- if .global.execProbes }}
+  {{- $probe = `exec: {command: [sh, -c, "curl -fs http://127.0.0.1:8500$0 || curl -fsk https://127.0.0.1:8501$0", /v1/status/%s]}` }}
+{{- end -}}
 image: {{ .global.image }}
 imagePullPolicy: {{ .global.imagePullPolicy }}
 env:
@@ -106,19 +106,18 @@ ports:
 lifecycle:
   preStop:
     exec: {command: [sleep, "5"]}
-# The probes run inside the pod, so plain HTTP may be off or only on loopback.
 # A server that replays a long log opens its port late.
 startupProbe:
-  {{ include "quorate.probe" "live" }}
+  {{ printf $probe "live" }}
   periodSeconds: 2
   timeoutSeconds: 5
   failureThreshold: 300
 # This one passes without a quorum, because a restart would not bring it back.
 livenessProbe:
-  {{ include "quorate.probe" "live" }}
+  {{ printf $probe "live" }}
   timeoutSeconds: 5
 readinessProbe:
-  {{ include "quorate.probe" "ready" }}
+  {{ printf $probe "ready" }}
   periodSeconds: 3
   timeoutSeconds: 5
 terminationMessagePolicy: FallbackToLogsOnError
