@@ -201,8 +201,7 @@ def read_management_token(servers: list[Machine]) -> None:
 
 
 def agent_command(folder: str) -> str:
-    """Runs the agent with the priority of the package's unit, where that is allowed."""
-    return f"nice -n -10 quorate agent -config-dir={folder}"
+    return f"quorate agent -config-dir={folder}"
 
 
 def secured_servers() -> list[Machine]:
