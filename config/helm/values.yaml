@@ -47,7 +47,7 @@ server:
   serviceAccount:
     # For example the cloud role that may write the backups.
     annotations: null
-  # Any settings of the agent, such as {log_level: debug}. Whoever may read pods can read these,
+  # Any settings of the agent, such as {log_level: debug}, but not in HCL. Whoever may read pods can read these,
   # so put tokens and keys into the Secret.
   extraConfig: null
   extraEnvironmentVars: {}

@@ -92,7 +92,7 @@ env:
     valueFrom:
       fieldRef: {fieldPath: metadata.namespace}
   {{- range $name, $value := .values.extraEnvironmentVars }}
-  - {name: {{ $name }}, value: {{ quote $value }}}
+  - {name: {{ $name }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}}
   {{- end }}
   {{- range $name, $source := .values.extraSecretEnvironmentVars }}
   - name: {{ $name }}

@@ -3,12 +3,14 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}-server
+  namespace: {{ quote .Release.Namespace }}
   {{- include "quorate.fields" (list 2 .Values.server.serviceAccount) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-server
+  namespace: {{ quote .Release.Namespace }}
 rules:
   # For provider=k8s.
   - {apiGroups: [""], resources: [pods], verbs: [list]}
@@ -18,6 +20,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-server
+  namespace: {{ quote .Release.Namespace }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-server}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-server}

@@ -9,6 +9,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
   {{- include "quorate.fields" (list 2 .Values.client.serviceAccount) }}
 ---
 # Leads to the client on the caller's node. Pod Security `restricted` forbids a host port.
@@ -16,6 +17,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
 spec:
   internalTrafficPolicy: Local
   selector: {app.kubernetes.io/name: {{ $name }}}
@@ -29,6 +31,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
 spec:
   # A node's old client serves until the new one is ready.
   updateStrategy:

@@ -17,17 +17,13 @@
 {{- with $rules }}{{ $_ := set $join "rules" . }}{{ end }}
 {{- with $join }}{{ $_ := set $settings "secure_join" . }}{{ end }}
 {{- with $server.backup }}{{ $_ := set $settings "backup" . }}{{ end }}
-{{- $pod := dict "name" $name "global" .Values.global "values" $server "settings" $settings }}
-
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
-{{- if and (gt $replicas 0) (le (mul $replicas 2) $running) }}
-  {{- fail (printf "going from %d servers to %d could lose the quorum: keep more than half of them" $running $replicas) }}
-{{- end -}}
+{{- $pod := dict "name" $name "global" .Values.global "values" $server "settings" $settings -}}
 
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
 spec:
   maxUnavailable: 1
   selector:
@@ -37,6 +33,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
 spec:
   serviceName: {{ $name }}-servers
   # For a single server, set this and -bootstrap-expect to 1.

@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-servers
+  namespace: {{ quote .Release.Namespace }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -18,6 +19,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
 spec:
   selector: {app.kubernetes.io/name: {{ $name }}}
   ports:
@@ -31,6 +33,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-dns
+  namespace: {{ quote .Release.Namespace }}
 spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: {{ $name }}}
