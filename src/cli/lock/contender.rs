@@ -43,7 +43,7 @@ pub(super) enum LockError {
     OtherKind(String),
     #[error("the semaphore has a limit of {0}; use -n={0}, or another prefix")]
     OtherLimit(usize),
-    #[error("the session has ended")]
+    #[error("the session has ended, or could not be renewed in time")]
     SessionEnded,
     #[error("the cloud is about to end the agent's machine")]
     MachineEnding,
@@ -148,13 +148,13 @@ impl Contender {
     /// Waits until this session holds the lock, and renews the session meanwhile.
     pub(super) async fn acquire(&self) -> Result<(), LockError> {
         let acquiring = async {
-            let mut state = self.read(0).await?;
+            let mut state = self.read_patiently(0).await?;
             loop {
                 if state.holders.len() >= self.limit {
-                    state = self.read(state.index).await?;
+                    state = self.read_patiently(state.index).await?;
                 } else if self.try_acquire().await? {
                     return Ok(());
-                } else if let Ok(changed) = timeout(RETRY, self.read(state.index)).await {
+                } else if let Ok(changed) = timeout(RETRY, self.read_patiently(state.index)).await {
                     // The lock looked free, but acquiring it failed. When a holder's session ends,
                     // the servers refuse to grant the lock for a while. The end of that delay does
                     // not wake a blocking read, so the read above has a timeout.
@@ -165,6 +165,27 @@ impl Contender {
         tokio::select! {
             acquired = acquiring => acquired,
             cause = self.keep_alive() => Err(cause),
+        }
+    }
+
+    /// Reads like [`Self::read`], but outlasts a restart of the agent or an election. A waiter risks
+    /// nothing by that, and gives up once its session cannot be renewed.
+    async fn read_patiently(&self, index: u64) -> Result<LockState, LockError> {
+        loop {
+            match self.read(index).await {
+                Err(LockError::Client(error))
+                    if !matches!(
+                        error,
+                        ClientError::Status {
+                            status: 400..=404,
+                            ..
+                        }
+                    ) =>
+                {
+                    sleep(RETRY).await
+                }
+                result => return result,
+            }
         }
     }
 
