@@ -2,6 +2,7 @@
 
 use crate::api::fleet::{Fleet, WarningGroup};
 use crate::types::short_list;
+use crate::why::ListedWarning;
 
 /// A label, and the text beside it.
 pub(super) type Row = (&'static str, String);
@@ -35,9 +36,10 @@ pub(super) fn problem_rows(fleet: &Fleet, shown: &[(String, String)]) -> Vec<Row
     }
     for group in &fleet.warnings {
         let heading = format!("{} on {}", group.code, names(group.count, &group.nodes));
-        if !shown
-            .iter()
-            .any(|(code, message)| *code == group.code && *message == group.message)
+        if group.message == ListedWarning::HIDDEN
+            || !shown
+                .iter()
+                .any(|(code, message)| *code == group.code && *message == group.message)
         {
             rows.push(("Warning", heading));
             rows.extend(quote(group));

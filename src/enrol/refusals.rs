@@ -5,11 +5,12 @@ use std::collections::VecDeque;
 use tokio::time::Instant;
 
 use super::joiner::FAILURE_KEPT;
-use crate::types::{NodeId, NodeName, short_list};
+use crate::types::{NodeId, NodeName, join_with, short_list};
 use crate::why::Warning;
 
 /// Anybody can ask to enrol, so the list is limited.
 const NODES_MAX: usize = 100;
+const CAUSES_SHOWN: usize = 3;
 
 const GENERAL_ADVICE: &str = "No specific remedy is known. Run `quorate preflight` with the agent's \
     settings on that client, and see `node not enrolled` in the leader's log.";
@@ -48,24 +49,31 @@ impl Refusals {
         });
     }
 
-    /// Names the nodes that still try, with the cause and the remedy for the last one.
+    /// Names the nodes that still try, with the causes of the first few by name, and the remedy for
+    /// the first. So the text stays the same while they take turns.
     pub(super) fn warning(&mut self) -> Option<Warning> {
         self.0.retain(|refusal| refusal.at.elapsed() < FAILURE_KEPT);
-        let last = self.0.back()?;
-        let mut names: Vec<_> = self.0.iter().map(|refusal| &refusal.name).collect();
-        names.sort();
-        let who = match names.len() {
-            1 => last.name.to_string(),
-            NODES_MAX => format!("{NODES_MAX} or more nodes, most recently {}", last.name),
+        let mut all: Vec<_> = self.0.iter().collect();
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        let remedy = all.first()?.remedy.as_deref().unwrap_or(GENERAL_ADVICE);
+        let who = match all.len() {
+            1 => String::new(),
+            NODES_MAX => format!("{NODES_MAX} or more nodes; "),
             count => format!(
-                "{count} nodes ({}), most recently {}",
-                short_list(names),
-                last.name
+                "{count} nodes ({}); ",
+                short_list(all.iter().map(|refusal| &refusal.name))
             ),
         };
+        let causes = all
+            .iter()
+            .take(CAUSES_SHOWN)
+            .map(|refusal| format!("{}: {}", refusal.name, refusal.error));
         Some(Warning::new(
-            format!("the leader refuses to enrol {who}: {}", last.error),
-            last.remedy.as_deref().unwrap_or(GENERAL_ADVICE),
+            format!(
+                "the leader refuses to enrol {who}{}",
+                join_with(causes, "; ")
+            ),
+            remedy,
         ))
     }
 }

@@ -481,6 +481,12 @@ impl Gossip {
         self.driver.step(|machine, _| machine.report.same_address)
     }
 
+    /// The last agent that was refused for having no key, and the time.
+    pub(crate) fn unencrypted_caller(&self) -> Option<(SocketAddr, Instant)> {
+        self.driver
+            .step(|machine, _| machine.report.unencrypted_caller)
+    }
+
     /// Counters and gauges.
     pub fn counters(&self) -> Counters {
         self.driver.step(|machine, _| machine.counters())

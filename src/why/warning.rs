@@ -68,6 +68,7 @@ codes! {
     CertificateExpiring, "certificate-expiring";
     CaExpiring, "ca-expiring";
     ConnectionLimit, "connection-limit";
+    WatchFailed, "watch-failed";
     ReloadFailed, "reload-failed";
     RestartNeeded, "restart-needed";
     SettingWithoutEffect, "setting-without-effect";
@@ -77,6 +78,7 @@ codes! {
     DatacenterLookupFailed, "datacenter-lookup-failed";
     NotEnrolled, "not-enrolled";
     EnrolmentRefused, "enrolment-refused";
+    MachinesCannotJoin, "machines-cannot-join";
     OtherSecretFile, "other-secret-file";
     NodesWithoutRule, "nodes-without-rule";
     NodesLackCa, "nodes-lack-ca";

@@ -209,7 +209,14 @@ pub(crate) fn serve(
         });
     }
     tasks.spawn("http limits", warn_of_refusals(api.refusals(), warnings));
-    tasks.spawn("watches", watches::run(api.clone(), parts.settings.watch()));
+    tasks.spawn(
+        "watches",
+        watches::run(
+            api.clone(),
+            parts.settings.watch(),
+            parts.why.warnings.clone(),
+        ),
+    );
     (api, first)
 }
 

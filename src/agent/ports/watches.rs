@@ -1,7 +1,8 @@
 //! Runs the watches defined in configuration files. Each watch queries the agent's own API and
 //! calls its handler when the response changes.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -12,30 +13,72 @@ use tracing::{debug, warn};
 
 use crate::config::AgentConfig;
 use crate::definition::{Seen, WatchDefinition};
+use crate::host::lock;
 use crate::http::Api;
 use crate::services::{hand_over, shell};
-use crate::types::Loose;
+use crate::types::{Loose, short_list};
+use crate::warnings::Warnings;
+use crate::why::{Warning, WarningCode};
 
 /// Backoff after a failed query, multiplied by the number of consecutive failures.
 const BACKOFF_STEP: Duration = Duration::from_secs(5);
 const BACKOFF_MAX: Duration = Duration::from_mins(3);
 
+/// A warning needs more failed queries in a row than a start or an election causes.
+const WARN_AFTER_FAILURES: u32 = 3;
+
+/// Keeps the warning about failing watches up to date.
+struct FailedWatches {
+    warnings: Warnings,
+    /// The error of each watch, by its position in the settings.
+    errors: Mutex<BTreeMap<usize, String>>,
+}
+
+impl FailedWatches {
+    fn set(&self, number: usize, error: Option<&str>) {
+        let mut errors = lock(&self.errors);
+        match error {
+            Some(error) => errors.insert(number, format!("watch {number} fails: {error}")),
+            None => errors.remove(&number),
+        };
+        let advice = "Correct its token or handler in `watches`, and run `quorate reload`.";
+        let warning =
+            (!errors.is_empty()).then(|| Warning::new(short_list(errors.values()), advice));
+        self.warnings.set(WarningCode::WatchFailed, warning);
+    }
+}
+
 /// Runs the watches of the current settings, and restarts them after a reload. Never returns.
-pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<AgentConfig>>) {
+pub(crate) async fn run(
+    api: Api,
+    mut settings: watch::Receiver<Arc<AgentConfig>>,
+    warnings: Warnings,
+) {
     let mut blocks: Vec<Value> = Vec::new();
     let mut running = JoinSet::new();
     loop {
         let wanted = settings.borrow_and_update().definitions.watches.clone();
         if wanted != blocks {
             running.shutdown().await;
-            for block in &wanted {
+            warnings.set(WarningCode::WatchFailed, None);
+            let failed = Arc::new(FailedWatches {
+                warnings: warnings.clone(),
+                errors: Mutex::default(),
+            });
+            for (number, block) in (1..).zip(&wanted) {
                 // Parse errors can be ignored: invalid watches are rejected when the configuration
                 // is loaded.
                 let block = Loose::new(block.clone()).ok();
                 let token = block.clone().and_then(|mut block| block.text("token").ok());
                 let read = block.map(|block| WatchDefinition::read_with_shell(block, &shell()));
                 if let Some(Ok(watch)) = read {
-                    running.spawn(follow(api.clone(), watch, token.unwrap_or_default()));
+                    running.spawn(follow(
+                        api.clone(),
+                        watch,
+                        token.unwrap_or_default(),
+                        number,
+                        Arc::clone(&failed),
+                    ));
                 }
             }
             blocks = wanted;
@@ -48,7 +91,13 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<AgentConfig>
 
 /// Runs one watch until the future is dropped.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
-async fn follow(api: Api, watch: WatchDefinition, token: String) {
+async fn follow(
+    api: Api,
+    watch: WatchDefinition,
+    token: String,
+    number: usize,
+    failed: Arc<FailedWatches>,
+) {
     let Ok(question) = watch.watched.question() else {
         return;
     };
@@ -56,7 +105,8 @@ async fn follow(api: Api, watch: WatchDefinition, token: String) {
     let mut seen = Seen::default();
     let mut failures = 0;
     loop {
-        let asked = seen.index();
+        // After a failure the query must not block, or the warning would outlast its cause.
+        let asked = if failures == 0 { seen.index() } else { 0 };
         let began = Instant::now();
         let (index, answer) = match api.ask_for(&token, &question, asked).await {
             Ok(answered) => answered,
@@ -64,20 +114,37 @@ async fn follow(api: Api, watch: WatchDefinition, token: String) {
                 failures += 1;
                 let backoff = BACKOFF_STEP.saturating_mul(failures).min(BACKOFF_MAX);
                 warn!(target: "agent.watch", kind, error = why, retry = ?backoff, "Watch errored");
+                failed.set(
+                    number,
+                    (failures >= WARN_AFTER_FAILURES).then_some(why.as_str()),
+                );
                 sleep(backoff).await;
                 continue;
             }
         };
-        failures = 0;
+        if std::mem::take(&mut failures) > 0 {
+            failed.set(number, None);
+        }
         let Some(news) = seen.news(&watch.watched, index, answer) else {
             sleep(seen.pause(asked, began.elapsed())).await;
             continue;
         };
-        match hand_over(&watch.handler, index, &news).await {
-            Ok(output) => debug!(target: "agent.watch", kind, output, "watch handler done"),
-            Err(why) => {
-                warn!(target: "agent.watch", kind, error = why, "Failed to run watch handler");
-            }
-        }
+        let has_failed = !call_handler(&watch, index, &news).await;
+        // The handler's output may quote the watched values.
+        failed.set(
+            number,
+            has_failed.then_some("its handler has failed; see this agent's log"),
+        );
     }
+}
+
+/// Returns whether the handler has succeeded.
+async fn call_handler(watch: &WatchDefinition, index: u64, news: &Value) -> bool {
+    let kind = &watch.watched.kind;
+    let result = hand_over(&watch.handler, index, news).await;
+    match &result {
+        Ok(output) => debug!(target: "agent.watch", kind, output, "watch handler done"),
+        Err(why) => warn!(target: "agent.watch", kind, error = why, "Failed to run watch handler"),
+    }
+    result.is_ok()
 }

@@ -236,7 +236,7 @@ impl Settings {
 }
 
 fn warn_of_unmet_needs(warnings: &Warnings, config: &AgentConfig) {
-    let advice = "Add what is missing and restart the agent, or remove what has no effect.";
+    let advice = "Add what is missing, or remove what has no effect. Then run `quorate reload`; the agent warns if it needs a restart.";
     let lines = &config.without_effect;
     let warning = (!lines.is_empty()).then(|| Warning::new(lines.join("; "), advice));
     warnings.set(WarningCode::SettingWithoutEffect, warning);

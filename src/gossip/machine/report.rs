@@ -52,6 +52,8 @@ pub(crate) struct Report {
     pub(crate) was_called: bool,
     /// The last agent that advertised this agent's address when the two spoke, and the time.
     pub(crate) same_address: Option<(NodeId, Instant)>,
+    /// The last agent that was refused for having no key, and the time.
+    pub(crate) unencrypted_caller: Option<(SocketAddr, Instant)>,
     /// Whether the agent has yet to receive its keys. Members that look for an earlier owner of its
     /// address then have another key, which is no mistake.
     pub(crate) awaits_keys: bool,
@@ -151,6 +153,9 @@ impl Report {
             return;
         }
         self.counters.turned_key += 1;
+        if why == Mismatch::Unencrypted {
+            self.unencrypted_caller = Some((addr, now));
+        }
         let refusal = Refusal {
             what: "gossip encryption key mismatch",
             node: name_at(list, addr),

@@ -455,7 +455,7 @@ async fn reload_and_leader_warn_of_running_nodes_that_lose_their_rule() {
     let rule = std::fs::read_to_string(site.world.path("rules/web.hcl")).unwrap();
 
     site.world
-        .write("rules/web.hcl", &rule.replace("web", "web2"));
+        .write("rules/web.hcl", "secure_join { allow_tokens = true }");
     let output = site.run(&["reload"]).await;
     assert!(
         output
@@ -493,4 +493,22 @@ async fn warnings_of_a_lost_label_and_a_failed_lookup_end_without_a_reload() {
     site.warns("join-lookup-failed", true).await;
     api.lock().unwrap().is_down = false;
     site.warns("join-lookup-failed", false).await;
+}
+
+#[tokio::test]
+async fn server_warns_of_machines_that_fail_before_they_can_enrol() {
+    let mut site = Site::new().await;
+    let token = site.group("web", &site.network()).await;
+    site.start(&[]).await;
+    for (n, flags, cause) in [
+        (2, &[token.as_str(), "-datacenter=other"][..], "wrong name"),
+        (3, &[], "no gossip key"),
+    ] {
+        let _client = site.client(n, flags);
+        eventually(cause, || async {
+            let why = site.get("agent/why").await.to_string();
+            (why.contains("machines-cannot-join") && why.contains(cause)).then_some(())
+        })
+        .await;
+    }
 }

@@ -138,6 +138,28 @@ async fn semaphore_admits_its_limit_and_a_stopped_holder_frees_its_place() {
 }
 
 #[tokio::test]
+async fn waiter_for_a_lock_outlasts_a_restart_of_its_agent() {
+    let world = World::new();
+    let mut agent = server(&world).await;
+    let mut holder = hold(&agent, "-monitor-retry=40").await;
+    // The holder's first three requests may still follow. The waiter's second ends its first attempt.
+    let waits_from = agent.requests_to_servers().await + 8;
+    let waiting = quorate(&["lock", "job", "echo", "next"], Some(agent.url("")));
+    let restarting = async {
+        crate::support::eventually("the waiter waits", || async {
+            (agent.requests_to_servers().await >= waits_from).then_some(())
+        })
+        .await;
+        agent.kill().await;
+        agent.restart();
+        agent.write("back", "").await;
+        drop(holder.stdin.take());
+    };
+    let (waiter, ()) = tokio::join!(waiting, restarting);
+    assert_eq!(waiter.stdout, "next\n", "{waiter:?}");
+}
+
+#[tokio::test]
 async fn lost_lock_stops_the_program_and_its_children() {
     let world = World::new();
     let agent = server(&world).await;

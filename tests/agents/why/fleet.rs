@@ -151,3 +151,18 @@ async fn node_cannot_report_for_another() {
         .unwrap_err();
     assert!(format!("{error:?}").contains("only its own"), "{error:?}");
 }
+
+#[tokio::test]
+async fn watch_warns_until_its_handler_succeeds() {
+    let world = World::new();
+    let watch =
+        r#"-hcl=watches = [{ type = "key" key = "mode" args = ["/bin/grep", "Z29vZA=="] }]"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", watch]);
+    server.write("mode", "bad").await;
+    shows(&server, &["-node=n1"], &["watch 1 fails: its handler"]).await;
+    server.write("mode", "good").await;
+    eventually("the warning ends", || async {
+        (!why(&server).await.to_string().contains("watch-failed")).then_some(())
+    })
+    .await;
+}

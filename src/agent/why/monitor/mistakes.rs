@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Inputs, every};
+use super::{Inputs, every, strangers};
 use crate::agent::membership::conflicts::FRESH;
 use crate::gossip::members::alive_servers;
 use crate::gossip::{ConflictKind, Roster, SeenConflict};
@@ -69,6 +69,7 @@ pub(super) async fn run(inputs: &Inputs) {
                     .as_ref()
                     .and_then(|issuer| issuer.refusal_warning()),
             ),
+            (WarningCode::MachinesCannotJoin, strangers::warning(inputs)),
             (WarningCode::ClientsHeld, held_clients(inputs, &own)),
             (WarningCode::ServerTooOld, too_old(inputs, &members)),
         ] {

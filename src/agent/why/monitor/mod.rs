@@ -6,6 +6,7 @@ mod members;
 mod mistakes;
 mod servers;
 mod sources;
+mod strangers;
 mod voters;
 
 use super::Inputs;
