@@ -12,6 +12,7 @@ use crate::api::{
 };
 use crate::state::{Answer, Instance, Query};
 use crate::types::{Health, Locality};
+use crate::warnings::Warnings;
 
 /// The result of a catalog query, with its staleness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +43,7 @@ pub(crate) struct Backend {
     /// The wall clock, in milliseconds since the Unix epoch.
     pub(crate) now_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
     pub(crate) preference: Option<ZonePreference>,
+    pub(crate) warnings: Warnings,
 }
 
 /// Makes answers prefer the instances in the agent's own zone.
@@ -85,6 +87,7 @@ impl From<Arc<dyn Catalog>> for Backend {
             node: String::new(),
             now_ms: Arc::new(move || catalog.now_ms()),
             preference: None,
+            warnings: Warnings::default(),
         }
     }
 }

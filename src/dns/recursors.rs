@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use hickory_proto::op::{Message, Query};
@@ -17,6 +18,9 @@ use tracing::{debug, warn};
 use super::{Transport, tcp};
 use crate::config::{DnsConfig, RecursorStrategy};
 use crate::host::{Host as _, LogLimiter, Real, descriptor_share, lock};
+use crate::types::short_list;
+use crate::warnings::Warnings;
+use crate::why::{Warning, WarningCode};
 
 /// Maximum number of concurrent queries to upstream DNS servers. Further queries wait. This limit
 /// is an estimate, and should be reached only if an upstream server hangs.
@@ -24,6 +28,8 @@ use crate::host::{Host as _, LogLimiter, Real, descriptor_share, lock};
 /// Each query needs a socket, so the limit is also capped at 1/12 of the process's file descriptor
 /// limit.
 const IN_FLIGHT_MAX: usize = 256;
+/// So many queries in a row without any response raise a warning. A single name may just be slow.
+const UNANSWERED_MAX: usize = 3;
 /// Length of a DNS header, in bytes.
 const HEADER_BYTES: usize = 12;
 /// Bit mask for the response code in the fourth byte of the DNS header. If a recursor returns any
@@ -41,16 +47,22 @@ pub(super) struct Recursors {
     query_timeout: Duration,
     slots: Semaphore,
     failures: Mutex<LogLimiter<()>>,
+    unanswered: AtomicUsize,
+    warnings: Warnings,
 }
 
 impl Recursors {
-    pub(super) fn new(settings: &DnsConfig) -> Self {
+    pub(super) fn new(settings: &DnsConfig, warnings: Warnings) -> Self {
+        // A reload may have corrected the addresses.
+        warnings.set(WarningCode::RecursorsSilent, None);
         Self {
             addrs: settings.recursors.clone(),
             strategy: settings.recursor_strategy,
             query_timeout: settings.recursor_timeout,
             slots: Semaphore::new(IN_FLIGHT_MAX.min(descriptor_share() / 4)),
             failures: Mutex::default(),
+            unanswered: AtomicUsize::new(0),
+            warnings,
         }
     }
 
@@ -67,7 +79,10 @@ impl Recursors {
             order.shuffle(&mut rand::rng());
         }
         for recursor in order {
-            match timeout(self.query_timeout, exchange(recursor, question, transport)).await {
+            let response =
+                timeout(self.query_timeout, exchange(recursor, question, transport)).await;
+            self.note_attempt(matches!(response, Ok(Ok(_))));
+            match response {
                 Ok(Ok(answer)) if is_usable(&answer) => return Some(answer),
                 Ok(Ok(_refusal)) => debug!(addr = %recursor, "recursor returned an error"),
                 Ok(Err(error)) => debug!(addr = %recursor, %error, "recursor query failed"),
@@ -80,6 +95,25 @@ impl Recursors {
             warn!(count, "all recursors failed; the log level debug shows why");
         }
         None
+    }
+
+    fn note_attempt(&self, has_responded: bool) {
+        let limit = UNANSWERED_MAX * self.addrs.len();
+        if has_responded {
+            if self.unanswered.swap(0, Ordering::Relaxed) > 0 {
+                self.warnings.set(WarningCode::RecursorsSilent, None);
+            }
+        } else if self.unanswered.fetch_add(1, Ordering::Relaxed) + 1 == limit {
+            let warning = Warning::new(
+                format!(
+                    "no recursor answers DNS queries: {}",
+                    short_list(&self.addrs)
+                ),
+                "Let this machine reach them, or correct `recursors` and run `quorate reload`.",
+            );
+            self.warnings
+                .set(WarningCode::RecursorsSilent, Some(warning));
+        }
     }
 
     /// Resolves a host name through the upstream DNS servers. Returns the host's address records

@@ -50,7 +50,7 @@ impl Responder {
         backend: Backend,
     ) -> Self {
         Self {
-            recursors: Recursors::new(&settings),
+            recursors: Recursors::new(&settings, backend.warnings.clone()),
             settings,
             datacenter: datacenter.to_string(),
             zones,

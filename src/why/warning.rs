@@ -63,6 +63,7 @@ codes! {
     RequestsRefused, "requests-refused";
     CacheStale, "cache-stale";
     DnsRateLimited, "dns-rate-limited";
+    RecursorsSilent, "recursors-silent";
     AuditLinesLost, "audit-lines-lost";
     Unencrypted, "unencrypted-connections";
     CertificateExpiring, "certificate-expiring";
@@ -98,6 +99,7 @@ codes! {
     ServerTooOld, "server-too-old";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
+    AclDefaultTokenUnknown, "acl-default-token-unknown";
     AclNotEnforced, "acl-not-enforced";
     AclPoliciesDiffer, "acl-policies-differ";
     AclPrimariesDiffer, "acl-primaries-differ";

@@ -49,6 +49,10 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         tasks.spawn("ca-file", ca_file::run(Arc::clone(parts)));
     }
     tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
+    tasks.spawn(
+        "default-token",
+        acl_warnings::watch_default_token(Arc::clone(parts)),
+    );
     tasks.spawn("failed-servers", parts.router.close_failed());
     tasks.spawn("clocks", clocks::run(Arc::clone(parts)));
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));

@@ -71,6 +71,7 @@ pub(crate) fn backend(parts: &Parts, reader: &Reader) -> Backend {
             least: cloud.preferred_min,
         }),
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
+        warnings: parts.why.warnings.clone(),
         node: parts.config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),
     }

@@ -4,16 +4,18 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Parts;
 use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
 use crate::agent::common::{AgentError, End};
+use crate::api::fleet::REPORT_INTERVAL;
 use crate::api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, Selection};
 use crate::host::{every, lock};
 use crate::raft::Status;
 use crate::serve::acl::agreement;
+use crate::types::Reason;
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -116,6 +118,30 @@ pub(crate) async fn run(parts: Arc<Parts>) {
             warnings.set(code, warning);
         }
         compare_policies(&parts).await;
+    }
+}
+
+/// Warns if the servers do not know the default token. Only the programs that rely on it would notice.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn watch_default_token(parts: Arc<Parts>) {
+    loop {
+        sleep(REPORT_INTERVAL.at(parts.peers.fleet())).await;
+        let token = parts.access.tokens.now().default.clone();
+        let mut warning = None;
+        // Without a leader, the question would only add to the load.
+        if let Some(token) = token.filter(|_| parts.why.said().reason == Reason::Ready) {
+            let caller = ApiCaller::with_token(token.expose());
+            let rights = parts.access.authorizer(caller, Resolution::Cached).await;
+            warning = rights.is_err_and(|error| error.kind() == ErrorKind::UnknownToken).then(|| Warning::new(
+                "the servers do not know acl.tokens.default, so requests without a token fail",
+                "Replace or remove `acl.tokens.default`, and run `quorate reload`. If it was set \
+                 through the API, use `quorate acl set-agent-token default`.",
+            ));
+        }
+        parts
+            .why
+            .warnings
+            .set(WarningCode::AclDefaultTokenUnknown, warning);
     }
 }
 

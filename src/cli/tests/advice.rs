@@ -64,6 +64,7 @@ fn quotes(folders: &[&str], pattern: &str) -> Vec<String> {
 
 /// A message may leave out arguments, and has placeholders in capitals.
 fn is_command(root: &mut Command, quote: &str) -> bool {
+    let quote = quote.replace("=SIZE", "=1GiB");
     let (words, errors) = from_go_style(root, quote.split(' ').map(OsString::from));
     let error = root.try_get_matches_from_mut(words).err();
     errors.is_empty()

@@ -126,6 +126,7 @@ impl Fake {
             node: "server".to_owned(),
             now_ms: Arc::new(|| NOW_MS),
             preference: None,
+            warnings: crate::warnings::Warnings::default(),
         };
         responder(hcl, backend)
     }

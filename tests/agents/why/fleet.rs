@@ -166,3 +166,31 @@ async fn watch_warns_until_its_handler_succeeds() {
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "waits for a check of the token"]
+async fn dead_recursor_and_unknown_default_token_are_reported_until_a_reload_removes_them() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
+    let mistakes = format!(
+        r#"recursors = ["{}"] acl {{ tokens {{ default = "gone" }} }}"#,
+        world.addr(9)
+    );
+    let file = format!(
+        "-config-file={}",
+        world.write("mistakes.hcl", &mistakes).display()
+    );
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, &file]);
+    let flags = ["-token=root", "-node=n1"];
+    shows(&server, &flags, &["acl-default-token-unknown"]).await;
+    let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    for _ in 0..3 {
+        let query = b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x04test\0\0\x01\0\x01";
+        socket.send_to(query, (server.addr(), 8600)).await.unwrap();
+    }
+    shows(&server, &flags, &["recursors-silent"]).await;
+
+    world.write("mistakes.hcl", "");
+    server.put("/v1/agent/reload?token=root", "").await;
+    shows(&server, &flags, &["reports no warning"]).await;
+}
