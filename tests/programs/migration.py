@@ -52,7 +52,8 @@ acl {{ tokens {{ master = "{ROOT}", agent = "{ROOT}" }} }}
 """
 AGENT_RULES = 'node_prefix "" { policy = "write" } service_prefix "" { policy = "write" }'
 # The kernel's lock on a file shows whether two holders overlap.
-HOLDER = "flock --nonblock --conflict-exit-code 7 ../held sh -c 'touch has-held; exec sleep 3600'; [ $? != 7 ] || touch ../overlap"
+# It stays one process, because `consul lock` stops only that one.
+HOLDER = "exec 9>../held; flock --nonblock 9 || exec touch ../overlap; touch has-held; exec sleep 3600"
 
 
 def step(text: str) -> str:
@@ -134,7 +135,7 @@ def go_back_early(old: list[Machine], server: Machine) -> None:
 def compete_for_lock(holder: Machine, rival: Machine) -> None:
     for machine in (holder, rival):
         machine.write("holder.sh", HOLDER)
-    command = f"consul lock -token={ROOT} job sh holder.sh"
+    command = f"consul lock -shell=false -token={ROOT} job sh holder.sh"
     holder.start("lock", command)
     until("the late client holds the lock", (holder.root / "has-held").exists)
     rival.start("lock", f"sh -c 'while [ ! -e has-held ]; do {command}; sleep 1; done'")
@@ -161,6 +162,8 @@ def move(old: list[Machine], server: Machine, clients: list[Machine], delay: int
     until("status names only the late client", lambda: f"held: {late.name}" in status(server))
     listed = server.run(step("catalog nodes")).splitlines()[1:]
     check("the catalog lists it as pending", [line.split()[0] for line in listed] == [late.name], listed)
+    repeated = server.run(f"({step('snapshot restore')}) || true")
+    check("the page does not restore a second time", repeated.startswith("A client runs"), repeated)
     late.run(switch)
     until("the warning ends", lambda: "clients-on-consul" not in status(server))
     leader.run(step("disable --now consul"))
