@@ -32,7 +32,7 @@ const WAIT: &str = "15s";
 /// The delay before a retry, after a request fails or an attempt to lock is refused. Once a lock
 /// holder's session ends, the servers keep refusing to lock that key for a while (the "lock
 /// delay").
-const RETRY: Duration = Duration::from_secs(1);
+pub(super) const RETRY: Duration = Duration::from_secs(1);
 
 /// Why a lock cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -215,7 +215,7 @@ impl Contender {
     }
 
     /// Releases the lock, ends the session, and deletes the key if no other session holds it.
-    pub(super) async fn release(self) -> Result<(), LockError> {
+    pub(super) async fn release(&self) -> Result<(), LockError> {
         if !self.is_semaphore() {
             // Release the lock before destroying the session. If a session ends while it holds a
             // lock, nobody can take that lock for a while (the "lock delay").

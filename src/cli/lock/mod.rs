@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use self::child::Child;
-use self::contender::{Contender, LockError};
+use self::contender::{Contender, LockError, RETRY};
 use super::connect::{AgentOptions, ServerOptions};
 use super::process::{Interrupt, program_command};
 use super::{DONE, Failure, World};
@@ -114,8 +114,16 @@ impl Lock {
             }
             Err(failure) => Err(failure),
         };
-        let released = contender.release().await;
+        let mut released = contender.release().await;
         let code = code?;
+        // The agent may be restarting, and the next holder would otherwise wait for the session's end.
+        for _ in 0..self.monitor_retry {
+            if released.is_ok() {
+                break;
+            }
+            sleep(RETRY).await;
+            released = contender.release().await;
+        }
         released.map_err(Failure::context("Lock release failed"))?;
         Ok(code)
     }
