@@ -18,7 +18,8 @@ pub(super) fn refuse(reason: &'static str, name: &str) -> Denial {
     let remedy = match reason {
         refusal::TOKEN_UNKNOWN | refusal::TOKEN_EXPIRED | NO_RECORD => format!(
             "Create a join token with `quorate secure-join token create`, and give it to {name}. A token \
-             for several machines needs `-uses`. Nothing has to be deleted."
+             for several machines needs `-uses`. Nothing has to be deleted. If {name} should have a token \
+             already, check the path and the owner of its `token_file` first."
         ),
         refusal::TOKEN_FOR_OTHER_NAME => format!(
             "Give {name} a token from `quorate secure-join token create -node={name}`, or correct its \
@@ -31,7 +32,9 @@ pub(super) fn refuse(reason: &'static str, name: &str) -> Denial {
         ),
         refusal::NAME_IN_USE => format!(
             "If both machines should run, set another `node_name` on the new one, and restart it. \
-             Otherwise the agent gets in by itself soon after the other {name} has stopped."
+             Otherwise the agent gets in by itself soon after the other {name} has stopped. If that one is \
+             an external node, or comes from Consul's snapshot, remove it with `PUT /v1/catalog/deregister`. \
+             A client of Consul can also keep its `data_dir` instead."
         ),
         refusal::OTHER_NAME => format!(
             "Each agent needs its own identity. If the data directory of {name} is a copy, move it \

@@ -61,13 +61,14 @@ pub(crate) async fn run(inputs: Inputs, router: Arc<Router>) {
 }
 
 async fn send(inputs: &Inputs, router: &Router, report: NodeReport) -> bool {
-    if let Some(local) = router.local() {
-        return local.deliver_report(report).await;
-    }
-    let has_leader =
-        matches!(&*inputs.peers.reason().borrow(), Some(Ok(server)) if server.is_ready());
+    let is_worth_trying = match router.local() {
+        Some(local) if local.leader().is_some() => return local.deliver_report(report).await,
+        // There may be a leader that cannot reach this server.
+        Some(_) => !report.warnings.is_empty() && inputs.membership.cluster().is_some(),
+        None => matches!(&*inputs.peers.reason().borrow(), Some(Ok(server)) if server.is_ready()),
+    };
     let preferred = inputs.peers.table(|table, _| table.servers().next());
-    let Some(server) = preferred.filter(|_| has_leader) else {
+    let Some(server) = preferred.filter(|_| is_worth_trying) else {
         return false;
     };
     let call = call::report(report.bounded());

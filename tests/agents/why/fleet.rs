@@ -92,7 +92,7 @@ async fn warnings_of_clients_are_grouped_reach_a_new_leader_and_end_with_their_c
 #[tokio::test]
 async fn token_sees_only_the_nodes_and_the_texts_that_it_may_read() {
     let world = World::new();
-    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", STEADY, acl]);
     let join = world.list([1]).concat();
     let service = r#"-hcl=service { name = "payroll" }"#;
