@@ -182,7 +182,7 @@ impl Contender {
                         }
                     ) =>
                 {
-                    sleep(RETRY).await
+                    sleep(RETRY).await;
                 }
                 result => return result,
             }
