@@ -126,13 +126,15 @@ impl Compaction {
             }
             let entries = count(applied.get()).saturating_sub(covered);
             let budgets = self.published.log_sizes.since(covered) / self.budget();
-            let has_many = entries >= threshold
-                && (entries / threshold >= THRESHOLDS_MAX
-                    || entries >= self.published.key_count() / KEYS_PER_ENTRY);
+            // A server that starts from a snapshot knows none of the lock delays that began before it.
+            let is_due = entries >= threshold
+                && entries >= self.published.key_count() / KEYS_PER_ENTRY
+                && !self.published.lock_delays.is_any_active();
+            let is_overdue = entries / threshold >= THRESHOLDS_MAX || budgets > 0;
             // openraft ignores a snapshot request while it is already writing a snapshot. So
             // request again when that snapshot is done, or after another threshold or budget.
             let round = Some((covered, entries / threshold, budgets));
-            if triggered != round && (has_many || budgets > 0) {
+            if triggered != round && (is_due || is_overdue) {
                 triggered = round;
                 raft.trigger().snapshot().await.ok()?;
             }

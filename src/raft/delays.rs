@@ -3,7 +3,8 @@
 //!
 //! The delay exists because the previous holder may not know yet that it lost the lock. Every
 //! server starts its own timer when it applies the log entry that ends the session. The delay
-//! therefore survives a leader change, and starts over when a server restarts.
+//! therefore survives a leader change, and starts over when a server restarts and replays that entry.
+//! A snapshot holds no delays, so [compaction](super::compaction) waits for them while it can.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -30,6 +31,8 @@ struct Table {
     /// When each delay ends, by the hash of its key. The key itself may be long, and no longer
     /// counts towards the quota once it is deleted.
     until: HashMap<u64, Instant>,
+    /// When the last of them ends.
+    last_end: Option<Instant>,
     swept: Option<Instant>,
 }
 
@@ -56,7 +59,9 @@ impl LockDelays {
         table.sweep(now);
         for (key, delay) in &changes.lock_delays {
             let hash = table.hash(key.as_str());
-            table.until.insert(hash, now + (*delay).min(DELAY_MAX));
+            let end = now + (*delay).min(DELAY_MAX);
+            table.until.insert(hash, end);
+            table.last_end = table.last_end.max(Some(end));
         }
     }
 
@@ -65,6 +70,10 @@ impl LockDelays {
         let table = lock(&self.0);
         let until = table.until.get(&table.hash(key));
         until.is_some_and(|until| *until > Instant::now())
+    }
+
+    pub(super) fn is_any_active(&self) -> bool {
+        lock(&self.0).last_end > Some(Instant::now())
     }
 
     /// How many keys are in their delay, or have just left it.

@@ -380,12 +380,12 @@ impl Raft {
     /// Whether the key is still under a lock delay. It cannot be locked for a while after the
     /// session that held its lock has ended.
     pub(crate) fn is_lock_delayed(&self, key: &str) -> bool {
-        self.inner.published.is_lock_delayed(key)
+        self.inner.published.lock_delays.is_active(key)
     }
 
     /// How many keys are under a lock delay.
     pub(crate) fn lock_delay_count(&self) -> usize {
-        self.inner.published.lock_delay_count()
+        self.inner.published.lock_delays.count()
     }
 
     /// Watches the index of the last entry applied to [`Self::state`]; 0 before the first.

@@ -43,7 +43,7 @@ pub(super) struct Published {
     state: ArcSwap<State>,
     applied: watch::Sender<u64>,
     watchers: Arc<Watchers>,
-    lock_delays: LockDelays,
+    pub(super) lock_delays: LockDelays,
     pub(super) log_sizes: LogSizes,
     /// The voters of all configurations that this process has applied.
     pub(super) past_voters: Mutex<BTreeSet<RaftId>>,
@@ -65,16 +65,6 @@ impl Published {
         let state = self.state.load();
         let interests = queries.into_iter().map(|query| state.topics(&query));
         self.watchers.register(interests)
-    }
-
-    /// Whether the key is still under a lock delay. It cannot be locked for a while after the
-    /// session that held its lock has ended.
-    pub(super) fn is_lock_delayed(&self, key: &str) -> bool {
-        self.lock_delays.is_active(key)
-    }
-
-    pub(super) fn lock_delay_count(&self) -> usize {
-        self.lock_delays.count()
     }
 
     /// Like [`Self::state`], but shared instead of cloned.

@@ -70,6 +70,34 @@ async fn snapshot_is_made_when_the_threshold_is_reached_and_the_log_is_purged() 
 }
 
 #[tokio::test]
+async fn lock_delay_outlasts_a_restart_but_does_not_let_the_log_grow_without_end() {
+    use crate::state::tests::{lock, on_node, session};
+
+    let mut cluster = Cluster::on_disk();
+    cluster.config.snapshot_threshold = 10;
+    let node = cluster.bootstrap(&[id(1)]).await.remove(0);
+    for command in [
+        on_node("a", None, Vec::new()),
+        session(1, "a", &[], false),
+        lock("lock", 1, false),
+        Command::EndSession(crate::types::SessionId::new(1)),
+    ] {
+        within(node.write(command)).await.unwrap();
+    }
+    for _ in 0..30 {
+        put(&node, "k").await;
+    }
+    cluster.stop(node).await;
+    let node = leader(&[cluster.start(id(1)).await]).await;
+    assert!(node.is_lock_delayed("lock"));
+
+    for _ in 0..50 {
+        put(&node, "k").await;
+    }
+    until(&node, "a snapshot", |status| status.snapshot.is_some()).await;
+}
+
+#[tokio::test]
 async fn snapshot_threshold_grows_with_state() {
     let mut cluster = Cluster::on_disk();
     cluster.config.snapshot_threshold = 20;
