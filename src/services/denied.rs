@@ -1,9 +1,11 @@
 //! A write to the catalog that ACLs refused, and the repair that fits its cause.
 
+use std::collections::HashSet;
+
 use super::Services;
 use super::batch::Batch;
 use super::table::Table;
-use crate::acl::{Rule, TokenSetting};
+use crate::acl::{Rule, Secret, TokenSetting};
 use crate::state::NodeInfo;
 use crate::types::ErrorKind;
 
@@ -185,6 +187,24 @@ impl Services {
     pub(crate) fn refused(&self) -> Option<String> {
         let line = self.read(|table| summary(&table.refused_otherwise));
         (!line.is_empty()).then_some(line)
+    }
+
+    /// The distinct tokens that checks were registered with, each with a description for the operator.
+    pub(crate) fn tokens_of_checks(&self) -> Vec<(String, Secret)> {
+        self.read(|table| {
+            let mut seen = HashSet::new();
+            let mut tokens = Vec::new();
+            for (id, row) in &table.checks {
+                // Maintenance has no definition, and its state never changes.
+                if row.definition.is_some()
+                    && let Some(token) = &row.caller.token
+                    && seen.insert(token)
+                {
+                    tokens.push((format!("the token of the check {id}"), token.clone()));
+                }
+            }
+            tokens
+        })
     }
 
     /// Whether the last sync needed another `acl.tokens.agent`.

@@ -9,7 +9,7 @@ use time::format_description::well_known::Rfc3339;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::node::BACKDATED;
-use super::{Settings, files};
+use super::{Issued, Settings, files};
 
 /// How long before its end a certificate is due for renewal. One that lives less than ten times as
 /// long is due in the last tenth of its life, so that routine renewals raise no warning.
@@ -54,6 +54,17 @@ impl Expiry {
         Self::of(cas, None).map(|first| Self { origin, ..first })
     }
 
+    /// The expiry of the first of the secret file's CAs to end.
+    pub(super) fn of_secret_file(signed: &Issued) -> Option<Self> {
+        let cas: Vec<_> = signed
+            .server_cas
+            .iter()
+            .map(|der| der.as_slice().into())
+            .collect();
+        let origin = "the secret file's CA".to_owned();
+        Self::of(&cas, None).map(|first| Self { origin, ..first })
+    }
+
     /// The expiries of `cert_file` and `ca_file`, as far as the files can be read.
     pub(crate) fn of_files(settings: &Settings) -> Vec<Self> {
         let own = |file| Self::of(&files::certificates("cert_file", file).ok()?, Some(file));
@@ -93,6 +104,19 @@ mod tests {
         params.not_after = OffsetDateTime::UNIX_EPOCH + time::Duration::days(days);
         let key = rcgen::KeyPair::generate().unwrap();
         params.self_signed(&key).unwrap().into()
+    }
+
+    #[test]
+    fn ca_of_the_secret_file_is_announced_before_it_expires() {
+        let signed = Issued {
+            certificate: Vec::new(),
+            key: Vec::new(),
+            server_cas: vec![lasting(3_650).to_vec()],
+        };
+        let expiry = Expiry::of_secret_file(&signed).unwrap();
+        assert_eq!(expiry.warning(3_600 * DAY_MS), None);
+        let line = expiry.warning(3_640 * DAY_MS).unwrap();
+        assert!(line.starts_with("the secret file's CA expires"), "{line}");
     }
 
     #[test]

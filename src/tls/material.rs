@@ -199,9 +199,13 @@ impl Material {
         let shown = admitting.and_then(|_| inputs.shown());
         let enrolment = shown.map(|own| loader.enrolment(own, server_cas.first()));
         let expiry = |(chain, _): Identity| Expiry::of(&chain, settings.cert_file.as_deref());
+        let ca_expiries = [
+            Expiry::of_cas(&inputs.files.cas, &settings),
+            inputs.signed.as_ref().and_then(Expiry::of_secret_file),
+        ];
         Ok(Self {
             expiry: inputs.own().and_then(expiry),
-            ca_expiry: Expiry::of_cas(&inputs.files.cas, &settings),
+            ca_expiry: ca_expiries.into_iter().flatten().min(),
             server: server.map(Arc::new),
             is_strict: settings.verify_incoming,
             client: client.transpose()?.map(Arc::new),

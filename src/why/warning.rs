@@ -80,6 +80,7 @@ codes! {
     NotEnrolled, "not-enrolled";
     EnrolmentRefused, "enrolment-refused";
     MachinesCannotJoin, "machines-cannot-join";
+    SecretFileUnusable, "secret-file-unusable";
     OtherSecretFile, "other-secret-file";
     NodesWithoutRule, "nodes-without-rule";
     NodesLackCa, "nodes-lack-ca";
@@ -99,7 +100,7 @@ codes! {
     ServerTooOld, "server-too-old";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
-    AclDefaultTokenUnknown, "acl-default-token-unknown";
+    AclTokenUnknown, "acl-token-unknown";
     AclNotEnforced, "acl-not-enforced";
     AclPoliciesDiffer, "acl-policies-differ";
     AclPrimariesDiffer, "acl-primaries-differ";

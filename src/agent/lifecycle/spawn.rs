@@ -50,8 +50,8 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     }
     tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
     tasks.spawn(
-        "default-token",
-        acl_warnings::watch_default_token(Arc::clone(parts)),
+        "unknown-tokens",
+        acl_warnings::watch_tokens(Arc::clone(parts)),
     );
     tasks.spawn("failed-servers", parts.router.close_failed());
     tasks.spawn("clocks", clocks::run(Arc::clone(parts)));

@@ -1,6 +1,7 @@
 //! Warns when the servers refuse the agent's own work, and when ACLs are not enforced yet, differ
 //! between servers, or are not copied from the primary datacenter.
 
+use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,14 +9,14 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Parts;
-use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
+use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, Secret, TokenSetting};
 use crate::agent::common::{AgentError, End};
 use crate::api::fleet::REPORT_INTERVAL;
 use crate::api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, Selection};
 use crate::host::{every, lock};
 use crate::raft::Status;
 use crate::serve::acl::agreement;
-use crate::types::Reason;
+use crate::types::{Reason, short_list};
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -121,27 +122,44 @@ pub(crate) async fn run(parts: Arc<Parts>) {
     }
 }
 
-/// Warns if the servers do not know the default token. Only the programs that rely on it would notice.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn watch_default_token(parts: Arc<Parts>) {
-    loop {
+/// Warns of tokens that this agent will need, but that the servers do not know. It asks about one
+/// token at a time, so that the load on the servers does not grow with the number of services.
+pub(crate) async fn watch_tokens(parts: Arc<Parts>) {
+    let mut unknown: HashSet<Secret> = HashSet::new();
+    for turn in 0_usize.. {
         sleep(REPORT_INTERVAL.at(parts.peers.fleet())).await;
-        let token = parts.access.tokens.now().default.clone();
-        let mut warning = None;
+        let default = parts.access.tokens.now().default.clone();
+        let default = default.map(|token| ("acl.tokens.default".to_owned(), token));
+        let mut in_use = parts.services.tokens_of_checks();
+        in_use.extend(default);
+
         // Without a leader, the question would only add to the load.
-        if let Some(token) = token.filter(|_| parts.why.said().reason == Reason::Ready) {
+        if parts.why.said().reason == Reason::Ready
+            && let Some((_, token)) = in_use.get(turn % in_use.len().max(1))
+        {
             let caller = ApiCaller::with_token(token.expose());
-            let rights = parts.access.authorizer(caller, Resolution::Cached).await;
-            warning = rights.is_err_and(|error| error.kind() == ErrorKind::UnknownToken).then(|| Warning::new(
-                "the servers do not know acl.tokens.default, so requests without a token fail",
-                "Replace or remove `acl.tokens.default`, and run `quorate reload`. If it was set \
-                 through the API, use `quorate acl set-agent-token default`.",
-            ));
+            let rights = parts.access.authorizer(caller, Resolution::Confirmed).await;
+            if rights.is_err_and(|error| error.kind() == ErrorKind::UnknownToken) {
+                unknown.insert(token.clone());
+            } else {
+                unknown.remove(token);
+            }
         }
+        in_use.retain(|(_, token)| unknown.contains(token));
+        let warning = (!in_use.is_empty()).then(|| {
+            let names = short_list(in_use.iter().map(|(name, _)| name));
+            Warning::new(
+                format!("the servers do not know {names}"),
+                "The token is mistyped, has expired or was deleted. Register a check again with a \
+                 valid token, or its next change cannot reach the catalog. Replace a default token \
+                 in the settings and run `quorate reload`, or use `quorate acl set-agent-token default`.",
+            )
+        });
         parts
             .why
             .warnings
-            .set(WarningCode::AclDefaultTokenUnknown, warning);
+            .set(WarningCode::AclTokenUnknown, warning);
+        unknown = in_use.into_iter().map(|(_, token)| token).collect();
     }
 }
 

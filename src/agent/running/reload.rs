@@ -202,15 +202,24 @@ impl Settings {
     }
 
     /// Whether the secret file differs from the one that this server has started with. An unusable
-    /// one fails no reload, because an operator may remove the file after the start.
+    /// one only raises a warning, because the running server does not need it.
     fn has_other_secret(&self, next: &AgentConfig) -> bool {
         let Some((path, used)) = next.secret.file.as_ref().zip(self.tls.secret()) else {
             return false;
         };
         let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
-        let read = file.and_then(ClusterSecret::read).inspect_err(|why| {
-            warn!(target: "agent", file = %path.display(), "a restart would fail: the secret file {why}");
+        let read = file.and_then(ClusterSecret::read);
+        let warning = read.as_ref().err().map(|why| {
+            Warning::new(
+                format!(
+                    "a restart would fail: the secret file {} {why}",
+                    path.display()
+                ),
+                "Put a copy of the file there, and run `quorate reload`. To keep the file off the \
+                 disk, use `secure_join.secret_command`.",
+            )
         });
+        self.warnings.set(WarningCode::SecretFileUnusable, warning);
         read.is_ok_and(|it| it != *used)
     }
 

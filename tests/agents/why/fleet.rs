@@ -182,7 +182,7 @@ async fn dead_recursor_and_unknown_default_token_are_reported_until_a_reload_rem
     );
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, &file]);
     let flags = ["-token=root", "-node=n1"];
-    shows(&server, &flags, &["acl-default-token-unknown"]).await;
+    shows(&server, &flags, &["acl-token-unknown"]).await;
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for _ in 0..3 {
         let query = b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x04test\0\0\x01\0\x01";
@@ -192,5 +192,55 @@ async fn dead_recursor_and_unknown_default_token_are_reported_until_a_reload_rem
 
     world.write("mistakes.hcl", "");
     server.put("/v1/agent/reload?token=root", "").await;
+    shows(&server, &flags, &["reports no warning"]).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for a check of the token"]
+async fn deleted_token_of_a_check_is_reported_before_the_check_changes() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true tokens { initial_management = "root" } }"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl]);
+    let flags = ["-token=root", "-node=n1"];
+    shows(&server, &flags, &["reports no warning"]).await;
+    let (_, created) = server.put("/v1/acl/token?token=root", "{}").await;
+    let token: Value = serde_json::from_str(&created).unwrap();
+    let register = async |token: &str| {
+        let path = format!("/v1/agent/check/register?token={token}");
+        let check = r#"{"Name": "shop", "TTL": "1h"}"#;
+        assert_eq!(server.put(&path, check).await.0, 200);
+    };
+    register(token["SecretID"].as_str().unwrap()).await;
+
+    let id = token["AccessorID"].as_str().unwrap();
+    let url = server.url(&format!("/v1/acl/token/{id}?token=root"));
+    server.http().delete(url).send().await.unwrap();
+    shows(
+        &server,
+        &flags,
+        &["do not know the token of the check shop"],
+    )
+    .await;
+    register("root").await;
+    shows(&server, &flags, &["reports no warning"]).await;
+}
+
+#[tokio::test]
+async fn secret_file_that_a_reload_cannot_read_is_reported_until_it_is_back() {
+    let world = World::new();
+    let path = world.path("cluster.secret").display().to_string();
+    quorate(&["secure-join", "init", &path], None).await;
+    let token = quorate(&["secure-join", "show", "management-token", &path], None).await;
+    let token = format!("-token={}", token.stdout.trim());
+    let file = format!("-secret-file={path}");
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", &file]);
+    let flags = [token.as_str(), "-node=n1"];
+    shows(&server, &flags, &["reports no warning"]).await;
+
+    std::fs::rename(&path, world.path("away")).unwrap();
+    server.signal("HUP").await;
+    shows(&server, &flags, &["secret-file-unusable", "No such file"]).await;
+    std::fs::rename(world.path("away"), &path).unwrap();
+    server.signal("HUP").await;
     shows(&server, &flags, &["reports no warning"]).await;
 }

@@ -300,6 +300,7 @@ fn ca_expiring(inputs: &Inputs) -> Option<Warning> {
         .filter_map(Tls::ca_expiry);
     let line = expiries.find_map(|it| it.warning(inputs.host.now_ms()))?;
     let advice = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
-                  `ca_file`. Agents go on trusting an expired CA, but other programs refuse it.";
+                  `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \
+                  Agents go on trusting an expired CA, but other programs refuse it.";
     Some(Warning::new(line, advice))
 }
