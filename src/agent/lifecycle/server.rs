@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::start::Base;
 use crate::acl::DefaultPolicy;
@@ -216,7 +217,12 @@ async fn wipe(storage: Volume) -> Result<(), AgentError> {
 }
 
 fn bootstrap_settings(config: &Config, base: &Base, role: &ServerRole) -> BootstrapSettings {
+    /// Long enough for containers that were started together.
+    const DEV_JOIN_WAIT: Duration = Duration::from_secs(15);
+
+    let may_start_alone = config.dev && config.bootstrap_safety != BootstrapSafety::Strict;
     BootstrapSettings {
+        open_at: may_start_alone.then(|| tokio::time::Instant::now() + DEV_JOIN_WAIT),
         server: crate::bootstrap::Server {
             node_id: base.node_id,
             raft_id: role.raft_id,

@@ -67,3 +67,12 @@ async fn catalog_of_an_agent_gives_its_nodes_and_its_servers() {
     let servers = format!("provider=consul server=http://{first}:8500 source=peers");
     assert_eq!(shown(&found(&servers).await.unwrap()), [first]);
 }
+
+#[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
+async fn development_agent_serves_alone_if_nobody_is_at_its_join_address() {
+    let world = World::new();
+    let agent = world.agent(1, &["-dev", &world.list([2]).concat()]);
+    agent.led().await;
+    agent.write("key", "value").await;
+}

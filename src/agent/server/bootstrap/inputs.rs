@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 use crate::agent::common::End;
 use crate::agent::membership::cluster_id::Membership;
@@ -25,6 +26,17 @@ pub(crate) struct BootstrapSettings {
     pub(crate) expectation: bootstrap::Expectation,
     /// `bootstrap_safety`.
     pub(crate) safety: bootstrap::Safety,
+    /// With `-dev`: the time from which join addresses that do not answer are no longer awaited.
+    pub(crate) open_at: Option<Instant>,
+}
+
+impl BootstrapSettings {
+    pub(super) fn safety_now(&self) -> bootstrap::Safety {
+        match self.open_at {
+            Some(at) if at <= Instant::now() => bootstrap::Safety::Open,
+            _ => self.safety,
+        }
+    }
 }
 
 /// The modules that the bootstrap needs.

@@ -97,7 +97,7 @@ impl BootstrapDriver {
             own: Own {
                 server: self.settings.server.clone(),
                 expectation: self.settings.expectation,
-                safety: self.settings.safety,
+                safety: self.settings.safety_now(),
                 raft: self.raft_state(),
             },
             peers: others.map(|peer| (peer.server.node_id, peer)).collect(),
