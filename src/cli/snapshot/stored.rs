@@ -18,12 +18,17 @@ use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, Out, World};
 use crate::config::GossipKey;
+use crate::http::Archive;
+use crate::state::{Answer, Query};
 use crate::telemetry::rfc3339;
 use crate::tls::ClusterSecret;
 use crate::types::{ClusterId, bytes, short_list};
 
 /// A key in base64 is far shorter.
 const KEY_FILE_BYTES_MAX: u64 = 1_024;
+
+/// The backup of a cluster without keys and services is far smaller.
+const EMPTY_BYTES_MAX: u64 = 1 << 20;
 
 /// The options that name the key of a backup.
 #[derive(Debug, clap::Args)]
@@ -168,17 +173,48 @@ pub(super) async fn download(
     let bucket = Bucket::open(&location, &Io::real(), &[])
         .await
         .map_err(failed)?;
-    let name = match file {
-        Some(file) => file,
-        None => newest(&bucket, datacenter).await?,
-    };
-    let (header, ..) = bucket.header(&name).await.map_err(failed)?;
-    let (url, taken) = (location.below(&name), rfc3339(header.taken_ms));
-    out.problem(format!("Reading {url}, taken at {taken}"));
+    if let Some(name) = file {
+        return fetch(&bucket, &name, keys, out).await;
+    }
+    let Newest { latest, replaced } = newest(&bucket, datacenter).await?;
+    let file = fetch(&bucket, only(&latest, &location, datacenter)?, keys, out).await?;
+    if replaced.is_empty() {
+        return Ok(file);
+    }
+    if is_empty(&file).map_err(Failure::context("Error reading the download"))? {
+        out.problem("That backup has no keys and no services, so the replaced cluster's is used");
+        return fetch(&bucket, only(&replaced, &location, datacenter)?, keys, out).await;
+    }
+    out.problem(format!(
+        "For the data from before `replace-cluster`, give its URL: {}",
+        short_list(replaced.iter().map(|name| location.below(name)))
+    ));
+    Ok(file)
+}
+
+/// Whether a snapshot has neither keys nor services, apart from the servers' own.
+fn is_empty(mut snapshot: &File) -> io::Result<bool> {
+    if snapshot.metadata()?.len() > EMPTY_BYTES_MAX {
+        return Ok(false);
+    }
+    let (state, _) = Archive::load(snapshot)?.state;
+    snapshot.rewind()?;
+    let has_services = matches!(state.answer(&Query::ServiceNames),
+        Answer::Services(services) if services.iter().any(|service| service.name != "consul"));
+    Ok(state.key_count() == 0 && !has_services)
+}
+
+async fn fetch(bucket: &Bucket, name: &str, keys: &Keys, out: &mut Out) -> Result<File, Failure> {
+    let (header, ..) = bucket.header(name).await.map_err(failed)?;
+    let url = bucket.location.below(name);
+    out.problem(format!(
+        "Reading {url}, taken at {}",
+        rfc3339(header.taken_ms)
+    ));
     let unkept = Failure::context("Error creating a temporary file");
     let (file, progress) = (tempfile::tempfile().map_err(unkept)?, &mut progress(out));
     let (mut file, _) = bucket
-        .fetch(&name, keys, file, progress)
+        .fetch(name, keys, file, progress)
         .await
         .map_err(failed)?;
     file.rewind()
@@ -193,11 +229,19 @@ fn split(path: &str) -> Option<(&str, Name)> {
     Some((folder, name.parse().ok()?))
 }
 
-/// The path of the backup that new servers would restore.
-async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<String, Failure> {
+/// The paths of the newest backup of each cluster that comes into question.
+#[derive(Default)]
+struct Newest {
+    /// Of the clusters without a successor.
+    latest: Vec<String>,
+    /// For a restore: of the clusters that those have replaced by hand, and whose data they may lack.
+    replaced: Vec<String>,
+}
+
+async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure> {
     let objects = bucket.objects().await.map_err(failed)?;
     let folders = objects.iter().filter_map(|it| Some(split(&it.path)?.0));
-    let mut found = Vec::new();
+    let mut found = Newest::default();
     for folder in folders.collect::<BTreeSet<_>>() {
         let datacenter = folder.strip_suffix('/');
         if datacenter
@@ -217,22 +261,26 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<String, Failure
             )));
         }
         let history = datacenter.history().await.map_err(failed)?;
-        let mut clusters = history.latest();
-        // A cluster that has replaced another by hand may still be empty, and want that one's backup.
-        let claims = history
-            .latest()
-            .into_iter()
-            .flat_map(|latest| history.claims_of(latest));
-        let by_hand = claims.filter(|(_, claim)| wanted.is_some() && claim.restores.is_none());
-        clusters.extend(by_hand.map(|(old, _)| old));
-        let sources = clusters
-            .into_iter()
-            .filter_map(|cluster| history.source(cluster));
-        found.extend(sources.map(|name| format!("{folder}{name}")));
+        let path_of = |cluster| Some(format!("{folder}{}", history.source(cluster)?));
+        for latest in history.latest() {
+            found.latest.extend(path_of(latest));
+            for (old, claim) in history.claims_of(latest) {
+                if wanted.is_some() && claim.restores.is_none() {
+                    found.replaced.extend(path_of(old));
+                }
+            }
+        }
     }
-    let place = &bucket.location;
-    match found.as_slice() {
-        [only] => Ok(only.clone()),
+    Ok(found)
+}
+
+fn only<'a>(
+    found: &'a [String],
+    place: &Location,
+    wanted: Option<&str>,
+) -> Result<&'a str, Failure> {
+    match found {
+        [only] => Ok(only),
         [] => {
             let whose = wanted
                 .map(|it| format!(" of datacenter {it}"))

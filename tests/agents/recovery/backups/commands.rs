@@ -53,7 +53,7 @@ async fn commands_save_inspect_and_restore_by_url() {
 }
 
 #[tokio::test]
-async fn restore_asks_which_backup_after_a_cluster_was_replaced_by_hand() {
+async fn restore_takes_the_replaced_clusters_backup_only_while_the_successor_is_empty() {
     let site = Site::new();
     let id = lose(site.server(1)).await;
     let empty = site.server_with(2, &["-bootstrap-expect=1"]);
@@ -67,9 +67,14 @@ async fn restore_asks_which_backup_after_a_cluster_was_replaced_by_hand() {
         listed.contains("replaced").then_some(())
     })
     .await;
-    let refused = site.run(2, "snapshot restore KEY URL").await;
+    site.succeeds(2, "snapshot restore KEY URL").await;
+    assert_eq!(first_answer(&empty, "k").await, "kept");
+
+    back_up(&empty, "k", "newer").await;
+    let restored = site.run(2, "snapshot restore KEY URL").await;
     assert!(
-        refused.code == Some(1) && refused.stderr.contains(&id),
-        "{refused:?}"
+        restored.code == Some(0) && restored.stderr.contains(&id),
+        "{restored:?}"
     );
+    assert_eq!(first_answer(&empty, "k").await, "newer");
 }
