@@ -3,6 +3,7 @@
 use axum::http::Method;
 use futures_util::future::BoxFuture;
 
+use self::Vital::{Always, Writes, WritesWith};
 use crate::acl::Kind::{AuthMethod, BindingRule, Policy, Role, Token};
 use crate::acl::Level::{Read, Write};
 use crate::acl::Resource;
@@ -43,9 +44,21 @@ pub(in crate::http) struct Endpoint {
     /// Whether `?dc` chooses the datacenter that answers. Agent-local endpoints ignore it.
     pub(in crate::http) obeys_datacenter: bool,
     pub(in crate::http) permission: Permission,
+    pub(in crate::http) vital: Vital,
     /// The parameters that are refused.
     pub(in crate::http) refuses: &'static [Unsupported],
     pub(in crate::http) handler: &'static dyn Handler,
+}
+
+/// Which requests of an endpoint are served even when all connections are taken: those that diagnose or
+/// repair, and those that keep sessions and places in DNS. `quota.md` lists them.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::http) enum Vital {
+    Never,
+    Always,
+    Writes,
+    /// Writes that have one of these query parameters.
+    WritesWith(&'static [&'static str]),
 }
 
 /// A query parameter that Consul supports but Quorate rejects.
@@ -82,17 +95,17 @@ const fn unsupported(
 
 /// Every endpoint.
 pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
-    cluster("/v1/status/leader", GET, Open, &status::leader),
-    cluster("/v1/status/peers", GET, Open, &status::peers),
-    local("/v1/status/live", GET, HANDLER, &status::live),
-    local("/v1/status/ready", GET, HANDLER, &status::ready),
-    local("/v1/status/formed", GET, HANDLER, &status::formed),
-    local("/v1/agent/self", GET, AGENT_READ, &agent::own),
+    cluster("/v1/status/leader", GET, Open, &status::leader).vital(Always),
+    cluster("/v1/status/peers", GET, Open, &status::peers).vital(Always),
+    local("/v1/status/live", GET, HANDLER, &status::live).vital(Always),
+    local("/v1/status/ready", GET, HANDLER, &status::ready).vital(Always),
+    local("/v1/status/formed", GET, HANDLER, &status::formed).vital(Always),
+    local("/v1/agent/self", GET, AGENT_READ, &agent::own).vital(Always),
     local("/v1/agent/host", GET, OPERATOR_READ, &host::host),
     local("/v1/agent/version", GET, Open, &agent::version),
-    local("/v1/agent/why", GET, HANDLER, &why::own),
+    local("/v1/agent/why", GET, HANDLER, &why::own).vital(Always),
     local("/v1/agent/reload", PUT, AGENT_WRITE, &agent::reload),
-    local("/v1/agent/metrics", GET, AGENT_READ, &telemetry::metrics),
+    local("/v1/agent/metrics", GET, AGENT_READ, &telemetry::metrics).vital(Always),
     local(
         "/v1/agent/metrics/stream",
         GET,
@@ -116,7 +129,7 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
     local("/v1/agent/force-leave/", PUT, HANDLER, &agent::force_leave),
     local("/v1/catalog/datacenters", GET, Open, &catalog::datacenters),
     local("/v1/catalog/register", PUT, Servers, &catalog::register),
-    local("/v1/catalog/deregister", PUT, Servers, &catalog::deregister),
+    local("/v1/catalog/deregister", PUT, Servers, &catalog::deregister).vital(Always),
     cluster("/v1/catalog/nodes", GET, Servers, &catalog::nodes),
     cluster("/v1/catalog/services", GET, Servers, &catalog::services),
     cluster("/v1/catalog/service/", GET, Servers, &catalog::service),
@@ -139,8 +152,8 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
     ),
     cluster("/v1/internal/ui/node/", GET, Servers, &internal::node),
     cluster("/v1/session/create", PUT, Servers, &session::create),
-    cluster("/v1/session/destroy/", PUT, Servers, &session::destroy),
-    cluster("/v1/session/renew/", PUT, Servers, &session::renew),
+    cluster("/v1/session/destroy/", PUT, Servers, &session::destroy).vital(Always),
+    cluster("/v1/session/renew/", PUT, Servers, &session::renew).vital(Always),
     cluster("/v1/session/info/", GET, Servers, &session::info),
     cluster("/v1/session/node/", GET, Servers, &session::of_node),
     cluster("/v1/session/list", GET, Servers, &session::list),
@@ -172,8 +185,9 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         &[Method::DELETE],
         Servers,
         &enrolment::forget,
-    ),
-    cluster("/v1/secure-join/revoke/", PUT, Servers, &enrolment::revoke),
+    )
+    .vital(Always),
+    cluster("/v1/secure-join/revoke/", PUT, Servers, &enrolment::revoke).vital(Always),
     cluster(
         "/v1/secure-join/rotate-ca",
         PUT,
@@ -191,7 +205,8 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         &[Method::DELETE],
         Servers,
         &enrolment::delete_token,
-    ),
+    )
+    .vital(Always),
     cluster("/v1/config/", GET, HANDLER, &mesh::empty_list),
     cluster("/v1/catalog/connect/", GET, HANDLER, &mesh::nothing),
     cluster(
@@ -246,19 +261,19 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
     cluster("/v1/acl/explain", GET, Acls, &acl::explain::explain),
     cluster("/v1/acl/tokens", GET, Acls, &acl::List(Token)),
     cluster("/v1/acl/token", PUT, Acls, &acl::One(Token)),
-    cluster("/v1/acl/token/", OBJECT, Acls, &acl::One(Token)),
+    cluster("/v1/acl/token/", OBJECT, Acls, &acl::One(Token)).vital(Writes),
     cluster("/v1/acl/token/self", GET, Acls, &acl::own_token),
     cluster("/v1/acl/policies", GET, Acls, &acl::List(Policy)),
     cluster("/v1/acl/policy", PUT, Acls, &acl::One(Policy)),
-    cluster("/v1/acl/policy/", OBJECT, Acls, &acl::One(Policy)),
+    cluster("/v1/acl/policy/", OBJECT, Acls, &acl::One(Policy)).vital(Writes),
     cluster("/v1/acl/policy/name/", GET, Acls, &acl::Named(Policy)),
     cluster("/v1/acl/roles", GET, Acls, &acl::List(Role)),
     cluster("/v1/acl/role", PUT, Acls, &acl::One(Role)),
-    cluster("/v1/acl/role/", OBJECT, Acls, &acl::One(Role)),
+    cluster("/v1/acl/role/", OBJECT, Acls, &acl::One(Role)).vital(Writes),
     cluster("/v1/acl/role/name/", GET, Acls, &acl::Named(Role)),
     cluster("/v1/acl/auth-methods", GET, Acls, &acl::List(AuthMethod)),
     cluster("/v1/acl/auth-method", PUT, Acls, &acl::One(AuthMethod)),
-    cluster("/v1/acl/auth-method/", OBJECT, Acls, &acl::One(AuthMethod)),
+    cluster("/v1/acl/auth-method/", OBJECT, Acls, &acl::One(AuthMethod)).vital(Writes),
     cluster("/v1/acl/binding-rules", GET, Acls, &acl::List(BindingRule)),
     cluster("/v1/acl/binding-rule", PUT, Acls, &acl::One(BindingRule)),
     cluster(
@@ -266,7 +281,8 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         OBJECT,
         Acls,
         &acl::One(BindingRule),
-    ),
+    )
+    .vital(Writes),
     cluster(
         "/v1/acl/templated-policies",
         GET,
@@ -291,7 +307,8 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         &[Method::GET, Method::PUT, Method::DELETE],
         Servers,
         &kv::serve,
-    ),
+    )
+    .vital(WritesWith(&["release", "recurse"])),
     local(
         "/v1/operator/keyring",
         &[Method::GET, Method::POST, Method::PUT, Method::DELETE],
@@ -303,59 +320,68 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         GET,
         Servers,
         &operator::raft_configuration,
-    ),
+    )
+    .vital(Always),
     cluster(
         "/v1/operator/raft/peer",
         &[Method::DELETE],
         Servers,
         &operator::remove_peer,
-    ),
+    )
+    .vital(Always),
     cluster(
         "/v1/operator/raft/transfer-leader",
         &[Method::POST],
         Servers,
         &operator::transfer_leader,
-    ),
+    )
+    .vital(Always),
     cluster(
         "/v1/operator/autopilot/configuration",
         &[Method::GET, Method::PUT],
         Servers,
         &autopilot::configuration,
-    ),
+    )
+    .vital(Always),
     cluster(
         "/v1/operator/autopilot/health",
         GET,
         Servers,
         &autopilot::health,
-    ),
+    )
+    .vital(Always),
     cluster(
         "/v1/operator/autopilot/state",
         GET,
         Servers,
         &autopilot::state,
-    ),
+    )
+    .vital(Always),
     cluster(
         "/v1/operator/limits",
         &[Method::GET, Method::PUT],
         Servers,
         &limits::limits,
-    ),
+    )
+    .vital(Always),
     cluster("/v1/operator/backups", GET, Servers, &operator::backups),
-    cluster("/v1/operator/fleet", GET, Servers, &why::of_fleet),
-    cluster("/v1/operator/warnings", GET, Servers, &why::of_leader),
-    local("/v1/operator/why", GET, HANDLER, &why::servers),
+    cluster("/v1/operator/fleet", GET, Servers, &why::of_fleet).vital(Always),
+    cluster("/v1/operator/warnings", GET, Servers, &why::of_leader).vital(Always),
+    local("/v1/operator/why", GET, HANDLER, &why::servers).vital(Always),
     local(
         "/v1/operator/bootstrap/abandon",
         PUT,
         AGENT_WRITE,
         &operator::abandon_founding,
-    ),
+    )
+    .vital(Always),
     local(
         "/v1/operator/raft/replace-cluster",
         PUT,
         AGENT_WRITE,
         &operator::replace_cluster,
-    ),
+    )
+    .vital(Always),
     local(
         "/v1/agent/services",
         GET,
@@ -374,19 +400,22 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         PUT,
         HANDLER,
         &agent_services::deregister,
-    ),
+    )
+    .vital(Always),
     local(
         "/v1/agent/service/maintenance/",
         PUT,
         HANDLER,
         &agent_services::maintenance,
-    ),
+    )
+    .vital(Always),
     local(
         "/v1/agent/maintenance",
         PUT,
         Local(Resource::Node, Write),
         &agent_services::node_maintenance,
-    ),
+    )
+    .vital(Always),
     local("/v1/agent/checks", GET, HANDLER, &agent_checks::checks),
     local(
         "/v1/agent/check/register",
@@ -399,16 +428,18 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         PUT,
         HANDLER,
         &agent_checks::deregister,
-    ),
-    local("/v1/agent/check/pass/", PUT, HANDLER, &agent_checks::pass),
-    local("/v1/agent/check/warn/", PUT, HANDLER, &agent_checks::warn),
-    local("/v1/agent/check/fail/", PUT, HANDLER, &agent_checks::fail),
+    )
+    .vital(Always),
+    local("/v1/agent/check/pass/", PUT, HANDLER, &agent_checks::pass).vital(Always),
+    local("/v1/agent/check/warn/", PUT, HANDLER, &agent_checks::warn).vital(Always),
+    local("/v1/agent/check/fail/", PUT, HANDLER, &agent_checks::fail).vital(Always),
     local(
         "/v1/agent/check/update/",
         PUT,
         HANDLER,
         &agent_checks::update,
-    ),
+    )
+    .vital(Always),
     local(
         "/v1/agent/health/service/id/",
         GET,
@@ -436,6 +467,7 @@ const fn cluster(
         methods,
         obeys_datacenter: true,
         permission,
+        vital: Vital::Never,
         refuses: &[],
         handler,
     }
@@ -455,6 +487,10 @@ const fn local(
 }
 
 impl Endpoint {
+    const fn vital(self, vital: Vital) -> Self {
+        Self { vital, ..self }
+    }
+
     const fn refusing(self, refuses: &'static [Unsupported]) -> Self {
         Self { refuses, ..self }
     }

@@ -4,10 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{Method, Request};
+use axum::http::Request;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
+use super::endpoints::Vital;
 use super::listener::Origin;
+use super::path::route;
 use super::reply::Refusal;
 use crate::api::overloaded;
 use crate::host::{OldestFirst, connection_limit};
@@ -144,29 +146,21 @@ fn may_last<T>(request: &Request<T>) -> bool {
         )
 }
 
-/// Whether a request asks about the agent's condition, or a program needs it in order to keep its
-/// sessions and its place in DNS. Programs that share a token and an address share a limit.
 fn is_vital<T>(request: &Request<T>) -> bool {
-    let path = request.uri().path().strip_prefix("/v1/");
-    let (path, method) = (path.unwrap_or_default(), request.method());
-    let is_diagnosis = path.starts_with("status/")
-        || matches!(
-            path,
-            "agent/why" | "agent/self" | "agent/metrics" | "operator/why"
-        );
-    let folders = [
-        "session/renew/",
-        "session/destroy/",
-        "agent/check/",
-        "agent/service/",
-    ];
-    let mut parameters =
-        form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
-    let is_release = path.starts_with("kv/") && parameters.any(|(name, _)| name == "release");
-    path == "operator/limits"
-        || method == Method::GET && is_diagnosis
-        || method == Method::PUT
-            && (is_release || folders.iter().any(|folder| path.starts_with(folder)))
+    let Some((endpoint, _)) = route(request.method(), request.uri().path()) else {
+        return false;
+    };
+    let is_write = !request.method().is_safe();
+    match endpoint.vital {
+        Vital::Never => false,
+        Vital::Always => true,
+        Vital::Writes => is_write,
+        Vital::WritesWith(names) => {
+            let query = request.uri().query().unwrap_or_default();
+            let mut parameters = form_urlencoded::parse(query.as_bytes());
+            is_write && parameters.any(|(name, _)| names.contains(&name.as_ref()))
+        }
+    }
 }
 
 #[cfg(test)]
@@ -182,6 +176,25 @@ mod tests {
         let (remote, local) = (take_all([192, 0, 2, 1]), take_all([127, 0, 0, 1]));
         let spare = |taken: &[Slot]| taken.iter().filter(|slot| slot.is_spare).count();
         assert_eq!([remote.len(), spare(&remote), spare(&local)], [14, 2, 2]);
+    }
+
+    #[test]
+    fn full_api_admits_repairs_but_nothing_new() {
+        let slots = Slots::new(CONNECTIONS_MAX, String::new());
+        for (method, path, is_admitted) in [
+            ("PUT", "/v1/agent/maintenance?enable=true", true),
+            ("DELETE", "/v1/acl/token/a", true),
+            ("GET", "/v1/acl/token/a", false),
+            ("PUT", "/v1/kv/a?release=b", true),
+            ("DELETE", "/v1/kv/a?recurse", true),
+            ("GET", "/v1/kv/a?recurse", false),
+            ("PUT", "/v1/agent/service/deregister/a", true),
+            ("PUT", "/v1/agent/service/register", false),
+        ] {
+            let request = Request::builder().method(method).uri(path);
+            let admitted = slots.admit(Exceeded::Total, &request.body(()).unwrap());
+            assert_eq!(admitted.is_ok(), is_admitted, "{method} {path}");
+        }
     }
 
     #[test]
