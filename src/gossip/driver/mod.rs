@@ -10,7 +10,6 @@ mod exchange;
 pub(super) mod keyring;
 mod published;
 mod serve;
-mod slots;
 mod streams;
 
 use std::collections::BTreeSet;

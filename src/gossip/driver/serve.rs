@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tracing::debug;
 
 use super::exchange::{exchange, read, write};
-use super::slots::Slot;
 use super::{Driver, keyring};
 use crate::gossip::call::Partner;
 use crate::gossip::error::GossipError;
@@ -38,13 +38,23 @@ const DRAIN_BYTES_MAX: u64 = 1_024 * 1_024;
 /// How many servers a [`Lineage`] names: all voters of a usual cluster.
 const SERVERS_NAMED: usize = 5;
 
-/// Serves one accepted connection.
-pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: SocketAddr, slot: Slot) {
+/// Serves one accepted connection in its turn, unless it is `evicted` before its header arrives.
+pub(super) async fn serve(
+    driver: &Arc<Driver>,
+    mut stream: Stream,
+    addr: SocketAddr,
+    evicted: oneshot::Receiver<()>,
+    turns: &Semaphore,
+) {
     let serving = async {
-        let header = timeout(HEADER_DEADLINE, header_unless_knock(driver, &mut stream)).await;
+        let header = tokio::select! {
+            biased;
+            header = timeout(HEADER_DEADLINE, header_unless_knock(driver, &mut stream)) => header,
+            _ = evicted => return Ok(()),
+        };
         let header = header.map_err(|_elapsed| malformed("stream without a header"))??;
         let Some(header) = header else { return Ok(()) };
-        let _permit = slot.acquire_permit().await;
+        let _permit = turns.acquire().await;
         let answered = timeout(RESPONSE_TIMEOUT, answer(driver, &mut stream, addr, header)).await;
         answered.map_err(|elapsed| StreamError::Io {
             operation: "answering",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::warn;
@@ -11,13 +11,19 @@ use tracing::warn;
 use super::Driver;
 use super::exchange::{exchange, ping};
 use super::serve::serve;
-use super::slots::{Slots, streams_max};
 use crate::gossip::call::Call;
 use crate::gossip::detector::Check;
-use crate::host::{Listener, Refused};
+use crate::host::{Listener, OldestFirst, Refused, descriptor_share};
 
 /// Maximum number of concurrent outgoing push/pulls.
 const CALLS_AT_ONCE: usize = 8;
+
+/// Maximum number of incoming connections that are served concurrently.
+const SERVED_MAX: usize = 64;
+
+/// Maximum number of accepted connections on which no message header has arrived yet. One more closes the
+/// oldest, so that silent connections hold up nobody.
+const SILENT_MAX: usize = 256;
 
 /// The delay before retrying after `accept` fails, typically for lack of file descriptors.
 const ERROR_BACKOFF: Duration = Duration::from_millis(50);
@@ -29,19 +35,20 @@ pub(crate) async fn run_listener(
     mut stop: watch::Receiver<bool>,
 ) {
     let mut streams = JoinSet::new();
-    let streams_max = streams_max();
-    let slots = Arc::new(Slots::new(streams_max));
+    // With few file descriptors, gossip takes a twelfth of them, which leaves raft its share.
+    let streams_max = (SILENT_MAX + 2 * SERVED_MAX).min(descriptor_share() / 4);
+    let mut silent = OldestFirst::new(SILENT_MAX.min(streams_max * 2 / 3));
+    let turns = Arc::new(Semaphore::new(SERVED_MAX));
     let mut refused = Refused::default();
     loop {
         tokio::select! {
             _ = stop.changed() => return,
             accepted = listener.accept(), if streams.len() < streams_max => match accepted {
                 Ok((stream, addr)) => {
-                    let (driver, slot) = (Arc::clone(&driver), slots.slot());
-                    let number = slot.number();
-                    let served =
-                        streams.spawn(async move { serve(&driver, stream, addr, slot).await });
-                    slots.set_task(number, served);
+                    let driver = Arc::clone(&driver);
+                    let turns = Arc::clone(&turns);
+                    let evicted = silent.add();
+                    streams.spawn(async move { serve(&driver, stream, addr, evicted, &turns).await });
                 }
                 Err(error) => {
                     if let Some(count) = refused.tell() {
