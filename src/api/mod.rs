@@ -10,6 +10,7 @@
 //! large for an async task runs on [`Workers`].
 
 mod access;
+pub(crate) mod archive;
 pub(crate) mod audit;
 pub(crate) mod backups;
 mod budget;

@@ -22,7 +22,6 @@ pub use crate::api::node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
     PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
 };
-pub(crate) use archive::Archive;
 pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
 pub(crate) use client::{Seen, noting_acls};
 pub use json::agent::{

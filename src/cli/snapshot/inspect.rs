@@ -7,10 +7,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::acl::Kind;
+use crate::api::archive::Archive;
 use crate::cli::format::Format;
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
-use crate::http::Archive;
 use crate::state::{Answer, ChecksOf, PreparedRead, Query, SessionsOf, State};
 
 /// Verify a snapshot, and show how many entries of each type it has

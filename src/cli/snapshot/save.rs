@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::stored;
+use crate::api::archive::Archive;
 use crate::backup::Location;
 use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::{Failure, World};
-use crate::http::{Archive, Client, ClientError};
+use crate::http::{Client, ClientError};
 
 /// Save keys, nodes, services, checks and sessions to a file, or as a backup at a URL
 #[derive(Debug, clap::Args)]

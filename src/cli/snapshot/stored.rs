@@ -12,13 +12,13 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::PROGRESS_INTERVAL;
+use crate::api::archive::Archive;
 use crate::backup::{Head, Location, Name, Position};
 use crate::bucket::{Bucket, BucketError, Keys, Label};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, Out, World};
 use crate::config::GossipKey;
-use crate::http::Archive;
 use crate::state::{Answer, Query};
 use crate::telemetry::rfc3339;
 use crate::tls::ClusterSecret;

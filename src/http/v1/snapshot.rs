@@ -17,10 +17,10 @@ use tracing::info;
 
 use super::catalog::write;
 use crate::acl::{Kind, Level, Object, Resource};
+use crate::api::archive::Archive;
 use crate::api::limits::quota_warning;
 use crate::api::{Options, Resolution, query};
 use crate::host::{Counter, chunked};
-use crate::http::archive::Archive;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;

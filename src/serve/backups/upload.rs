@@ -5,10 +5,10 @@ use std::io;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
+use crate::api::archive::Archive;
 use crate::backup::{Name, Position};
 use crate::bucket::{Bucket, BucketError, Keys, Label};
 use crate::host::{Hashed, propagate_panic};
-use crate::http::Archive;
 use crate::raft::Raft;
 use crate::state::State;
 use crate::types::ClusterId;
