@@ -11,14 +11,14 @@ use super::{
 };
 use crate::acl::{Grant, Object};
 use crate::api::fleet::{Fleet, NodeReport};
+use crate::api::node::{
+    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
+    SavedSnapshot,
+};
 use crate::api::wan::{FailedOver, Failover};
 use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select};
 use crate::bootstrap;
 use crate::bootstrap::machines::Addresses;
-use crate::http::{
-    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
-    SavedSnapshot,
-};
 use crate::rpc::{Pool, RpcError};
 use crate::state::acl::{Comparison, Offer, Piece, Primary, Pull, Question};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};

@@ -21,13 +21,13 @@ use serde::{Deserialize, Serialize};
 use crate::acl::{Grant, Initiator, Object};
 use crate::api::audit::AgentChange;
 use crate::api::fleet::{Fleet, NodeReport};
-use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
-use crate::bootstrap;
-use crate::bootstrap::machines::Addresses;
-use crate::http::{
+use crate::api::node::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
     SavedSnapshot,
 };
+use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
+use crate::bootstrap;
+use crate::bootstrap::machines::Addresses;
 use crate::state::acl::{Offer, Piece, Primary, Pull, Question};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};

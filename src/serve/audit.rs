@@ -292,7 +292,8 @@ fn describe(request: &Request) -> (String, Vec<String>) {
         Request::RenewSession(id) => ("session.renew", vec![short(id)]),
         Request::SaveSnapshot(_) => ("snapshot.save", Vec::new()),
         Request::RemovePeer(peer) | Request::RemoveServer { peer, .. } => {
-            let (crate::http::PeerName::Id(name) | crate::http::PeerName::Address(name)) = peer;
+            let (crate::api::node::PeerName::Id(name) | crate::api::node::PeerName::Address(name)) =
+                peer;
             ("operator.remove-peer", vec![name.clone()])
         }
         Request::TransferLeader(to) => ("operator.transfer-leader", to.iter().cloned().collect()),

@@ -21,14 +21,14 @@ use super::warnings::Reports;
 use super::writes::Writes;
 use crate::acl::{ApiCaller, Authorizer};
 use crate::api::archive::Archive;
+use crate::api::node::{
+    AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer, SavedSnapshot,
+};
 use crate::api::{Workers, overloaded, rehearse};
 use crate::config::AgentConfig;
 use crate::enrol::Issuer;
 use crate::gossip::Gossip;
 use crate::host::Clock;
-use crate::http::{
-    AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer, SavedSnapshot,
-};
 use crate::limits::Caller;
 use crate::limits::forwarded_read_time;
 use crate::protocol::{Payload, Request, Response, call};

@@ -14,12 +14,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::Guard;
 use crate::acl::{ApiCaller, Authorizer, Kind, Level, Resource, Rule};
+use crate::api::node::{Consistency, Found, NodeError, Read};
 use crate::api::{
     INLINE_BYTES_MAX, ROW_BYTES, Reading, Select, Selected, Selection, Slot, Slots, Versioned,
     Workers,
 };
 use crate::host::lock;
-use crate::http::{Consistency, Found, NodeError, Read};
 use crate::protocol::{Payload, Response};
 use crate::raft::{Freshness, Raft, ReadError, ServerState};
 use crate::state::acl::{ListFilter, Lookup};

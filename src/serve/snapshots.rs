@@ -14,8 +14,8 @@ use futures_util::{Stream, StreamExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
+use crate::api::node::NodeError;
 use crate::host::{chunked, lock};
-use crate::http::NodeError;
 
 /// Size of one snapshot chunk in bytes. It is half the send buffer limit of an RPC connection, so
 /// that a chunk does not hold up other responses for long. A download holds four chunks at most.

@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::info;
 
+use crate::api::node::{NodeError, PeerName};
 use crate::autopilot::may_go;
-use crate::http::{NodeError, PeerName};
 use crate::protocol::Response;
 use crate::raft::{PeerStatus, Raft, Status, TransferError, WriteError};
 use crate::state::{Command, Removal};

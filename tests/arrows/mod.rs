@@ -202,7 +202,7 @@ fn pure_modules_use_no_clock_randomness_io_or_log() {
 }
 
 #[test]
-fn only_agent_cli_and_config_import_providers() {
+fn only_the_listed_modules_import_providers() {
     let wrong: Vec<String> = sources("src")
         .iter()
         .filter(|source| !KNOW_PROVIDERS.contains(&source.module.as_str()))
@@ -214,6 +214,17 @@ fn only_agent_cli_and_config_import_providers() {
         .map(|source| source.path.display().to_string())
         .collect();
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn server_imports_the_http_api_only_in_tests() {
+    for source in sources("src") {
+        let is_test = source.parts.iter().any(|part| part == "tests");
+        if ["protocol", "serve"].contains(&source.module.as_str()) && !is_test {
+            let code = source.code.replace("crate::http::fake", "");
+            assert!(!names(&code, "crate::http"), "{}", source.path.display());
+        }
+    }
 }
 
 /// Every import that breaks the rule, and every module without a level.
