@@ -35,14 +35,14 @@ pub(crate) struct BackupView {
     pub(crate) backup_url: Option<String>,
     /// Its `backup.restore_at_bootstrap`.
     pub(crate) restores: bool,
-    pub(crate) finding: Finding,
+    pub(crate) finding: BackupAvailability,
     /// The name of the last backup that it has verified there as the leader.
     pub(crate) verified: Option<String>,
 }
 
 /// What a new server has found in the store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Finding {
+pub(crate) enum BackupAvailability {
     /// It has not read the store yet.
     #[default]
     Unread,
@@ -54,7 +54,7 @@ pub(crate) enum Finding {
     OutOfReach,
 }
 
-impl Finding {
+impl BackupAvailability {
     pub(crate) const fn knows_of_backup(self) -> bool {
         matches!(self, Self::Backup | Self::OutOfReach)
     }

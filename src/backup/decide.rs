@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::head::{Fork, Head, Order, Phase};
 use super::observed::{Answer, CloudReport, Leader, Member, Observed, Role, Stored};
-use super::records::{Claim, Name, Server};
+use super::records::{Name, Server, SuccessorRecord};
 use crate::types::ClusterId;
 
 /// How many earlier moves of disks the head remembers.
@@ -32,7 +32,7 @@ pub(crate) enum Stage {
     /// The store has this survivor's data or newer data, so start again without it.
     HandOver,
     /// Name this member's cluster as the successor of the head's.
-    Succeed(Claim),
+    Succeed(SuccessorRecord),
     /// Form the successor of the head's cluster from this backup, with indexes from `index` on.
     Restore {
         backup: Name,
@@ -313,7 +313,7 @@ impl Observed {
         if let Phase::Lost { declared_by, .. } = &head.phase
             && declared_by.is(&self.own)
         {
-            return Ok(Stage::Succeed(Claim {
+            return Ok(Stage::Succeed(SuccessorRecord {
                 successor: member.cluster,
                 servers: self.configuration(member, head),
                 restores: None,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::records::{Backup, Claim, Name, Position, Server, as_text, as_texts};
+use super::records::{Backup, Name, Position, Server, SuccessorRecord, as_text, as_texts};
 use crate::types::ClusterId;
 
 /// How far a successor's indexes start above all that the bucket shows. The lost cluster has issued
@@ -251,7 +251,7 @@ impl Head {
     }
 
     /// The head once its cluster has this successor.
-    pub(crate) fn succeeded_by(mut self, claim: Claim) -> Self {
+    pub(crate) fn succeeded_by(mut self, claim: SuccessorRecord) -> Self {
         let old = Predecessor {
             cluster: self.cluster,
             was_challenged: self.is_lost(),

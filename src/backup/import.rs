@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::head::{Head, INDEX_GAP, PREDECESSORS_MAX, Predecessor};
-use super::records::{Backup, Claim, Name, Position};
+use super::records::{Backup, Name, Position, SuccessorRecord};
 use crate::types::ClusterId;
 
 /// What a list of the store shows of one cluster.
@@ -14,7 +14,7 @@ pub(crate) struct Folder {
     /// When the claim of its successor was stored.
     pub(crate) replaced_ms: Option<u64>,
     /// That claim, if it is recent and could be read.
-    pub(crate) claim: Option<Claim>,
+    pub(crate) claim: Option<SuccessorRecord>,
 }
 
 impl Folder {
@@ -56,7 +56,7 @@ impl History {
     pub(crate) fn claims_of(
         &self,
         successor: ClusterId,
-    ) -> impl Iterator<Item = (ClusterId, &Claim)> {
+    ) -> impl Iterator<Item = (ClusterId, &SuccessorRecord)> {
         let claims = self
             .0
             .iter()
@@ -65,7 +65,7 @@ impl History {
     }
 
     /// The claim with which this cluster has begun from a backup.
-    fn origin(&self, cluster: ClusterId) -> Option<&Claim> {
+    fn origin(&self, cluster: ClusterId) -> Option<&SuccessorRecord> {
         let mut claims = self.claims_of(cluster).map(|(_, claim)| claim);
         claims.find(|claim| claim.restores.is_some())
     }

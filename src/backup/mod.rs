@@ -14,4 +14,4 @@ mod records;
 pub(crate) use head::{Fork, Head, Order, Phase};
 pub(crate) use import::History;
 pub(crate) use location::{Credentials, Location, Service};
-pub(crate) use records::{Backup, Claim, Machine, Name, Position, Restored, Server};
+pub(crate) use records::{Backup, Machine, Name, Position, Restored, Server, SuccessorRecord};

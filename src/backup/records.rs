@@ -160,7 +160,7 @@ impl Server {
 
 /// Names the successor of a cluster. It is created only if there is none, by servers of all versions.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Claim {
+pub(crate) struct SuccessorRecord {
     #[serde(with = "as_text")]
     pub(crate) successor: ClusterId,
     /// Its first servers. They count until its leader has stored a list.

@@ -7,7 +7,7 @@ use object_store::PutMode;
 use serde::{Deserialize, Serialize};
 
 use super::{Bucket, BucketError, Object, RECORD_TIMEOUT};
-use crate::backup::{Claim, Head, History, Name, Phase, Server};
+use crate::backup::{Head, History, Name, Phase, Server, SuccessorRecord};
 use crate::types::ClusterId;
 
 const HEAD: &str = "head";
@@ -202,12 +202,16 @@ impl Bucket {
         self.write(&name, &all, PutMode::Overwrite).await.map(drop)
     }
 
-    async fn successor(&self, cluster: ClusterId) -> Result<Option<Claim>, BucketError> {
+    async fn successor(&self, cluster: ClusterId) -> Result<Option<SuccessorRecord>, BucketError> {
         self.read(&format!("{cluster}/{SUCCESSOR}")).await
     }
 
     /// Stores the claim unless `old` has a successor already. Only the head tells who has won.
-    pub(crate) async fn claim(&self, old: ClusterId, claim: &Claim) -> Result<(), BucketError> {
+    pub(crate) async fn claim(
+        &self,
+        old: ClusterId,
+        claim: &SuccessorRecord,
+    ) -> Result<(), BucketError> {
         // A store that ignores the condition should at least not overwrite an earlier claim.
         if self.successor(old).await?.is_none() {
             self.write(&format!("{old}/{SUCCESSOR}"), claim, PutMode::Create)
@@ -220,7 +224,7 @@ impl Bucket {
     pub(crate) async fn claim_by_hand(
         &self,
         old: ClusterId,
-        claim: &Claim,
+        claim: &SuccessorRecord,
     ) -> Result<(), BucketError> {
         self.set_servers(claim.successor, &claim.servers).await?;
         self.delete_claim(claim.successor).await?;

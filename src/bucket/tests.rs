@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use quorate_providers::{BoxFuture, Environment, FakeDns, Http, HttpError, Reply, Request};
 
 use super::*;
-use crate::backup::{Claim, Head};
+use crate::backup::{Head, SuccessorRecord};
 use crate::tls::{ClusterSecret, Rotation};
 
 const CLUSTER: ClusterId = ClusterId::new(1);
@@ -111,8 +111,8 @@ async fn load(bucket: &Bucket, index: u64, keys: &Keys) -> Result<Vec<u8>, Bucke
     fetched.map(|it| it.0)
 }
 
-fn claim(successor: u128) -> Claim {
-    Claim {
+fn claim(successor: u128) -> SuccessorRecord {
+    SuccessorRecord {
         successor: ClusterId::new(successor),
         servers: Vec::new(),
         restores: Some(name(1)),
@@ -202,7 +202,7 @@ async fn stored_backup_and_claim_of_the_first_format_open() {
         data_encoding::BASE64.decode(backup.as_bytes()).unwrap(),
     );
     assert_eq!(load(&bucket, 1, &key(1)).await.unwrap(), content(9));
-    let claim: Claim = serde_json::from_str(claimed).unwrap();
+    let claim: SuccessorRecord = serde_json::from_str(claimed).unwrap();
     assert_eq!(serde_json::to_string(&claim).unwrap(), claimed.trim());
     assert_eq!((claim.restores, claim.servers.len()), (Some(name(1)), 1));
 }
@@ -296,7 +296,7 @@ async fn store_of_0_6_is_imported_although_its_claims_are_archived() {
             },
             Vec::new(),
         );
-        let next = Claim {
+        let next = SuccessorRecord {
             index: (night + 1) << 37,
             ..claim((night + 1).into())
         };
@@ -327,7 +327,7 @@ async fn store_of_0_6_is_imported_although_its_claims_are_archived() {
 #[tokio::test]
 async fn import_notices_a_backup_that_was_stored_after_its_cluster_was_replaced() {
     let (fake, bucket) = Fake::s3().await;
-    let drill = Claim {
+    let drill = SuccessorRecord {
         index: 1 + (1 << 36),
         ..claim(2)
     };

@@ -7,7 +7,7 @@ use super::agent::check_query;
 use super::format::{Format, print_json};
 use super::{DONE, FAILED, Failure, World};
 use crate::config::{self, AgentConfig, Mode, Unchecked};
-use crate::preflight::{self, Check, Finding, Outcome};
+use crate::preflight::{self, Check, CheckResult, Outcome};
 use crate::types::hide_secrets;
 
 pub(super) const NAME: &str = "preflight";
@@ -29,7 +29,7 @@ pub(super) fn command() -> Command {
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
     let is_json = Format::from_arg_matches(matches).is_ok_and(Format::is_json);
     let mut findings = Vec::new();
-    let mut report = |finding: Finding| {
+    let mut report = |finding: CheckResult| {
         if !is_json {
             world.out.line(text(&finding));
             world.out.flush();
@@ -61,7 +61,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     Ok(if failed == 0 { DONE } else { FAILED })
 }
 
-fn load(matches: &ArgMatches, report: &mut impl FnMut(Finding)) -> Option<AgentConfig> {
+fn load(matches: &ArgMatches, report: &mut impl FnMut(CheckResult)) -> Option<AgentConfig> {
     let loaded = Unchecked::from_matches(matches).and_then(|settings| {
         for path in &settings.paths {
             if let Some(finding) = preflight::unread_environment(path) {
@@ -107,7 +107,7 @@ fn role(config: &AgentConfig) -> String {
     }
 }
 
-fn text(finding: &Finding) -> String {
+fn text(finding: &CheckResult) -> String {
     let outcome = match finding.outcome {
         Outcome::Failed => "FAILED",
         other => other.as_str(),
@@ -126,7 +126,7 @@ fn text(finding: &Finding) -> String {
     hide_secrets(&lines.join("\n"))
 }
 
-fn object(finding: &Finding) -> Value {
+fn object(finding: &CheckResult) -> Value {
     json!({
         "Check": finding.check.as_str(),
         "Outcome": finding.outcome.as_str(),

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use quorate_providers::{MachineId, MachineState, OwnCloud, PROVIDERS, Place};
 
-use super::{Check, Finding, Subject, patiently};
+use super::{Check, CheckResult, Subject, patiently};
 use crate::agent::listed_server;
 use crate::config::ProofKind;
 use crate::types::{chain, short_list};
 
-pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
+pub(super) async fn check(subject: &Subject) -> Vec<CheckResult> {
     let config = &subject.config.cloud;
     if !config.enabled {
         return vec![Check::Place.skipped("cloud.enabled is not set")];
@@ -35,7 +35,7 @@ pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
 }
 
 /// Looks for this machine in a provider's list. Returns `None` if no list applies.
-async fn by_list(subject: &Subject) -> Option<Finding> {
+async fn by_list(subject: &Subject) -> Option<CheckResult> {
     let enrolment = &subject.config.enrolment;
     if !subject.is_server() {
         let has_token = enrolment.proof_kind() == Some(ProofKind::JoinToken);
@@ -57,7 +57,7 @@ async fn by_list(subject: &Subject) -> Option<Finding> {
     })
 }
 
-async fn ask(subject: &Subject, cloud: &OwnCloud) -> Vec<Finding> {
+async fn ask(subject: &Subject, cloud: &OwnCloud) -> Vec<CheckResult> {
     let mut place = Place::default();
     if let Err(error) = cloud.place(&mut place).await {
         return vec![Check::Place.failed_with(&error)];
@@ -78,7 +78,7 @@ async fn ask(subject: &Subject, cloud: &OwnCloud) -> Vec<Finding> {
     findings
 }
 
-async fn notices(subject: &Subject, cloud: &OwnCloud, place: &Place) -> Finding {
+async fn notices(subject: &Subject, cloud: &OwnCloud, place: &Place) -> CheckResult {
     // The first request would turn the events on for this machine.
     if cloud.name() == "azure" && !subject.config.cloud.azure_scheduled_events {
         return Check::Notices.skipped("cloud.azure_scheduled_events is not set");
@@ -94,7 +94,7 @@ async fn notices(subject: &Subject, cloud: &OwnCloud, place: &Place) -> Finding 
     }
 }
 
-async fn machines(cloud: &OwnCloud, own: &MachineId) -> Finding {
+async fn machines(cloud: &OwnCloud, own: &MachineId) -> CheckResult {
     if cloud.machines().batch_max() == 0 {
         return Check::Machines.skipped(format!("{} has no call `states`", cloud.name()));
     }

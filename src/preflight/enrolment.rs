@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{Check, Finding, Subject, patiently};
+use super::{Check, CheckResult, Subject, patiently};
 use crate::config::ProofKind;
 use crate::enrol::{Client, NoToken, Rules};
 use crate::tls::Tls;
 
-pub(super) async fn check(subject: &Subject) -> Finding {
+pub(super) async fn check(subject: &Subject) -> CheckResult {
     let trial = Box::pin(async {
         if subject.is_server() {
             verifiers(subject).await
@@ -39,14 +39,14 @@ fn has_enrolled(subject: &Subject) -> bool {
 }
 
 /// Something that would stop a first enrolment. A client that has enrolled may do without it.
-pub(super) fn obstacle(subject: &Subject, check: Check, detail: &str) -> Finding {
+pub(super) fn obstacle(subject: &Subject, check: Check, detail: &str) -> CheckResult {
     if has_enrolled(subject) {
         return check.warning(format!("{detail}; this client has enrolled before"));
     }
     check.failed(detail)
 }
 
-async fn proof(subject: &Subject) -> Finding {
+async fn proof(subject: &Subject) -> CheckResult {
     let Some(client) = client(subject, Tls::default()) else {
         return Check::Enrolment.skipped("secure_join is not set");
     };
@@ -64,7 +64,7 @@ async fn proof(subject: &Subject) -> Finding {
     }
 }
 
-async fn verifiers(subject: &Subject) -> Finding {
+async fn verifiers(subject: &Subject) -> CheckResult {
     let rules = match Rules::new(&subject.config.enrolment) {
         Ok(rules) => rules,
         Err(error) => return Check::Enrolment.failed(error),

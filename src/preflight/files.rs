@@ -8,12 +8,12 @@ use std::path::Path;
 
 use rustix::fs::{Access, access};
 
-use super::{Check, Finding, Subject};
+use super::{Check, CheckResult, Subject};
 use crate::agent::try_socket;
 use crate::config::ApiPlace;
 use crate::telemetry::active_log_file;
 
-pub(super) async fn check(subject: &Subject) -> Vec<Finding> {
+pub(super) async fn check(subject: &Subject) -> Vec<CheckResult> {
     let config = &subject.config;
     let data_dir = config.data_dir.as_deref();
     let mut findings = Vec::new();
@@ -65,7 +65,7 @@ fn try_writing(path: &Path, created: Option<&Path>) -> io::Result<()> {
     }
 }
 
-fn judge(what: &str, path: &Path, tried: io::Result<()>) -> Finding {
+fn judge(what: &str, path: &Path, tried: io::Result<()>) -> CheckResult {
     let path = path.display();
     let Err(error) = tried else {
         return Check::File.passed(format!("{what} {path} can be written"));
@@ -85,7 +85,7 @@ fn judge(what: &str, path: &Path, tried: io::Result<()>) -> Finding {
 
 /// Warns if the package's unit would give the agent variables that this process lacks. The report
 /// quotes nothing from the file, because a line may be a part of a secret.
-pub(crate) fn unread_environment(config_dir: &Path) -> Option<Finding> {
+pub(crate) fn unread_environment(config_dir: &Path) -> Option<CheckResult> {
     let path = config_dir.join("consul.env");
     let text = fs::read_to_string(&path).ok()?;
     let is_unset = |line: &str| {

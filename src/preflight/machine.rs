@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use super::sources::Found;
-use super::{Check, Finding, Subject};
+use super::{Check, CheckResult, Subject};
 use crate::agent::{AgentError, check_addresses, open_dns};
 use crate::config::ApiPlace;
 use crate::datadir::DataDir;
@@ -14,7 +14,10 @@ use crate::host::{is_caused_by, why_not_bound};
 use crate::types::chain;
 use crate::why::loopback_warning;
 
-pub(super) async fn check(subject: &Subject, found: impl Future<Output = Found>) -> Vec<Finding> {
+pub(super) async fn check(
+    subject: &Subject,
+    found: impl Future<Output = Found>,
+) -> Vec<CheckResult> {
     let mut address = address(subject).await;
     // Only then does this finding have to wait for the lookups.
     if subject.config.advertise_addr.is_loopback() {
@@ -24,7 +27,7 @@ pub(super) async fn check(subject: &Subject, found: impl Future<Output = Found>)
 }
 
 /// Fails a loopback address if one of `peers` is on another machine.
-pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Option<Finding> {
+pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Option<CheckResult> {
     let own = subject.config.advertise_addr;
     let warning = loopback_warning("this agent", own, peers.iter().copied(), || {
         subject.host.addresses()
@@ -36,7 +39,7 @@ pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Op
     )
 }
 
-async fn address(subject: &Subject) -> Finding {
+async fn address(subject: &Subject) -> CheckResult {
     let advertised = subject.config.advertise_addr;
     match bind_ports(subject).await {
         Ok(()) => Check::Address.passed(format!("advertises {advertised}; its ports are free")),
@@ -77,7 +80,7 @@ async fn bind_ports(subject: &Subject) -> Result<(), AgentError> {
     Ok(())
 }
 
-fn data_dir(subject: &Subject) -> Finding {
+fn data_dir(subject: &Subject) -> CheckResult {
     let Some(dir) = &subject.config.data_dir else {
         return Check::DataDir.skipped("the agent keeps its data in memory");
     };

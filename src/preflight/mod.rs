@@ -3,10 +3,10 @@
 //! It joins nothing, sends no proof, and keeps nothing. The errors and their remedies come from the
 //! code that fails.
 
+mod check_result;
 mod cloud;
 mod enrolment;
 mod files;
-mod finding;
 mod machine;
 mod peers;
 mod secret;
@@ -27,8 +27,8 @@ use crate::datadir::DataDir;
 use crate::host::{Host, Real, leaving_from};
 use crate::types::chain;
 
+pub(crate) use check_result::{Check, CheckResult, Outcome};
 pub(crate) use files::unread_environment;
-pub(crate) use finding::{Check, Finding, Outcome};
 
 /// How long a service or a program may stay silent. The checks that wait for its result take up to
 /// 10 s more, so a run ends within 30 s.
@@ -59,7 +59,7 @@ impl Subject {
 }
 
 /// Runs the checks side by side, and reports their findings in a fixed order as they come.
-pub(crate) async fn run(config: AgentConfig, report: &mut (dyn FnMut(Finding) + Send)) {
+pub(crate) async fn run(config: AgentConfig, report: &mut (dyn FnMut(CheckResult) + Send)) {
     let sources = match Sources::parse(&config).and_then(|sources| sources.with_servers(&config)) {
         Ok(sources) => sources,
         Err(error) => return report(Check::Settings.failed(chain(&error))),
@@ -102,7 +102,7 @@ async fn patiently<T>(
     check: Check,
     what: &str,
     work: impl Future<Output = T>,
-) -> Result<T, Finding> {
+) -> Result<T, CheckResult> {
     timeout(PATIENCE, work).await.map_err(|_elapsed| {
         check
             .failed(format!("{what} gave no answer within {} s", PATIENCE.as_secs()))

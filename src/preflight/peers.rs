@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::secret::Secrets;
 use super::sources::Found;
-use super::{Check, Finding, Outcome, Subject, enrolment};
+use super::{Check, CheckResult, Outcome, Subject, enrolment};
 use crate::agent::{clock_advice, clock_difference};
 use crate::config::ProofKind;
 use crate::gossip::knock;
@@ -32,7 +32,7 @@ const OTHER_CLUSTER: &str = "If that server belongs to another cluster, give eac
     join list: with the same secrets, the two would merge. Otherwise use that server's datacenter, and its";
 
 struct Visit {
-    finding: Finding,
+    finding: CheckResult,
     /// What the peer's clock showed at the start of the visit.
     now_ms: Option<u64>,
     /// Whether the connections to both of its ports have timed out.
@@ -43,7 +43,7 @@ pub(super) async fn check(
     subject: &Subject,
     found: &Found,
     secrets: Option<&Secrets>,
-) -> Vec<Finding> {
+) -> Vec<CheckResult> {
     let others = &found.others;
     let now_ms = subject.host.now_ms();
     let tls = secrets.map(|secrets| &secrets.tls);
@@ -79,7 +79,7 @@ pub(super) async fn check(
     findings
 }
 
-fn compare_clocks(own_ms: u64, others: &[u64]) -> Finding {
+fn compare_clocks(own_ms: u64, others: &[u64]) -> CheckResult {
     let differences: Vec<_> = others
         .iter()
         .filter_map(|other| clock_difference(own_ms, *other))
@@ -97,7 +97,7 @@ async fn connect(subject: &Subject, addr: SocketAddr) -> io::Result<Stream> {
     timeout(TIMEOUT, subject.host.connect(addr)).await?
 }
 
-fn blocked(outcome: Outcome, protocol: &str, addr: SocketAddr, observed: &str) -> Finding {
+fn blocked(outcome: Outcome, protocol: &str, addr: SocketAddr, observed: &str) -> CheckResult {
     let (ip, port) = (addr.ip(), addr.port());
     let verb = if outcome == Outcome::Failed {
         "Allow"
@@ -175,7 +175,7 @@ fn judge_silence(
     at_gossip: ErrorKind,
     server: SocketAddr,
     at_server: Option<ErrorKind>,
-) -> Finding {
+) -> CheckResult {
     let is_way_open = at_server.is_none_or(|kind| kind == ErrorKind::ConnectionRefused);
     let observed = at_gossip.to_string();
     match (at_gossip == ErrorKind::ConnectionRefused, is_way_open) {
@@ -208,7 +208,7 @@ async fn server(
     gossip: SocketAddr,
     addr: SocketAddr,
     tls: Option<&Tls>,
-) -> Finding {
+) -> CheckResult {
     let stream = match connect(subject, addr).await {
         Ok(stream) => stream,
         Err(error) => return blocked(Outcome::Failed, "TCP", addr, &error.to_string()),
@@ -255,7 +255,7 @@ async fn server(
 }
 
 /// Fails if the server at `addr` has this agent's name.
-async fn namesake(subject: &Subject, pool: &Pool, addr: SocketAddr) -> Option<Finding> {
+async fn namesake(subject: &Subject, pool: &Pool, addr: SocketAddr) -> Option<CheckResult> {
     let name = timeout(TIMEOUT, pool.party_at(addr)).await.ok()??.name;
     // A running agent may have reached itself, through a virtual address.
     (name.is_same(&subject.config.node_name) && !subject.is_running()).then(|| {

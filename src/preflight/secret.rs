@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Check, Finding, Subject, patiently};
+use super::{Check, CheckResult, Subject, patiently};
 use crate::agent::{load_secret, load_tls};
 use crate::config::AgentConfig;
 use crate::tls::{ClusterSecret, Tls};
@@ -14,7 +14,7 @@ pub(super) struct Secrets {
     pub(super) tls: Tls,
 }
 
-pub(super) async fn load(subject: &Subject) -> Result<Arc<Secrets>, Finding> {
+pub(super) async fn load(subject: &Subject) -> Result<Arc<Secrets>, CheckResult> {
     let loading = Box::pin(load_secret(subject.config.clone()));
     let loaded = patiently(Check::Secret, "secure_join.secret_command", loading).await?;
     let remedy = if subject.config.secret.file.is_some() {
@@ -28,7 +28,10 @@ pub(super) async fn load(subject: &Subject) -> Result<Arc<Secrets>, Finding> {
     Ok(Arc::new(Secrets { config, tls }))
 }
 
-pub(super) fn describe(subject: &Subject, loaded: Result<Arc<Secrets>, Finding>) -> Vec<Finding> {
+pub(super) fn describe(
+    subject: &Subject,
+    loaded: Result<Arc<Secrets>, CheckResult>,
+) -> Vec<CheckResult> {
     let secrets = match loaded {
         Ok(secrets) => secrets,
         Err(finding) => return vec![finding],

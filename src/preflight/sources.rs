@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use futures_util::future::join_all;
 
-use super::{Check, Finding, Outcome, Subject, patiently};
+use super::{Check, CheckResult, Outcome, Subject, patiently};
 use crate::agent::{Listed, Lookup, Source};
 use crate::join::Cost;
 use crate::types::short_list;
@@ -13,7 +13,7 @@ use crate::why::unbound_warning;
 
 #[derive(Clone, Default)]
 pub(super) struct Found {
-    pub(super) findings: Vec<Finding>,
+    pub(super) findings: Vec<CheckResult>,
     /// The gossip addresses of other machines.
     pub(super) others: BTreeSet<SocketAddr>,
     /// Whether a cloud lists them as running, and no mistake here would explain their silence.
@@ -65,7 +65,7 @@ pub(super) async fn resolve(subject: &Subject) -> Found {
     found
 }
 
-async fn look_up(lookup: &Lookup, source: &Source) -> Result<Listed, Finding> {
+async fn look_up(lookup: &Lookup, source: &Source) -> Result<Listed, CheckResult> {
     let name = source.to_string();
     let answer = patiently(Check::Join, &name, Box::pin(lookup.source(source, 1))).await?;
     answer.map_err(|error| {
@@ -104,7 +104,7 @@ fn own_addresses(subject: &Subject, listed: &Listed) -> BTreeSet<SocketAddr> {
 }
 
 /// Replaces `finding` if the answer lacks this server only because it listens on another address.
-fn blame_bind_addr(subject: &Subject, listed: &Listed, finding: Finding) -> Finding {
+fn blame_bind_addr(subject: &Subject, listed: &Listed, finding: CheckResult) -> CheckResult {
     let all = listed
         .addresses
         .iter()
@@ -125,7 +125,7 @@ fn blame_bind_addr(subject: &Subject, listed: &Listed, finding: Finding) -> Find
 }
 
 /// `is_missing` says that this agent is a server which no source lists.
-fn judge(source: &Source, listed: &Listed, is_missing: bool) -> Finding {
+fn judge(source: &Source, listed: &Listed, is_missing: bool) -> CheckResult {
     let remedy = listed.remedy.as_deref();
     if let Some(gap) = listed.gaps.first() {
         let outcome = if listed.is_partial {

@@ -3,12 +3,12 @@
 use futures_util::future::join_all;
 
 use super::secret::Secrets;
-use super::{Check, Finding, Outcome, Subject};
+use super::{Check, CheckResult, Outcome, Subject};
 use crate::backup::Location;
 use crate::bucket::{Bucket, BucketError, Keys};
 use crate::serve::backups::Stores;
 
-pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<Finding> {
+pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<CheckResult> {
     if !subject.is_server() {
         return Vec::new();
     }
@@ -27,12 +27,16 @@ pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<F
     join_all(trials).await.concat()
 }
 
-fn failed(check: Check, error: &BucketError) -> Finding {
+fn failed(check: Check, error: &BucketError) -> CheckResult {
     check.failed(error.to_string()).advising(error.remedy())
 }
 
 /// No time limit is set here: a trial that is cut off would leave its object behind.
-async fn try_place(subject: &Subject, location: &Location, keys: Option<&Keys>) -> Vec<Finding> {
+async fn try_place(
+    subject: &Subject,
+    location: &Location,
+    keys: Option<&Keys>,
+) -> Vec<CheckResult> {
     let bucket = match Bucket::open(location, &subject.io, &subject.queries).await {
         Ok(bucket) => bucket.below(&subject.config.datacenter.to_string()),
         Err(error) => return vec![failed(Check::Store, &error)],

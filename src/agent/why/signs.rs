@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::Inputs;
-use crate::api::backups::Finding;
+use crate::api::backups::BackupAvailability;
 use crate::gossip::members::{alive, alive_servers, holder, other_servers};
 use crate::host::lock;
 use crate::raft::Status;
@@ -74,7 +74,7 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
             }
             signs.lost_cluster = lost_cluster(&members);
             signs.restores_from = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
-            signs.is_store_empty = *lock(&inputs.backups.finding) == Finding::Empty;
+            signs.is_store_empty = *lock(&inputs.backups.finding) == BackupAvailability::Empty;
         }
     }
     signs

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::time::Instant;
 
-use crate::api::backups::{BackupView, Destination, Finding, Report, Verified};
+use crate::api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
 use crate::backup::{Head, Machine, Name};
 use crate::bucket::BucketError;
 use crate::config::BackupConfig;
@@ -34,7 +34,7 @@ pub(crate) struct BackupStatus {
     /// This server's machine, once its cloud has named it.
     pub(crate) machine: Mutex<Option<Machine>>,
     pub(crate) restores: bool,
-    pub(crate) finding: Mutex<Finding>,
+    pub(crate) finding: Mutex<BackupAvailability>,
     /// The verified backup of the first destination.
     verified: Mutex<Option<Name>>,
     interval_seconds: u64,

@@ -11,7 +11,7 @@ use quorate::types::ClusterId;
 use super::decide::{Stage, decide};
 use super::head::{Head, Order};
 use super::observed::{Answer, CloudReport, Member, Role};
-use super::records::{Backup, Claim, Name, Position, Server};
+use super::records::{Backup, Name, Position, Server, SuccessorRecord};
 use super::{FIRST, after, backup, first_head, leader, member, observed, position, search, server};
 
 /// Bounds the search. It allows for two takeovers in a row, or for one after an objection.
@@ -51,7 +51,7 @@ enum Link {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Sent {
     Head(Box<Head>),
-    Claim(ClusterId, Claim),
+    Claim(ClusterId, SuccessorRecord),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,7 +80,7 @@ struct World {
     /// Between the original and the store. A cut also stands for a stop.
     link: Link,
     stored: Head,
-    claims: BTreeMap<ClusterId, Claim>,
+    claims: BTreeMap<ClusterId, SuccessorRecord>,
     /// The first cluster's newest backup.
     newest: Backup,
     /// The challenge that has stood for long enough.
@@ -198,7 +198,7 @@ impl World {
                 assert!(index > head.index, "an index repeats");
                 let successor =
                     ClusterId::new(u128::from(head.number) * 10 + u128::try_from(at).unwrap());
-                let claim = Claim {
+                let claim = SuccessorRecord {
                     successor,
                     servers: vec![group.server.clone()],
                     restores: Some(backup),

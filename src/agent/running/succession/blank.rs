@@ -11,7 +11,7 @@ use super::observe::Observer;
 use super::partners::{left_out, missed_backup, partners};
 use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::{Gate, Plan};
-use crate::api::backups::Finding;
+use crate::api::backups::BackupAvailability;
 use crate::backup::Name;
 use crate::backup::decide::{Cause, Stage};
 use crate::bucket::{Bucket, BucketError};
@@ -33,7 +33,7 @@ type Verdict = Result<u64, BucketError>;
 struct Wait {
     warning: Warning,
     /// `None` if this round has learnt nothing about the backup.
-    finding: Option<Finding>,
+    finding: Option<BackupAvailability>,
 }
 
 impl From<Warning> for Wait {
@@ -107,7 +107,7 @@ impl<'a> Blank<'a> {
         let advice = Advice::new(&observed, &bucket.location);
         let with_backup = |warning| Wait {
             warning,
-            finding: Some(Finding::Backup),
+            finding: Some(BackupAvailability::Backup),
         };
         let (backup, index, head) = match (stage, &observed.head) {
             (Stage::Idle, _) => return Ok(Gate::Open),
@@ -115,7 +115,7 @@ impl<'a> Blank<'a> {
             (Stage::Blocked(Cause::EmptyStore), _) => {
                 return Err(Wait {
                     warning: missed_backup(parts).await,
-                    finding: Some(Finding::OutOfReach),
+                    finding: Some(BackupAvailability::OutOfReach),
                 });
             }
             (Stage::Blocked(cause @ Cause::BackupsMissing), _) => {
@@ -168,12 +168,12 @@ async fn publish(parts: &Parts, sender: &watch::Sender<Gate>, examined: Result<G
         Err(wait) => Some(wait.warning.clone()),
     };
     let (gate, finding) = match examined {
-        Ok(Gate::Open) => (Gate::Open, Some(Finding::Empty)),
-        Ok(gate) => (gate, Some(Finding::Backup)),
+        Ok(Gate::Open) => (Gate::Open, Some(BackupAvailability::Empty)),
+        Ok(gate) => (gate, Some(BackupAvailability::Backup)),
         // The others have found that the old cluster is lost, and this server's fault must not hold them up.
         Err(_) if parts.membership.predecessors().held().is_some() => (
             Gate::Agrees(partners(parts).await),
-            Some(Finding::OutOfReach),
+            Some(BackupAvailability::OutOfReach),
         ),
         Err(wait) => (Gate::Closed, wait.finding),
     };

@@ -10,7 +10,7 @@ use super::observe::{OBJECTION_TIME, POLL_INTERVAL, check_empty_store};
 use super::partners::found_by_others;
 use crate::agent::running::Parts;
 use crate::api::backups::{Replaced, Replacement};
-use crate::backup::{Backup, Claim, Fork, Head, Name, Order};
+use crate::backup::{Backup, Fork, Head, Name, Order, SuccessorRecord};
 use crate::bucket::{Bucket, BucketError};
 use crate::host::lock;
 use crate::http::NodeError;
@@ -279,7 +279,7 @@ impl Command<'_> {
         let own = head.cluster;
         let old = self.replacement.old;
         if old != own {
-            let claim = Claim {
+            let claim = SuccessorRecord {
                 successor: own,
                 servers: Vec::new(),
                 restores: None,

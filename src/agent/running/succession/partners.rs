@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::{Gate, Partners};
-use crate::api::backups::{BackupView, Finding};
+use crate::api::backups::{BackupAvailability, BackupView};
 use crate::backup::Server;
 use crate::backup::observed::Peer;
 use crate::gossip::members::{alive_servers, has_raft_id, other_servers};
@@ -57,11 +57,13 @@ pub(super) async fn peers(parts: &Parts) -> Vec<Peer> {
 /// Says which other servers know of a backup to restore, and where.
 pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
     let mut finders = views(parts).await;
-    let has_seen_it = finders.iter().any(|it| it.1.finding == Finding::Backup);
+    let has_seen_it = finders
+        .iter()
+        .any(|it| it.1.finding == BackupAvailability::Backup);
     let best = if has_seen_it {
-        Finding::Backup
+        BackupAvailability::Backup
     } else {
-        Finding::OutOfReach
+        BackupAvailability::OutOfReach
     };
     finders.retain(|it| it.1.finding == best);
     let url = finders.first()?.1.backup_url.as_ref()?;
@@ -92,7 +94,7 @@ pub(super) async fn partners(parts: &Parts) -> Partners {
     let own = parts.gossip.own().server().map(|role| role.raft_id);
     let stuck = views
         .iter()
-        .filter(|(_, view)| view.finding == Finding::OutOfReach);
+        .filter(|(_, view)| view.finding == BackupAvailability::OutOfReach);
     Partners {
         all: views
             .iter()

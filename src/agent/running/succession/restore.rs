@@ -24,7 +24,7 @@ use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::Gate;
 use crate::agent::server::identity::HandedOver;
 use crate::api::archive::Archive;
-use crate::api::backups::Finding;
+use crate::api::backups::BackupAvailability;
 use crate::backup::Restored;
 use crate::bootstrap::Predecessors;
 use crate::bucket::BucketError;
@@ -191,7 +191,7 @@ impl Successor<'_> {
             // Without a claim, an operator holds the clients in order to restore by hand.
             *is_claimed = head.backup.is_some() && head.lineage().contains(&self.cluster);
             if *is_claimed {
-                *lock(&self.parts.backups.finding) = Finding::Backup;
+                *lock(&self.parts.backups.finding) = BackupAvailability::Backup;
             }
             return Ok(!*is_claimed);
         }

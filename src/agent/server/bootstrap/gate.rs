@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::{ASK_DEADLINE, BootstrapDriver};
-use crate::backup::{Claim, Machine, Name, Server};
+use crate::backup::{Machine, Name, Server, SuccessorRecord};
 use crate::bootstrap::{self, Expectation, Ledger, Peer, Proposal, Seat, Standing, Tally};
 use crate::bucket::Bucket;
 use crate::protocol::call;
@@ -131,7 +131,7 @@ impl BootstrapDriver {
             .members
             .iter()
             .map(|member| self.locate(member, plan));
-        let claim = Claim {
+        let claim = SuccessorRecord {
             successor: proposal.cluster,
             servers: join_all(members.collect::<Vec<_>>()).await,
             restores: Some(plan.backup),

@@ -36,7 +36,7 @@ pub(crate) enum Outcome {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Finding {
+pub(crate) struct CheckResult {
     pub(crate) check: Check,
     pub(crate) outcome: Outcome,
     /// What was observed.
@@ -64,8 +64,8 @@ impl Check {
         }
     }
 
-    pub(super) fn found(self, outcome: Outcome, detail: impl Into<String>) -> Finding {
-        Finding {
+    pub(super) fn found(self, outcome: Outcome, detail: impl Into<String>) -> CheckResult {
+        CheckResult {
             check: self,
             outcome,
             detail: detail.into(),
@@ -73,27 +73,27 @@ impl Check {
         }
     }
 
-    pub(crate) fn passed(self, detail: impl Into<String>) -> Finding {
+    pub(crate) fn passed(self, detail: impl Into<String>) -> CheckResult {
         self.found(Outcome::Passed, detail)
     }
 
-    pub(super) fn skipped(self, detail: impl Into<String>) -> Finding {
+    pub(super) fn skipped(self, detail: impl Into<String>) -> CheckResult {
         self.found(Outcome::Skipped, detail)
     }
 
-    pub(super) fn unknown(self, detail: impl Into<String>) -> Finding {
+    pub(super) fn unknown(self, detail: impl Into<String>) -> CheckResult {
         self.found(Outcome::Unknown, detail)
     }
 
-    pub(crate) fn warning(self, detail: impl Into<String>) -> Finding {
+    pub(crate) fn warning(self, detail: impl Into<String>) -> CheckResult {
         self.found(Outcome::Warning, detail)
     }
 
-    pub(crate) fn failed(self, detail: impl Into<String>) -> Finding {
+    pub(crate) fn failed(self, detail: impl Into<String>) -> CheckResult {
         self.found(Outcome::Failed, detail)
     }
 
-    pub(super) fn failed_with(self, error: &ResolveError) -> Finding {
+    pub(super) fn failed_with(self, error: &ResolveError) -> CheckResult {
         self.failed(chain(error)).advising(error.remedy())
     }
 }
@@ -110,7 +110,7 @@ impl Outcome {
     }
 }
 
-impl Finding {
+impl CheckResult {
     pub(super) fn advising<'a>(self, remedy: impl Into<Option<&'a str>>) -> Self {
         Self {
             remedy: remedy.into().map(str::to_owned),
