@@ -16,6 +16,7 @@ use super::{DONE, Failure, NOT_READY, World, why};
 use crate::api::backups::{Destination, Report};
 use crate::api::fleet::Fleet;
 use crate::http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
+use crate::why::ListedWarning;
 
 /// How many failing checks are listed, and how many characters of each one's output.
 const CHECKS_SHOWN: usize = 10;
@@ -56,6 +57,8 @@ struct Cluster {
     warning: Result<Vec<Check>, String>,
     backups: Result<Report, String>,
     fleet: Result<Fleet, String>,
+    /// Asked for only if `fleet` is unknown, as with a leader of 0.6.
+    leader_warnings: Vec<ListedWarning>,
 }
 
 impl Status {
@@ -133,6 +136,11 @@ impl Cluster {
             until(done, fetch(client, "/v1/operator/backups", &[])),
             until(done, fetch(client, "/v1/operator/fleet", &only)),
         );
+        let mut leader_warnings = Vec::new();
+        if state.is_ok() && fleet.is_err() {
+            let listed = until(done, fetch(client, "/v1/operator/warnings", &[])).await;
+            leader_warnings = listed.unwrap_or_default();
+        }
         done.cancel();
         Self {
             state,
@@ -140,6 +148,7 @@ impl Cluster {
             warning: warning.map(|checks| of_node(checks, node)),
             backups,
             fleet,
+            leader_warnings,
         }
     }
 
@@ -198,17 +207,23 @@ impl Cluster {
             Ok(backups) => rows.extend(backups.destinations.iter().map(backup)),
             Err(error) => rows.push(("Backup", format!("unknown: {error}"))),
         }
+        let shown: Vec<_> = agent
+            .other_findings()
+            .into_iter()
+            .map(|own| (own.code, own.line))
+            .collect();
         match &self.fleet {
             Ok(fleet) => {
-                let shown: Vec<_> = agent
-                    .other_findings()
-                    .into_iter()
-                    .map(|own| (own.code, own.line))
-                    .collect();
                 rows.extend(fleet::version_rows(fleet));
                 rows.extend(fleet::problem_rows(fleet, &shown));
             }
             Err(error) => rows.push(("Agents", format!("unknown, as are their warnings: {error}"))),
+        }
+        for ListedWarning { code, line, advice } in &self.leader_warnings {
+            if !shown.contains(&(code.clone(), line.clone())) {
+                rows.push(("Warning", format!("{code} (on the leader): {line}")));
+                rows.extend(to_do(advice));
+            }
         }
         rows
     }
