@@ -185,23 +185,23 @@ containers:
 
 # Measure how long forming and recovery take: medians of 20 runs with real processes: just bench 5 --beside PROGRAM
 bench *ARGS:
-    cargo bench {{small}} --bench formation -- {{ARGS}}
+    cargo bench {{small}} --bench agents -- formation {{ARGS}}
 
 # Start 200 clients at once against three servers, with the program for distribution; needs 4 GiB: just herd 3
 herd *ARGS:
-    cargo bench --profile dist {{small}} --bench herd -- {{ARGS}}
+    cargo bench --profile dist {{small}} --bench agents -- herd {{ARGS}}
 
 # Start 400 and 1,000 clients at once, then play 10,000 on the wire; needs 8 GiB and 20,000 descriptors: just fleet --program PATH
 fleet *ARGS:
-    cargo bench {{small}} --bench fleet -- {{ARGS}} --nice -20
+    cargo bench {{small}} --bench agents -- fleet {{ARGS}} --nice -20
 
 # Measure three servers and 50 clients: joining, failures, recovery, restarts, stops: just life 3 --beside PROGRAM
 life *ARGS:
-    cargo bench --profile dist {{small}} --bench life -- {{ARGS}}
+    cargo bench --profile dist {{small}} --bench agents -- life {{ARGS}}
 
 # Measure three servers under load: keys, services, DNS, blocking queries, memory: just load 3 --beside PROGRAM
 load *ARGS:
-    cargo bench --profile dist {{small}} --bench load -- {{ARGS}}
+    cargo bench --profile dist {{small}} --bench agents -- load {{ARGS}}
 
 # Measure writes, reads and watchers beside etcd; needs Go: just etcd -quorate PATH[,PATH] -etcd PATH [-consul PATH] [-runs 3]
 etcd *ARGS:
@@ -209,7 +209,7 @@ etcd *ARGS:
 
 # Measure large catalogs, thousands of watchers and large snapshots: just scale --size 20000 --only reads --beside PROGRAM
 scale *ARGS:
-    cargo bench --profile dist {{small}} --bench scale -- {{ARGS}}
+    cargo bench --profile dist {{small}} --bench agents -- scale {{ARGS}}
 
 # Run the tests one at a time, and enforce their bounds on wall time. Needs an idle machine, root and Chromium: just timings [recovery::]
 timings FILTER="":
@@ -217,7 +217,7 @@ timings FILTER="":
 
 # Measure the time from the repair of a fault until all agents are ready: just cure 3 --only port
 cure *ARGS:
-    cargo bench {{small}} --bench cure -- {{ARGS}}
+    cargo bench {{small}} --bench agents -- cure {{ARGS}}
 
 # Run the model checker with the larger bounds too: 13 million states, 3 minutes on one core after the build, 4 GB: just model [RUN]
 model RUN="large":

@@ -1,33 +1,17 @@
 //! Measures the time from the repair of a fault until every agent is ready.
 //!
-//! `cargo bench --bench cure` prints the median of three runs. `-- 5` runs five times, and
-//! `-- --only port` selects the rows that contain "port". Each fault is held for a while before the
+//! `just cure` prints the median of three runs. `5` runs five times, and
+//! `--only port` selects the rows that contain "port". Each fault is held for a while before the
 //! repair, so that the agents' retry backoff has time to grow.
-
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod rows;
-#[path = "../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the tests use more of it than the bench"
-)]
-mod support;
 
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join_all};
-use rows::{Row, Wish, until};
-use support::{Agent, Door, World};
+
+use crate::rows;
+use crate::rows::{Options, Row, until};
+use crate::support::{Agent, Door, World};
 
 /// The minimum duration of a fault. An agent may take this long to report it.
 const HOLD: Duration = Duration::from_secs(10);
@@ -43,8 +27,8 @@ const OTHER_KEY: &str = "-encrypt=ZmVkY2JhOTg3NjU0MzIxMA==";
 type Fault = fn(Duration) -> LocalBoxFuture<'static, f64>;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
-    let wish = Wish::of_command_line(3);
+pub(crate) async fn main() {
+    let options = Options::of_command_line(3);
     let faults: [(&str, Fault); 10] = [
         ("waiting-for-servers: the third server starts", |hold| {
             too_few(hold).boxed_local()
@@ -79,14 +63,14 @@ async fn main() {
     ];
     let faults: Vec<_> = faults
         .into_iter()
-        .filter(|(what, _)| wish.takes(what))
+        .filter(|(what, _)| options.takes(what))
         .collect();
     let mut rows: Vec<Row> = faults
         .iter()
         .map(|(what, _)| Row::new(what, "s", 2.0))
         .collect();
     println!("before: {}", rows::load());
-    for _ in 0..wish.runs {
+    for _ in 0..options.runs {
         let holds = (0..).map(|at| HOLD + APART * at);
         let all = faults
             .iter()

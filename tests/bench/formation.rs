@@ -1,42 +1,26 @@
 //! Measures how long a cluster takes to form and to recover, with real processes and default
 //! settings.
 //!
-//! `cargo bench --bench formation` prints the median of 20 runs for each row. `-- 5` runs five
-//! times, and `-- --only restarted` selects the rows that contain "restarted". `--beside consul`
+//! `just bench` prints the median of 20 runs for each row. `5` runs five
+//! times, and `--only restarted` selects the rows that contain "restarted". `--beside consul`
 //! adds two columns for Consul: with its defaults, and as it is advised for production.
-
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod rows;
-#[path = "../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the tests use more of it than the bench"
-)]
-mod support;
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join};
-use rows::{Row, Wish, until};
-use support::{Agent, World};
+
+use crate::rows;
+use crate::rows::{Options, Row, until};
+use crate::support::{Agent, World};
 
 /// Runs a scenario once and returns the measured time in seconds.
 type Run = fn(World) -> LocalBoxFuture<'static, f64>;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
-    let wish = Wish::of_command_line(20).with_production_timeouts();
+pub(crate) async fn main() {
+    let options = Options::of_command_line(20).with_production_timeouts();
     let all: [(&str, f64, Run); 6] = [
         (
             "three servers started at once, to a write through each",
@@ -71,16 +55,16 @@ async fn main() {
     ];
     println!("before: {}", rows::load());
     let mut rows = Vec::new();
-    for (what, target, run) in all.into_iter().filter(|(what, ..)| wish.takes(what)) {
+    for (what, target, run) in all.into_iter().filter(|(what, ..)| options.takes(what)) {
         let mut row = Row::new(what, "s", target);
-        for _ in 0..wish.runs {
-            for (at, program) in wish.programs.iter().enumerate() {
+        for _ in 0..options.runs {
+            for (at, program) in options.programs.iter().enumerate() {
                 row.add(at, run(program.world()).await);
             }
         }
         rows.push(row);
     }
-    rows::print(&rows, &wish.names());
+    rows::print(&rows, &options.names());
 }
 
 async fn at_once(world: World) -> f64 {

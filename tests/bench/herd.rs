@@ -1,38 +1,20 @@
 //! 200 clients that start at the same time against three servers, on one machine.
 //!
 //! `just herd` prints how long it takes until all are in the catalog, how long a read takes
-//! meanwhile, and how much memory each client uses. `-- 3` makes three runs. The servers have the
+//! meanwhile, and how much memory each client uses. `3` makes three runs. The servers have the
 //! same priority as in the systemd unit, which needs root. Without root, `nice` prints a warning,
 //! and the servers get less processor time. With `--secure`, the cluster has mutual TLS and a
 //! gossip key, and the clients enrol with a join token.
-
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod rows;
-mod servers;
-#[path = "../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the tests use more of it than the bench"
-)]
-mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rows::{Program, Row, Wish, quantile, until_every};
-use servers::{join_flags, start_servers, term};
-use support::{Agent, World};
+use crate::rows;
+use crate::rows::{Options, Program, Row, quantile, until_every};
+use crate::servers::{join_flags, start_servers, term};
+use crate::support::{Agent, World};
 
 /// The number of clients.
 const CLIENTS: u8 = 200;
@@ -46,8 +28,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const SETTLE: Duration = Duration::from_secs(5);
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
-    let wish = Wish::of_command_line(1);
+pub(crate) async fn main() {
+    let options = Options::of_command_line(1);
     let mut rows = [
         Row::new("200 clients started at once, all in the catalog", "s", 20.0),
         Row::new("a read meanwhile, the median", "ms", 100.0),
@@ -60,8 +42,8 @@ async fn main() {
         Row::new("elections meanwhile", "", 0.0),
     ];
     println!("before: {}", rows::load());
-    for _ in 0..wish.runs {
-        for (row, value) in rows.iter_mut().zip(one_herd(&wish.programs[0]).await) {
+    for _ in 0..options.runs {
+        for (row, value) in rows.iter_mut().zip(one_herd(&options.programs[0]).await) {
             row.add(0, value);
         }
     }

@@ -1,38 +1,21 @@
 //! A cluster of three servers and fifty clients with default settings: joining, failures, recovery,
 //! restarts and stops.
 //!
-//! `cargo bench --bench life` prints the median of three runs; `-- 5` makes five. `-- --beside
+//! `just life` prints the median of three runs; `5` makes five. `--beside
 //! consul` also measures a second program, with the same flags and with `raft_multiplier = 1`;
 //! `--with` adds one for it alone.
 //! Fifty agents of Consul need 6 GiB.
-
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod rows;
-#[path = "../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the tests use more of it than the bench"
-)]
-mod support;
-mod waits;
 
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use rows::{Program, Row, Wish, cpu_time, until, until_every};
-use support::{Agent, World};
-use waits::{ALIVE, LOOK_EVERY, longest_wait, name_of, seen_failed, write_through};
+
+use crate::rows;
+use crate::rows::{Options, Program, Row, cpu_time, until, until_every};
+use crate::support::{Agent, World};
+use crate::waits::{ALIVE, LOOK_EVERY, longest_wait, name_of, seen_failed, write_through};
 
 /// The number of clients, excluding the one whose join is timed separately.
 const CLIENTS: u8 = 50;
@@ -44,12 +27,12 @@ const PAUSED_OF: usize = 3;
 const IDLE: Duration = Duration::from_mins(1);
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
-    let wish = Wish::of_command_line(3).with_production_timeouts();
+pub(crate) async fn main() {
+    let options = Options::of_command_line(3).with_production_timeouts();
     let mut rows = empty_rows();
     println!("before: {}", rows::load());
-    for _ in 0..wish.runs {
-        for (at, program) in wish.programs.iter().enumerate() {
+    for _ in 0..options.runs {
+        for (at, program) in options.programs.iter().enumerate() {
             let mut life = Life::new(program);
             let mut row = rows.iter_mut();
             let living = life.live(|value| row.next().unwrap().add(at, value));
@@ -61,7 +44,7 @@ async fn main() {
             }
         }
     }
-    rows::print(&rows, &wish.names());
+    rows::print(&rows, &options.names());
 }
 
 /// The rows, in the order in which they are measured.

@@ -45,7 +45,7 @@ impl Program {
 
 /// Command-line options: `[RUNS] [--program PATH] [--beside PATH] [--with FLAG] [--only WORD]`.
 #[derive(Debug)]
-pub(crate) struct Wish {
+pub(crate) struct Options {
     /// The number of runs.
     pub(crate) runs: usize,
     /// Quorate, or the build of it that `--program` names. Then the program of `--beside`, if any,
@@ -55,7 +55,7 @@ pub(crate) struct Wish {
     only: Option<String>,
 }
 
-impl Wish {
+impl Options {
     /// Parses the command line. Other arguments come from `cargo bench` and are ignored.
     pub(crate) fn of_command_line(runs: usize) -> Self {
         let words: Vec<String> = std::env::args().collect();

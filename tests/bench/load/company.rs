@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use tokio::time::MissedTickBehavior;
 
-use super::client::{Client as _, Http, millis_since};
+use crate::client::{Client as _, Http, millis_since};
 
 /// Each light caller sends 100 requests a second, one at a time.
 const INTERVAL: Duration = Duration::from_millis(10);

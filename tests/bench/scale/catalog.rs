@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use crate::Cluster;
+use super::Cluster;
 use crate::client::{Client as _, Http, drive};
 use crate::rows::Figures;
 

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use rand::distr::{Alphanumeric, SampleString as _};
 use tokio::time::sleep;
 
+use super::{Cluster, mib};
 use crate::client::{Client as _, Http, drive};
 use crate::rows::{Figures, Program, cpu_time, until_every};
 use crate::support::Agent;
-use crate::{Cluster, mib};
 
 /// Frequent snapshots and a short log, so that the dead follower soon needs a snapshot. It stays a
 /// member. Only Consul uses the interval.

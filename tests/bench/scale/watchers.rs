@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
-use crate::Cluster;
-use crate::catalog::{Catalog, SERVICES, service};
+use super::Cluster;
+use super::catalog::{Catalog, SERVICES, service};
 use crate::client::{Client as _, Http, millis_since};
 use crate::rows::{Figures, quantile};
 use crate::support::Agent;

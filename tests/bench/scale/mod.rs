@@ -1,34 +1,11 @@
 //! Three servers and two clients with a large catalog, thousands of watchers, or a large snapshot.
 //!
-//! `cargo bench --bench scale` prints a table for each size, and one for snapshots. `--only`
+//! `just scale` prints a table for each size, and one for snapshots. `--only`
 //! selects `reads`, `change`, `watchers` or `snapshots`. If a program fails a part, its remaining
 //! figures are missing from that table.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
-#[path = "../acl.rs"]
-mod acl;
 mod catalog;
-#[path = "../client.rs"]
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod client;
-#[path = "../rows.rs"]
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod rows;
 mod snapshots;
-#[path = "../../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the tests use more of it than the bench"
-)]
-mod support;
 mod watchers;
 
 use std::panic::AssertUnwindSafe;
@@ -36,8 +13,11 @@ use std::time::{Duration, Instant};
 
 use catalog::Catalog;
 use futures_util::FutureExt as _;
-use rows::{Figures, Program, Wish, cpu_time, until};
-use support::{Agent, World};
+
+use crate::acl;
+use crate::rows;
+use crate::rows::{Figures, Options, Program, cpu_time, until};
+use crate::support::{Agent, World};
 
 /// The numbers of service instances.
 const SIZES: [u32; 3] = [2_000, 20_000, 100_000];
@@ -45,26 +25,26 @@ const SIZES: [u32; 3] = [2_000, 20_000, 100_000];
 const TIMEOUT: Duration = Duration::from_mins(15);
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
+pub(crate) async fn main() {
     quorate::host::raise_descriptor_limit();
-    let wish = Wish::of_command_line(1);
+    let options = Options::of_command_line(1);
     let sizes = number("--size").map_or_else(|| SIZES.to_vec(), |size| vec![size]);
-    let has_catalog = ["reads", "change", "watchers"].map(|part| wish.takes(part));
+    let has_catalog = ["reads", "change", "watchers"].map(|part| options.takes(part));
     for size in sizes.into_iter().filter(|_| has_catalog.contains(&true)) {
         println!("## {size} instances\n");
-        compare(&wish, async |program, figures| {
+        compare(&options, async |program, figures| {
             let catalog = Catalog::fill(Cluster::start(program, 2, &[]).await, size).await;
             figures.push((
                 "memory of the leader, MiB".into(),
                 mib(catalog.cluster.leader(), "VmRSS:"),
             ));
-            if wish.takes("reads") {
+            if options.takes("reads") {
                 figures.extend(catalog.reads().await);
             }
-            if wish.takes("change") {
+            if options.takes("change") {
                 figures.push(catalog.change().await);
             }
-            if wish.takes("watchers") {
+            if options.takes("watchers") {
                 let count = number("--watchers").unwrap_or(5_000);
                 let seconds = number("--seconds").unwrap_or(60);
                 figures.extend(watchers::measure(&catalog, count, seconds).await);
@@ -72,10 +52,10 @@ async fn main() {
         })
         .await;
     }
-    if wish.takes("snapshots") {
+    if options.takes("snapshots") {
         let size = number("--mib").unwrap_or(100);
         println!("## {size} MiB of keys\n");
-        compare(&wish, async |program, figures| {
+        compare(&options, async |program, figures| {
             snapshots::measure(program, size, figures).await;
         })
         .await;
@@ -83,16 +63,17 @@ async fn main() {
 }
 
 /// Prints one table. A program that fails or hangs keeps the figures that it had until then.
-async fn compare(wish: &Wish, measure: impl AsyncFn(&Program, &mut Figures)) {
-    wish.compare(async |program| {
-        let mut figures = Figures::new();
-        let measuring = AssertUnwindSafe(measure(program, &mut figures)).catch_unwind();
-        if !matches!(tokio::time::timeout(TIMEOUT, measuring).await, Ok(Ok(()))) {
-            println!("{} did not finish", program.name);
-        }
-        figures
-    })
-    .await;
+async fn compare(options: &Options, measure: impl AsyncFn(&Program, &mut Figures)) {
+    options
+        .compare(async |program| {
+            let mut figures = Figures::new();
+            let measuring = AssertUnwindSafe(measure(program, &mut figures)).catch_unwind();
+            if !matches!(tokio::time::timeout(TIMEOUT, measuring).await, Ok(Ok(()))) {
+                println!("{} did not finish", program.name);
+            }
+            figures
+        })
+        .await;
 }
 
 fn number(option: &str) -> Option<u32> {

@@ -1,6 +1,6 @@
 //! Three servers under load: keys, services, DNS, blocking queries, and the memory that they take.
 //!
-//! `cargo bench --bench load` prints the median of three runs. `--beside` and `--with` add a
+//! `just load` prints the median of three runs. `--beside` and `--with` add a
 //! comparison program, as in the `life` benchmark. `--only` with `keys`, `services` or `company`
 //! selects a part of the benchmark. Every rate is measured beside two light callers.
 //!
@@ -8,30 +8,7 @@
 //! in short steps, because a shared machine's speed varies more within a minute than two builds
 //! differ. That is unfair if one program leaves more background work to the other's turn.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
-#[path = "../acl.rs"]
-mod acl;
-#[path = "../client.rs"]
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod client;
 mod company;
-#[path = "../rows.rs"]
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod rows;
-#[path = "../../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the tests use more of it than the bench"
-)]
-mod support;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -39,12 +16,14 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use client::{Client, Dns, Http, Load, TOKENS, drive, millis_since};
 use company::{Latencies, WRITER_AND_READER, beside};
 use futures_util::future::join_all;
-use rows::{Figures, Program, Wish, quantile, until};
 use serde_json::{Value, json};
-use support::{Agent, World};
+
+use crate::acl;
+use crate::client::{Client, Dns, Http, Load, TOKENS, drive, millis_since};
+use crate::rows::{Figures, Options, Program, quantile, until};
+use crate::support::{Agent, World};
 
 /// Each rate is measured in this many turns.
 const TURNS: u32 = 10;
@@ -70,21 +49,22 @@ const WOKEN_ALONE: u32 = 300;
 static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
+pub(crate) async fn main() {
     quorate::host::raise_descriptor_limit();
-    let wish = Wish::of_command_line(3);
-    let one = async |program: &Program| measure(&wish, program).await;
+    let options = Options::of_command_line(3);
+    let one = async |program: &Program| measure(&options, program).await;
     if std::env::args().any(|word| word == "--alternate") {
-        wish.compare_runs(|| join_all(wish.programs.iter().map(&one)))
+        options
+            .compare_runs(|| join_all(options.programs.iter().map(&one)))
             .await;
     } else {
-        wish.compare(one).await;
+        options.compare(one).await;
     }
 }
 
-async fn measure(wish: &Wish, program: &Program) -> Figures {
+async fn measure(options: &Options, program: &Program) -> Figures {
     let mut figures = Figures::new();
-    if wish.takes("keys") {
+    if options.takes("keys") {
         let cluster = Cluster::start(program).await;
         let empty = cluster.resident_mib();
         cluster.turn(cluster.fill(0..FEW_KEYS)).await;
@@ -95,12 +75,12 @@ async fn measure(wish: &Wish, program: &Program) -> Figures {
         let per_key = bytes / f64::from(MANY_KEYS);
         figures.push(("memory per key of 100 bytes, bytes".into(), per_key));
     }
-    if wish.takes("services") {
+    if options.takes("services") {
         let cluster = Cluster::start(program).await;
         figures.extend(cluster.services().await);
         figures.extend(cluster.turn(cluster.blocking_queries()).await);
     }
-    if wish.takes("company") {
+    if options.takes("company") {
         figures.extend(Cluster::start(program).await.cost_of_company().await);
     }
     figures

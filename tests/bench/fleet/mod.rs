@@ -5,27 +5,7 @@
 //! and `--played 10000` set the sizes, and `--seconds 30` the length of each idle period. With
 //! `--warnings all`, the played clients raise a warning before the leader is killed.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
 mod player;
-#[path = "../rows.rs"]
-#[expect(dead_code, reason = "other benches use more of it than this one")]
-mod rows;
-#[path = "../servers.rs"]
-mod servers;
-#[path = "../../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the tests use more of it than the bench"
-)]
-mod support;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -35,9 +15,12 @@ use rustix::process::{Resource, getrlimit, setpriority_process, setrlimit};
 use tokio::time::sleep;
 
 use player::Player;
-use rows::{Figures, Program, Wish, cpu_time, option, until_every};
-use servers::{is_secure, join_flags, start_servers, term};
-use support::{Agent, World};
+
+use crate::rows;
+use crate::rows::{Figures, Options, Program, cpu_time, option, until_every};
+use crate::servers::{is_secure, join_flags, start_servers, term};
+use crate::support;
+use crate::support::{Agent, World};
 
 /// How many clients get their addresses from one [`World`].
 const PER_WORLD: u8 = 250;
@@ -53,25 +36,27 @@ const QUIET_FOR: Duration = Duration::from_secs(10);
 const LOG: &str = "-log-level=info";
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() {
+pub(crate) async fn main() {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files).unwrap();
-    let wish = Wish::of_command_line(1);
+    let options = Options::of_command_line(1);
     let numbers = |name, default: &str| -> Vec<u32> {
         let text = option(name).unwrap_or_else(|| default.to_owned());
         text.split(',').map(|it| it.parse().unwrap()).collect()
     };
     let idle = Duration::from_secs(numbers("--seconds", "30")[0].into());
-    if wish.takes("real") {
+    if options.takes("real") {
         for count in numbers("--clients", "400,1000") {
-            wish.compare(async |program| Box::pin(real(program, count)).await)
+            options
+                .compare(async |program| Box::pin(real(program, count)).await)
                 .await;
         }
     }
-    if wish.takes("played") && !is_secure() {
+    if options.takes("played") && !is_secure() {
         for count in numbers("--played", "10000") {
-            wish.compare(async |program| Box::pin(played(program, count, idle)).await)
+            options
+                .compare(async |program| Box::pin(played(program, count, idle)).await)
                 .await;
         }
     }
