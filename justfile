@@ -211,7 +211,7 @@ etcd *ARGS:
 scale *ARGS:
     cargo bench --profile dist {{small}} --bench agents -- scale {{ARGS}}
 
-# Run the tests one at a time, and enforce their bounds on wall time. Needs an idle machine, root and Chromium: just timings [recovery::]
+# Run the tests one at a time, and allow their bounds on wall time no slack. Needs an idle machine, root and Chromium: just timings [recovery::]
 timings FILTER="":
     QUORATE_TIMINGS=1 cargo test --workspace --no-fail-fast --test main --test browser -- --include-ignored --test-threads=1 --nocapture {{FILTER}} --skip long:: --skip stand_ins:: --skip released::
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chromium::Browser;
 use crate::made_up::{Made, ready, waiting, why};
-use crate::timing::record_time;
+use crate::timing::assert_time;
 use crate::world::World;
 
 /// Records every text that a screen reader would read out.
@@ -32,7 +32,7 @@ async fn waiting_server_shows_reason_and_becomes_ready_without_reload() {
     tab.shows("What to do").await;
     let shown_ms = tab.run("performance.now()").await.as_f64().unwrap();
     // Without a leader, the agent holds some requests for 7 s. The page must not wait for them.
-    record_time(
+    assert_time(
         Duration::from_secs_f64(shown_ms / 1_000.0),
         Duration::from_secs(5),
     );
@@ -53,7 +53,7 @@ async fn waiting_server_shows_reason_and_becomes_ready_without_reload() {
     let since = Instant::now();
     tab.until("document.querySelector('.verdict.good')").await;
     let passed = since.elapsed();
-    record_time(passed, Duration::from_secs(3));
+    assert_time(passed, Duration::from_secs(3));
     assert_eq!(
         tab.run("isSame").await,
         true,
@@ -146,7 +146,7 @@ async fn killed_agent_is_shown_and_page_reconnects() {
     let since = Instant::now();
     tab.shows("no answer").await;
     let passed = since.elapsed();
-    record_time(passed, Duration::from_secs(5));
+    assert_time(passed, Duration::from_secs(5));
     // The last known data is still shown, in grey.
     tab.shows("1 voter, all here.").await;
     assert_eq!(

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::chromium::Browser;
 use crate::made_up::{Asked, Made, cluster, member, ready, why};
 use crate::rest::faster;
-use crate::timing::record_time;
+use crate::timing::assert_time_with_slack;
 use crate::world::World;
 
 #[tokio::test]
@@ -44,7 +44,7 @@ async fn thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth() 
     times.sort_by(f64::total_cmp);
     let took = times[1];
     println!("1,000 nodes: drawn {took:.0} ms after the answer");
-    record_time(millis(took), Duration::from_secs(1));
+    assert_time_with_slack(millis(took), Duration::from_secs(1), Duration::from_secs(4));
     // Take the fastest of several attempts, to filter out CPU contention.
     let stroke = tab
         .run(
@@ -63,7 +63,11 @@ async fn thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth() 
         .iter()
         .filter_map(Value::as_f64)
         .fold(f64::MAX, f64::min);
-    record_time(millis(quickest), Duration::from_millis(100));
+    assert_time_with_slack(
+        millis(quickest),
+        Duration::from_millis(100),
+        Duration::from_secs(4),
+    );
     assert_eq!(
         tab.run("document.querySelectorAll('tbody tr').length")
             .await,
@@ -96,7 +100,11 @@ async fn first_page_of_three_servers_and_a_thousand_nodes_is_complete_within_a_s
     }
     println!("the first page was complete after {times:.0?} ms");
     let quickest = times.into_iter().fold(f64::MAX, f64::min);
-    record_time(millis(quickest), Duration::from_secs(1));
+    assert_time_with_slack(
+        millis(quickest),
+        Duration::from_secs(1),
+        Duration::from_secs(4),
+    );
 }
 
 #[tokio::test]

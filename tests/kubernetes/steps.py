@@ -19,13 +19,13 @@ RELEASED_COMMIT = "624c95ee"
 
 
 def report_start(site: Installation) -> None:
-    """Like the other tests, this enforces a bound on wall time only with QUORATE_TIMINGS."""
+    """Like the other tests, this allows 10 s more for a busy machine, unless QUORATE_TIMINGS is set."""
     statuses = [pod["status"] for pod in site.pods()]
     started = max(status["containerStatuses"][0]["state"]["running"]["startedAt"] for status in statuses)
     ready = min(item["lastTransitionTime"] for status in statuses for item in status["conditions"] if item["type"] == "Ready")
     seconds = (datetime.fromisoformat(ready) - datetime.fromisoformat(started)).total_seconds()
     print(f"  serves {seconds:.0f} s after the last container's start", flush=True)
-    assert seconds <= 15 or "QUORATE_TIMINGS" not in os.environ
+    assert seconds <= (15 if "QUORATE_TIMINGS" in os.environ else 25)
 
 
 def check_warnings(site: Installation) -> None:

@@ -31,6 +31,8 @@ POLL_SECONDS = 0.25
 # How long servers that have to wait are watched, once they give the right advice.
 WATCH_SECONDS = 8
 TIMINGS = "QUORATE_TIMINGS" in os.environ
+# What a busy machine may add to a bound.
+SLACK_SECONDS = 0 if TIMINGS else 10
 # Agents get nothing else, so no proxy or credential of the caller reaches them.
 ENVIRONMENT = {
     "PATH": os.environ["PATH"],
@@ -328,8 +330,8 @@ class Network:
         self.eventually(check)
         seconds = time.monotonic() - self.last_start
         self.times.append(f"{seconds:.1f} s" + (f" (bound {bound} s)" if bound else ""))
-        if TIMINGS and bound and seconds > bound:
-            raise Failure(f"it took longer than {bound} s")
+        if bound and seconds > bound + SLACK_SECONDS:
+            raise Failure(f"it took longer than {bound + SLACK_SECONDS} s")
 
     def waits(self, agents: Sequence[Agent], advice: str) -> None:
         """Expects servers that see each other, have these words in their advice, and form no cluster."""

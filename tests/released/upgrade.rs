@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use super::secured;
 use crate::agents::recovery::backups::{back_up, explains, first_answer};
 use crate::support::{
-    Agent, SOON, World, eventually, our_program, quorate, ready, record_time, throughout, vote,
+    Agent, SOON, World, assert_time_with_slack, eventually, our_program, quorate, ready,
+    throughout, vote,
 };
 
 /// The result of writing while agents were restarted.
@@ -204,7 +205,11 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     restarted_under_writes(&mut agents, 2, &released, "undone", holder).await;
     let upgrade = restarted_under_writes(&mut agents, 4, our_program(), "upgrade", holder).await;
     let plain = restarted_under_writes(&mut agents, 4, our_program(), "again", holder).await;
-    record_time(upgrade, plain + Duration::from_millis(500));
+    assert_time_with_slack(
+        upgrade,
+        plain + Duration::from_millis(500),
+        Duration::from_secs(4),
+    );
     assert!(own.starts_with(&cluster_version(&agents[0]).await));
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;

@@ -43,7 +43,7 @@ pub(crate) use manager::Manager;
 pub(crate) use names::{Data, NameServer};
 pub(crate) use netns::Net;
 pub(crate) use throughout::{Pulse, throughout};
-pub(crate) use timing::record_time;
+pub(crate) use timing::{assert_time, assert_time_with_slack};
 pub(crate) use world::{STEADY, World};
 pub(crate) use writer::Writer;
 

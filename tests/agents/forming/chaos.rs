@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use crate::support::ec2::{Fault, Instance, StandIn};
-use crate::support::{Agent, World, eventually, quorate, record_time};
+use crate::support::{Agent, World, assert_time, eventually, quorate};
 
 /// The join deadline: 3 s on an idle machine, doubled to allow for load.
 const BOUND: std::time::Duration = std::time::Duration::from_secs(3 * 2);
@@ -71,7 +71,7 @@ async fn joins(world: &World, n: u8, sources: &[String]) -> Agent {
     .await;
     let took = began.elapsed();
     println!("{} joined after {took:.1?}", agent.addr());
-    record_time(took, BOUND);
+    assert_time(took, BOUND);
     agent
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, STEADY, World, eventually, ready, record_time, throughout, vote};
+use crate::support::{Agent, STEADY, World, assert_time, eventually, ready, throughout, vote};
 
 /// Copies a data directory like `cp -r`, even while its agent is running.
 fn copy(from: &Path, to: &Path) {
@@ -379,7 +379,7 @@ async fn live_name_is_rejected_until_holder_fails() {
     .await;
     let took = begin.elapsed();
     println!("admitted {took:?} after the start");
-    record_time(took, Duration::from_secs(10));
+    assert_time(took, Duration::from_secs(10));
     second.led().await;
 }
 

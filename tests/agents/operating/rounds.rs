@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{Agent, SOON, World, eventually, record_time, vote};
+use crate::support::{Agent, SOON, World, assert_time, eventually, vote};
 
 pub(crate) const SERVERS: u8 = 5;
 
@@ -111,7 +111,7 @@ pub(crate) async fn round(
     let (gap, new) = futures_util::future::join(longest_gap(&rest, &end), replace).await;
     servers.extend(new);
     println!("round {number}: no leader for {gap:?}");
-    record_time(gap, Duration::from_secs(10));
+    assert_time(gap, Duration::from_secs(10));
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, Net, SOON, World, eventually, quorate, quorate_with, record_time};
+use crate::support::{Agent, Net, SOON, World, assert_time, eventually, quorate, quorate_with};
 
 fn server(net: &Net, world: &World, n: u8, more: &[&str]) -> Agent {
     let mut flags = world.flags(n);
@@ -97,7 +97,7 @@ async fn follower_of_the_primary_that_is_cut_off_holds_no_revocation_back() {
     run(format!("acl token delete -accessor-id={ID}")).await;
     gives(403).await;
     // The request for changes waits for 30 s.
-    record_time(began.elapsed(), Duration::from_secs(15));
+    assert_time(began.elapsed(), Duration::from_secs(15));
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ mod watch;
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, Net, World, eventually, record_time};
+use crate::support::{Agent, Net, World, assert_time, eventually};
 
 use watch::Watch;
 
@@ -105,7 +105,7 @@ impl Cluster {
         self.is_whole().await;
         let (took, after) = (begin.elapsed(), self.term().await);
         println!("{what}: whole {took:?} after the cut ended, term {before} to {after}");
-        record_time(took, HEALED_WITHIN);
+        assert_time(took, HEALED_WITHIN);
         if led == Led::BySome {
             assert_eq!(after, before, "{what}: healing cost an election");
         }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::without;
 use crate::agents::recovery::failures::has_health;
-use crate::support::{Agent, Net, World, eventually, record_time};
+use crate::support::{Agent, Net, World, assert_time, eventually};
 
 const SERVERS: u8 = 3;
 const HOSTS: u8 = 23;
@@ -44,7 +44,7 @@ async fn client_that_is_cut_off_costs_no_other_node_its_session() {
             has_health(server, &victim, "critical").await;
             let took = began.elapsed();
             println!("critical after {took:?}");
-            record_time(took, Duration::from_secs(10));
+            assert_time(took, Duration::from_secs(10));
         }
         keeps_sessions(server, began + Duration::from_secs(seconds)).await;
         net.reconnect(HOSTS);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Agent, Clock, World, eventually, record_time, vote};
+use crate::support::{Agent, Clock, World, assert_time_with_slack, eventually, vote};
 
 /// Waits until a node's `serfHealth` has this status.
 pub(crate) async fn has_health(at: &Agent, node: &str, status: &str) {
@@ -40,7 +40,7 @@ async fn killed_client_is_critical_within_5_s() {
     has_health(&servers[0], "n4", "critical").await;
     let took = killed.elapsed();
     println!("critical after {took:?}");
-    record_time(took, Duration::from_secs(5));
+    assert_time_with_slack(took, Duration::from_secs(5), Duration::from_secs(5));
 }
 
 #[tokio::test]
@@ -56,7 +56,7 @@ async fn session_of_a_killed_client_ends_after_3_to_5_s() {
     has_health(&servers[0], "n2", "critical").await;
     let took = alive.elapsed();
     assert!(took >= Duration::from_secs(3), "{took:?}");
-    record_time(took, Duration::from_secs(5));
+    assert_time_with_slack(took, Duration::from_secs(5), Duration::from_secs(5));
     assert_eq!(servers[0].get("/v1/session/list").await.1, "[]");
 }
 

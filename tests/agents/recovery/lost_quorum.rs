@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorate::agent::recover::{Recovery, Step};
 
-use crate::support::{Agent, Output, World, eventually, quorate, record_time};
+use crate::support::{Agent, Output, World, assert_time, eventually, quorate};
 
 /// The data directory of the n-th agent.
 pub(crate) fn data(world: &World, n: u8) -> PathBuf {
@@ -165,7 +165,7 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
     servers[0].led().await;
     let led_within = start.elapsed();
     println!("the recovered server leads {led_within:?} after its start");
-    record_time(led_within, Duration::from_secs(10));
+    assert_time(led_within, Duration::from_secs(10));
     has_data(&servers[0]).await;
     servers[0].write("after", "1").await;
     let new_id = servers[0].cluster_id().await;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 #[cfg(feature = "aws")]
 use crate::support::ec2::{Instance, StandIn};
-use crate::support::{Agent, Cluster, SOON, World, eventually, record_time, vote};
+use crate::support::{Agent, Cluster, SOON, World, assert_time, eventually, vote};
 
 /// How the servers are stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,7 +113,7 @@ async fn move_all(n: u8, how: Stop, place: impl Fn(u8) -> u8 + Copy) {
     }
     let took = began.elapsed();
     println!("{n} servers led {took:?} after their start elsewhere");
-    record_time(took, Duration::from_secs(15));
+    assert_time(took, Duration::from_secs(15));
     are_back(&world, &agents, place, &cluster).await;
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Agent, Cluster, Door, SOON, World, all_vote, eventually, founding, record_time, throughout,
+    Agent, Cluster, Door, SOON, World, all_vote, assert_time, eventually, founding, throughout,
     vote,
 };
 
@@ -88,7 +88,7 @@ pub(crate) async fn a_leader_hears_nobody(span: Duration) {
     took_in(&cluster, &[&first, &second, &newcomer]).await;
     let took = opened.elapsed();
     println!("a voter with every key {took:?} after that");
-    record_time(took, Duration::from_secs(30));
+    assert_time(took, Duration::from_secs(30));
 }
 
 #[tokio::test]
@@ -174,7 +174,7 @@ pub(crate) async fn three_are_stopped(span: Duration) {
     took_in(&cluster, &voters).await;
     let took = gone_on.elapsed();
     println!("a voter with every key {took:?} after they went on");
-    record_time(took, Duration::from_secs(30));
+    assert_time(took, Duration::from_secs(30));
 }
 
 #[tokio::test]
@@ -257,7 +257,7 @@ async fn two_of_five_are_replaced_at_once_while_clients_write() {
     };
     let ((keys, gap), ()) = futures_util::future::join(write_on(&rest, &end), replace).await;
     println!("{} writes, none for {gap:?}", keys.len());
-    record_time(gap, Duration::from_secs(7));
+    assert_time(gap, Duration::from_secs(7));
     for key in keys {
         assert_eq!(servers[4].read(&key).await.0, 200, "{key}");
     }
@@ -285,6 +285,6 @@ async fn servers_dying_before_bootstrap_are_replaced() {
         server.write(&format!("by/{}", server.addr()), "1").await;
     }
     println!("formed {:?} after three were alive", started.elapsed());
-    record_time(started.elapsed(), Duration::from_secs(10));
+    assert_time(started.elapsed(), Duration::from_secs(10));
     vote(&[&first, &replacements[0], &replacements[1]]).await;
 }

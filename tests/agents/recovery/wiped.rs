@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::replacement::{three, took_in};
-use crate::support::{Agent, Cluster, SOON, World, from_to, record_time, time_of_day, vote};
+use crate::support::{Agent, Cluster, SOON, World, assert_time, from_to, time_of_day, vote};
 
 #[tokio::test]
 async fn wiped_voter_gets_new_raft_id() {
@@ -79,9 +79,9 @@ async fn wiped_server_votes_again_soon_at_the_default_settings() {
     println!("added, promoted after that, after it was well, in all: {steps:?}");
     // About 15 s in all. 10 s of that are `server_stabilization_time`, which starts again if the
     // server is unhealthy for a moment, as may happen on a busy machine.
-    record_time(steps[0], Duration::from_secs(3));
-    record_time(steps[1].min(steps[2]), Duration::from_secs(12));
-    record_time(steps[3], Duration::from_secs(25));
+    assert_time(steps[0], Duration::from_secs(3));
+    assert_time(steps[1].min(steps[2]), Duration::from_secs(12));
+    assert_time(steps[3], Duration::from_secs(25));
     // The old raft id must already have been removed, so that it stopped counting towards the
     // quorum early.
     let is_told = |line: &str| line.contains(&old) && line.contains("reason=replaced");

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{Agent, Clock, Door, World, eventually, quorate, ready, record_time};
+use crate::support::{Agent, Clock, Door, World, assert_time, eventually, quorate, ready};
 
 /// Every agent must report the right reason within this time, counted from the moment when all of
 /// them listen.
@@ -73,7 +73,7 @@ async fn all_miss(
     }
     let took = fault.elapsed();
     if code != SLOW {
-        record_time(took, BOUND);
+        assert_time(took, BOUND);
     }
     said
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{Agent, Cluster, SOON, World, eventually, record_time, vote};
+use crate::support::{Agent, Cluster, SOON, World, assert_time, eventually, vote};
 pub(crate) use source::Kind;
 use source::Source;
 
@@ -178,7 +178,7 @@ pub(crate) async fn all_servers_move(kind: Kind, away: Away, count: usize) {
          in the outage {in_outage}",
         clients.len()
     );
-    record_time(took, READY_WITHIN);
+    assert_time(took, READY_WITHIN);
     let most = LOOKUPS_MAX * clients.len();
     assert!(
         at_start <= most && in_outage <= most,
@@ -262,7 +262,7 @@ async fn all_servers_are_replaced(kind: Kind) {
         "{kind:?}: {} clients ready {took:.1?} after they went on",
         clients.len()
     );
-    record_time(took, READY_WITHIN);
+    assert_time(took, READY_WITHIN);
 }
 
 #[tokio::test]

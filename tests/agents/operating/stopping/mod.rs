@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{join, join_all};
 
-use crate::support::{Agent, World, eventually, record_time};
+use crate::support::{Agent, World, assert_time_with_slack, eventually};
 
 /// How many writes are in progress at the same time.
 const WRITERS: usize = 4;
@@ -99,8 +99,8 @@ async fn rolling_restart_loses_no_write() {
         println!("{signal}: {} writes, none for {gap:?}", keys.len());
         assert!(failed.is_empty(), "{failed:#?}");
         assert_ne!(handed_over, 0, "one of them led");
-        // The limit allows for load. The benchmark measures about a tenth of it on an idle machine.
-        record_time(gap, Duration::from_secs(2));
+        // A write that waited for its whole hold time would take 7 s.
+        assert_time_with_slack(gap, Duration::from_secs(2), Duration::from_secs(4));
         let found = eventually("all keys", || async {
             let (_, body) = servers[2].try_get("/v1/kv/during/?keys&consistent").await?;
             serde_json::from_str::<Vec<String>>(&body).ok()
