@@ -7,8 +7,9 @@
 //!    +--- again when alone -----+                             +--> state <- local <- route <- http
 //! ```
 //!
-//! This module owns the clock, the randomness and the tasks, and contains no rules. To embed an
-//! agent, call [`Agent::start`].
+//! This module owns the clock, the randomness and the tasks. Most rules live in pure modules;
+//! `src/docs/internals/architecture.md` lists those that remain here. To embed an agent,
+//! call [`Agent::start`].
 
 mod common;
 mod join;

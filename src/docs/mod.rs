@@ -42,9 +42,9 @@ pub mod adr {
         adr_0002_decisions_without_io: "internals/adr/0002-decisions-without-io.md",
         adr_0003_who_founds: "internals/adr/0003-who-founds.md",
         adr_0004_openraft: "internals/adr/0004-openraft-0.10.md",
-        adr_0005_raft_log: "internals/adr/0005-raft-log.md",
+        adr_0005_raft_log: "internals/adr/0035-our-own-log-writer.md",
         adr_0006_frames: "internals/adr/0006-frames.md",
-        adr_0007_foca: "internals/adr/0007-foca.md",
+        adr_0007_foca: "internals/adr/0044-one-member-table.md",
         adr_0008_hcl: "internals/adr/0008-hcl.md",
         adr_0009_aws_sdk: "internals/adr/0009-aws-sdk.md",
         adr_0010_measures: "internals/adr/0010-measures.md",
@@ -60,7 +60,7 @@ pub mod adr {
         adr_0020_raft_times_are_ours: "internals/adr/0020-raft-times-are-ours.md",
         adr_0021_one_table_of_peers: "internals/adr/0021-one-table-of-peers.md",
         adr_0022_keyring: "internals/adr/0022-keyring.md",
-        adr_0023_config_is_plain_data: "internals/adr/0023-config-is-plain-data.md",
+        adr_0023_config_is_plain_data: "internals/adr/0039-all-settings-for-embedding.md",
         adr_0024_watch_and_join: "internals/adr/0024-watch-and-join.md",
     }
 }
