@@ -4,6 +4,7 @@
 //! an odd one.
 
 use std::ops::Range;
+use std::sync::mpsc;
 use std::time::Duration;
 
 use quorate::types::ClusterId;
@@ -51,6 +52,7 @@ pub fn run(clients: usize, seed: u64) {
     let is_even = seed.is_multiple_of(2);
     let minutes = if is_even { HEALTHY_MINUTES } else { 1 };
     count(&mut world, "healthy", minutes, HEALTHY_MAX);
+    check_reports(&mut world, all.len());
     let Some(old) = world.computers[0].cluster() else {
         return;
     };
@@ -120,6 +122,22 @@ fn count(world: &mut World, what: &str, minutes: usize, most: usize) {
     println!("{what}: {counts:?} calls a minute");
     if counts.iter().any(|count| *count > most) {
         story::fail(&format!("budget: {what}: more than {most} calls a minute"));
+    }
+}
+
+/// Checks that a new leader has learnt every agent's report.
+fn check_reports(world: &mut World, agents: usize) {
+    let (sender, receiver) = mpsc::channel();
+    let server = &world.computers[0];
+    if let Some(agent) = server.agent() {
+        server.spawn(async move {
+            drop(sender.send(agent.get("", "/v1/operator/fleet").await));
+        });
+    }
+    world.run_until(world.now + 1_000);
+    match receiver.try_recv() {
+        Ok(Ok(fleet)) if fleet["Agents"] == agents && fleet["Unknown"]["Count"] == 0 => {}
+        other => story::fail(&format!("the leader lacks reports: {other:?}")),
     }
 }
 
