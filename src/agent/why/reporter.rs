@@ -24,12 +24,15 @@ const CHANGE_INTERVAL: FleetInterval = FleetInterval {
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// An agent that is not ready for a shorter time is only starting, or waiting for an election.
 const NOT_READY_FOR: Duration = Duration::from_secs(5);
+/// Until it is ready, a process that is younger counts as unknown, because its warnings are about to end.
+const STARTING_FOR: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(inputs: Inputs, router: Arc<Router>) {
     let mut delivered = None;
-    let mut repeat_at = Instant::now();
+    let started = Instant::now();
+    let mut repeat_at = started;
     loop {
         let fleet = if inputs.raft.is_some() {
             1
@@ -42,6 +45,9 @@ pub(crate) async fn run(inputs: Inputs, router: Arc<Router>) {
                 .mul_f64(rand::random_range(0.5..1.0)),
         )
         .await;
+        if started.elapsed() < STARTING_FOR && inputs.why.said().reason != Reason::Ready {
+            continue;
+        }
         let own = inputs.gossip.own();
         let report = NodeReport {
             node_id: own.node_id,

@@ -1,6 +1,10 @@
 //! Warns of join sources whose lookups fail, or lack this server. Nobody misses them until a machine
 //! has to find the cluster.
 
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
 use super::Inputs;
 use crate::agent::join::{SourceStatus, provider_lacking_self};
 use crate::types::short_list;
@@ -11,20 +15,28 @@ const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quora
 const AFTERWARDS: &str = "After the repair, `quorate reload` looks it up again. Restart the agent if \
     the entry or a plug-in's keys have changed.";
 
+/// A provider may list a new machine only after its agent has started, as Kubernetes does. By this time,
+/// the agent has repeated such a lookup.
+const LISTED_WITHIN: Duration = Duration::from_secs(15);
+
 /// Runs until the agent stops.
 pub(super) async fn run(inputs: &Inputs) {
     let why = &inputs.why;
     let mut statuses = why.source_statuses.clone();
+    let listed_by = Instant::now() + LISTED_WITHIN;
     loop {
+        let is_new = Instant::now() < listed_by;
         let warning = failed_lookups(&statuses.borrow_and_update());
         why.warnings.set(WarningCode::JoinLookupFailed, warning);
         // Behind a NAT, only the join shows which of the listed addresses is this server's.
-        if !why.sources().iter().any(|source| source.doing.is_busy()) {
+        if !is_new && !why.sources().iter().any(|source| source.doing.is_busy()) {
             let warning = not_listed(inputs, &statuses.borrow());
             why.warnings.set(WarningCode::ServerNotListed, warning);
         }
-        if statuses.changed().await.is_err() {
-            return;
+        tokio::select! {
+            Ok(()) = statuses.changed() => {}
+            () = sleep_until(listed_by), if is_new => {}
+            else => return,
         }
     }
 }
