@@ -46,6 +46,7 @@ def install(site: Installation) -> None:
     site.await_voters()
     report_start(site)
     site.await_client()
+    assert "ready: in cluster" in site.follow("Install", "agent-recovery-token")
     assert "3, of which 3 vote" in site.follow("Connect", "quorate status")
     assert site.run(f"curl -s -o /dev/null -w '%{{http_code}}' -X PUT {site.address}:8500/v1/kv/anonymous") == "403"
     site.run(f"""
@@ -93,10 +94,21 @@ def sidecar_and_dns(site: Installation) -> None:
     site.follow("DNS", "token create")
     site.follow("Change and upgrade", "kubectl replace")
     with Path(os.environ["CLUSTER"], "Corefile").open("a") as corefile:
-        corefile.write(example("DNS", "forward").replace("DNS_ADDRESS", site.service("quorate-dns")))
+        block = example("DNS", "forward").replace("QUORATE_ADDRESS", site.address)
+        corefile.write(block.replace("DNS_ADDRESS", site.service("quorate-dns")))
     address = shop.run("kubectl get pods -o jsonpath={.items[0].status.podIP}")
     lookup = "kubectl exec deployment/web -c web -- curl -sv web.service.consul:8080 2>&1 || true"
     wait_until("a pod resolves the service", lambda: f"Trying {address}:" in shop.run(lookup))
+
+    # Without a quorum, the sidecar's lookup falls back to `quorate-dns`, and the clients still serve stale reads.
+    site.run("kubectl cordon -l kubernetes.io/hostname; kubectl delete pod/quorate-{1,2}")
+    site.run("kubectl wait --for=condition=Ready=false --timeout=2m pod/quorate-0")
+    wait_until("the Service has no server", lambda: not site.run(f"! curl -sm2 {site.address}:8500"))
+    assert f"Trying {address}:" in shop.run(lookup)
+    assert request(site.service("quorate-client"), site.token, "catalog/service/web?stale")
+    site.run("kubectl uncordon -l kubernetes.io/hostname")
+    site.await_voters()
+
     shop.run("kubectl delete deployment web --cascade=foreground")
     wait_until("the service is gone", lambda: not site.get("catalog/service/web"))
 

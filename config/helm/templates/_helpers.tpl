@@ -106,9 +106,13 @@ ports:
 lifecycle:
   preStop:
     exec: {command: [sleep, "5"]}
+{{- if .isClient }}
+# A client that has once been ready stays in its Service, because it answers DNS and stale reads without a leader.
+{{- else }}
 # A server that replays a long log opens its port late.
+{{- end }}
 startupProbe:
-  {{ printf $probe "live" }}
+  {{ printf $probe (empty .isClient | ternary "live" "ready") }}
   periodSeconds: 2
   timeoutSeconds: 5
   failureThreshold: 300
@@ -116,10 +120,12 @@ startupProbe:
 livenessProbe:
   {{ printf $probe "live" }}
   timeoutSeconds: 5
+{{- if not .isClient }}
 readinessProbe:
   {{ printf $probe "ready" }}
   periodSeconds: 3
   timeoutSeconds: 5
+{{- end }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false

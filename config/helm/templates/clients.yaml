@@ -3,7 +3,7 @@
 {{- $digest := required "set client.caDigest to what `quorate secure-join show ca-digest FILE` prints" .Values.client.caDigest }}
 {{- /* A pod that is lost with its node never returns under its name. */}}
 {{- $settings := dict "advertise_reconnect_timeout" "5m" "ports" (dict "https" 8501) "secure_join" (dict "platform" "k8s" "ca_digest" $digest) }}
-{{- $pod := dict "name" $name "global" .Values.global "values" .Values.client "settings" $settings -}}
+{{- $pod := dict "name" $name "global" .Values.global "values" .Values.client "settings" $settings "isClient" true -}}
 
 apiVersion: v1
 kind: ServiceAccount
