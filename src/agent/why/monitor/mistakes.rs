@@ -274,7 +274,7 @@ fn lacking_ca(inputs: &Inputs) -> Option<Warning> {
                 "enrolled nodes lack a CA that this server trusts: {}",
                 short_list(names)
             ),
-            "Give no server a certificate from the new CA yet. These nodes get it once the \
+            "Wait with any further step of a change of the CA. These nodes get it once the \
              leader has it; if they do not, `quorate info -why` on them says why. `quorate \
              secure-join status` also shows the nodes that do not run.",
         )
