@@ -1,6 +1,6 @@
 //! Measures the time from the repair of a fault until every agent is ready.
 //!
-//! `just cure` prints the median of three runs. `5` runs five times, and
+//! `just cure` prints the median of three runs. `just cure 5` runs five times, and
 //! `--only port` selects the rows that contain "port". Each fault is held for a while before the
 //! repair, so that the agents' retry backoff has time to grow.
 
@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join_all};
 
-use crate::rows;
-use crate::rows::{Options, Row, until};
+use crate::rows::{self, Options, Row, until};
 use crate::support::{Agent, Door, World};
 
 /// The minimum duration of a fault. An agent may take this long to report it.

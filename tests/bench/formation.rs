@@ -1,7 +1,7 @@
 //! Measures how long a cluster takes to form and to recover, with real processes and default
 //! settings.
 //!
-//! `just bench` prints the median of 20 runs for each row. `5` runs five
+//! `just bench` prints the median of 20 runs for each row. `just bench 5` runs five
 //! times, and `--only restarted` selects the rows that contain "restarted". `--beside consul`
 //! adds two columns for Consul: with its defaults, and as it is advised for production.
 
@@ -11,8 +11,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join};
 
-use crate::rows;
-use crate::rows::{Options, Row, until};
+use crate::rows::{self, Options, Row, until};
 use crate::support::{Agent, World};
 
 /// Runs a scenario once and returns the measured time in seconds.

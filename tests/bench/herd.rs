@@ -11,8 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::rows;
-use crate::rows::{Options, Program, Row, quantile, until_every};
+use crate::rows::{self, Options, Program, Row, quantile, until_every};
 use crate::servers::{join_flags, start_servers, term};
 use crate::support::{Agent, World};
 

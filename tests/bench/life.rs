@@ -1,7 +1,7 @@
 //! A cluster of three servers and fifty clients with default settings: joining, failures, recovery,
 //! restarts and stops.
 //!
-//! `just life` prints the median of three runs; `5` makes five. `--beside
+//! `just life` prints the median of three runs; `just life 5` makes five. `--beside
 //! consul` also measures a second program, with the same flags and with `raft_multiplier = 1`;
 //! `--with` adds one for it alone.
 //! Fifty agents of Consul need 6 GiB.
@@ -12,8 +12,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 
-use crate::rows;
-use crate::rows::{Options, Program, Row, cpu_time, until, until_every};
+use crate::rows::{self, Options, Program, Row, cpu_time, until, until_every};
 use crate::support::{Agent, World};
 use crate::waits::{ALIVE, LOOK_EVERY, longest_wait, name_of, seen_failed, write_through};
 

@@ -16,11 +16,9 @@ use tokio::time::sleep;
 
 use player::Player;
 
-use crate::rows;
-use crate::rows::{Figures, Options, Program, cpu_time, option, until_every};
+use crate::rows::{self, Figures, Options, Program, cpu_time, option, until_every};
 use crate::servers::{is_secure, join_flags, start_servers, term};
-use crate::support;
-use crate::support::{Agent, World};
+use crate::support::{self, Agent, World};
 
 /// How many clients get their addresses from one [`World`].
 const PER_WORLD: u8 = 250;

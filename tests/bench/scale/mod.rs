@@ -15,8 +15,7 @@ use catalog::Catalog;
 use futures_util::FutureExt as _;
 
 use crate::acl;
-use crate::rows;
-use crate::rows::{Figures, Options, Program, cpu_time, until};
+use crate::rows::{self, Figures, Options, Program, cpu_time, until};
 use crate::support::{Agent, World};
 
 /// The numbers of service instances.
