@@ -136,9 +136,15 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
     };
     let is_current = |seen: &&SeenConflict| {
         let addr = seen.conflict.theirs.addr;
+        let Some(theirs) = seen.conflict.theirs.cluster else {
+            return false;
+        };
+        // The clients of a replaced cluster also tell of its lost members, who never call again.
+        let is_replaced = inputs.membership.predecessors().clients_follow(theirs) == Some(true);
+        let fresh = if is_replaced { FRESH / 2 } else { FRESH };
         seen.conflict.kind == ConflictKind::Cluster
-            && seen.conflict.theirs.cluster.is_some_and(|it| it != ours)
-            && (seen.last_seen.elapsed() < FRESH || is_listed(addr))
+            && theirs != ours
+            && (seen.last_seen.elapsed() < fresh || is_listed(addr))
             && !members
                 .iter()
                 .any(|it| it.says.gossip_addr == addr && it.status == MemberStatus::Alive)
