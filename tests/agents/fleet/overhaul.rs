@@ -92,7 +92,11 @@ async fn rotations_new_servers_and_a_restore_cost_the_clients_nothing() {
             fleet.rotate_gossip_key(&servers[0], &old_key).await;
         }
 
-        let before = certificates(&steady);
+        // A client renews when a CA is added and when one is retired, which no command waits for.
+        let before = eventually("the clients have followed the rotation", || async {
+            Some(certificates(&steady)).filter(|counts| counts.iter().all(|count| *count >= 2))
+        })
+        .await;
         let [first, second] = &mut servers;
         join(
             fleet.replace_servers(0, first),
