@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::types::FleetInterval;
+use crate::types::{ExponentialBackoff, FleetInterval};
 
 const FIRST: Duration = Duration::from_secs(1);
 /// At least a fifth of a day is left when a renewal begins. 10,000 clients that all fail then make
@@ -16,18 +16,18 @@ const SPREAD: FleetInterval = FleetInterval {
     per_second: 100,
 };
 
-/// The time of the next attempt, and the pause after that.
+/// The time of the next attempt, and the pauses after that.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     at: Instant,
-    pause: Duration,
+    pauses: ExponentialBackoff,
 }
 
 impl Default for Backoff {
     fn default() -> Self {
         Self {
             at: Instant::now(),
-            pause: FIRST,
+            pauses: ExponentialBackoff::new(FIRST, LONGEST),
         }
     }
 }
@@ -39,7 +39,7 @@ impl Backoff {
         let span = SPREAD.at(members).saturating_sub(FIRST);
         Self {
             at: Instant::now() + span.mul_f64(rand::random()),
-            pause: FIRST,
+            ..Self::default()
         }
     }
 
@@ -51,8 +51,8 @@ impl Backoff {
     pub(crate) fn attempt(&mut self) -> bool {
         let is_due = self.is_due();
         if is_due {
-            self.at = Instant::now() + self.pause.mul_f64(rand::random_range(0.5..1.0));
-            self.pause = (self.pause * 2).min(LONGEST);
+            let pause = self.pauses.next_pause();
+            self.at = Instant::now() + pause.mul_f64(rand::random_range(0.5..1.0));
         }
         is_due
     }

@@ -9,6 +9,7 @@ pub const CONSUL_VERSION: &str = "1.21.4";
 mod address;
 mod autopilot;
 mod aws;
+mod backoff;
 pub(crate) mod bytes;
 mod catalog;
 mod coordinate;
@@ -33,6 +34,7 @@ mod switch;
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
 pub(crate) use aws::aws_domain;
+pub(crate) use backoff::ExponentialBackoff;
 pub(crate) use catalog::{
     ADDRESS_FAULT, CLOUD_NOTICE, ENDING, META_ON_CONSUL, NODE_MAINTENANCE, NOT_A_MEMBER,
     SERVICE_MAINTENANCE, STANDBY,

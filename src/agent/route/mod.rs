@@ -36,7 +36,7 @@ use crate::rpc::{Outcome, Pool, RpcError};
 use crate::serve::limits::{Limiter, write_turn};
 use crate::serve::local::Local;
 use crate::telemetry::series;
-use crate::types::{Datacenter, FleetInterval, MemberStatus, chain};
+use crate::types::{Datacenter, ExponentialBackoff, FleetInterval, MemberStatus, chain};
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -420,14 +420,13 @@ impl Router {
     /// Returns once the server stops responding to probes. Gossip alone is too slow: a request
     /// would time out before gossip detects a hung process.
     async fn silent(&self, server: Probe) {
-        let mut pause = CHECK_FIRST;
+        let mut backoff = ExponentialBackoff::new(CHECK_FIRST, CHECK_MAX);
         loop {
-            sleep(pause).await;
+            sleep(backoff.next_pause()).await;
             let since = self.peers.now().saturating_sub(CHECK_FIRST);
             if !Box::pin(self.peers.answers(server.to, server.addr, since)).await {
                 return;
             }
-            pause = (pause * 2).min(CHECK_MAX);
         }
     }
 

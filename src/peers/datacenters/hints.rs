@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Claim, Contact, Link, Met, SERVERS_MAX, Server, Table, Trouble, TroubleKind};
-use crate::types::{ClusterId, Datacenter};
+use crate::types::{ClusterId, Datacenter, ExponentialBackoff};
 
 /// Maximum number of addresses that are tried of one source, of callers, and of reports.
 const HINTS_MAX: usize = 256;
@@ -31,7 +31,7 @@ struct Attempts {
     origin: Origin,
     /// `None` while one runs.
     next_at: Option<Duration>,
-    pause: Duration,
+    backoff: ExponentialBackoff,
     trouble: Option<Trouble>,
 }
 
@@ -81,8 +81,7 @@ impl Hints {
             *name = outcome.as_ref().ok().map(|met| met.name.clone());
         }
         if let Some(attempts) = self.attempts.get_mut(&addr) {
-            attempts.next_at = Some(now.saturating_add(attempts.pause));
-            attempts.pause = attempts.pause.saturating_mul(2).min(self.pause_max);
+            attempts.next_at = Some(now.saturating_add(attempts.backoff.next_pause()));
             attempts.trouble = outcome.as_ref().err().cloned();
         }
     }
@@ -179,10 +178,10 @@ impl Table {
         let (mut attempts, mut due) = (BTreeMap::new(), Vec::new());
         let mut tried = BTreeSet::new();
         for (addr, (origin, name)) in self.wanted() {
-            let mut one = before.remove(&addr).unwrap_or(Attempts {
+            let mut one = before.remove(&addr).unwrap_or_else(|| Attempts {
                 origin,
                 next_at: Some(now),
-                pause: PAUSE_MIN,
+                backoff: ExponentialBackoff::new(PAUSE_MIN, self.hints.pause_max),
                 trouble: None,
             });
             one.origin = origin;

@@ -15,7 +15,7 @@ use crate::bucket::{Bucket, BucketError};
 use crate::host::lock;
 use crate::raft::Freshness;
 use crate::serve::stopping::{draining_servers, is_ending};
-use crate::types::{ClusterId, RaftId};
+use crate::types::{ClusterId, ExponentialBackoff, RaftId};
 
 /// The pause after a failure. It doubles, up to the interval.
 const RETRY_MIN: Duration = Duration::from_secs(2);
@@ -81,7 +81,7 @@ impl Schedule<'_> {
         let mut view = backups.raft_view.clone();
         let mut predecessors = backups.predecessors.clone();
         let mut is_due = false;
-        let mut retry = RETRY_MIN;
+        let mut retries = ExponentialBackoff::new(RETRY_MIN, RETRY_MAX);
         while backups.is_leader() {
             if self.elected.is_none() && backups.raft.read_barrier(Freshness::Quorum).await.is_ok()
             {
@@ -99,10 +99,11 @@ impl Schedule<'_> {
                 .status
                 .note(&backups.warnings, Some(self.at), done.as_ref().err());
             is_due = matches!(done, Ok(Some(_)));
-            let pause;
-            (pause, retry) = match done {
-                Ok(Some(age)) => (interval.saturating_sub(age), RETRY_MIN),
-                Ok(None) | Err(_) => (retry.min(interval), RETRY_MAX.min(retry * 2)),
+            let pause = if let Ok(Some(age)) = done {
+                retries.reset();
+                interval.saturating_sub(age)
+            } else {
+                retries.next_pause().min(interval)
             };
             tokio::select! {
                 () = sleep(pause) => {}

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::{Parts, asked_pause, publish_place, trouble};
 use crate::enrol::{Joiner, ListedMachine, MachineList};
+use crate::types::ExponentialBackoff;
 use crate::why::{Warning, WarningCode};
 
 /// The first and the longest pause while the list lacks this server. A new machine is listed late.
@@ -46,8 +47,9 @@ async fn follow_enrolment(parts: &Parts, joiner: &Joiner, no_cloud: &str) {
 
 async fn find_server(parts: &Parts, io: &Io, queries: &[Query]) {
     let address = parts.config.advertise_addr;
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     loop {
+        let mut pause = backoff.next_pause();
         let found = listed_server(io, queries, address, &mut pause).await;
         let is_found = found.is_ok();
         report(parts, found);
@@ -55,7 +57,6 @@ async fn find_server(parts: &Parts, io: &Io, queries: &[Query]) {
             return;
         }
         sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
     }
 }
 

@@ -23,7 +23,7 @@ use crate::host::lock;
 use crate::raft::Raft;
 use crate::raft::view::until;
 use crate::serve::backups::upload::Upload;
-use crate::types::{ClusterId, chain};
+use crate::types::{ClusterId, ExponentialBackoff, chain};
 use crate::why::{Warning, WarningCode};
 
 /// The pause after a change in raft. It doubles, because a new server learns its machine within a moment.
@@ -70,7 +70,7 @@ impl<'a> Watcher<'a> {
     /// Runs until raft stops.
     pub(super) async fn run(mut self) {
         let mut view = self.parts.raft_view.clone();
-        let mut pause = PAUSE_MIN;
+        let mut backoff = ExponentialBackoff::new(PAUSE_MIN, POLL_INTERVAL);
         loop {
             let before = view.borrow_and_update().clone();
             if !before.is_leader {
@@ -93,11 +93,11 @@ impl<'a> Watcher<'a> {
                 Outcome::RestartBlank => self.restart_blank().await,
                 Outcome::Wait => {}
             }
-            pause = match timeout(pause, view.changed()).await {
-                Ok(Ok(())) => PAUSE_MIN,
+            match timeout(backoff.next_pause(), view.changed()).await {
+                Ok(Ok(())) => backoff.reset(),
                 Ok(Err(_stopped)) => return,
-                Err(_due) => POLL_INTERVAL.min(pause * 2),
-            };
+                Err(_due) => {}
+            }
         }
     }
 
