@@ -5,13 +5,21 @@ use std::collections::VecDeque;
 
 use tokio::sync::oneshot;
 
+/// The open connections, each with a label by which [`Self::end_oldest`] can spare it.
 #[derive(Debug)]
-pub(crate) struct OldestFirst {
-    open: VecDeque<oneshot::Sender<()>>,
+pub(crate) struct OldestFirst<Label = ()> {
+    open: VecDeque<(Label, oneshot::Sender<()>)>,
     max: usize,
 }
 
 impl OldestFirst {
+    /// Counts a connection until the result is dropped. The result completes when it has to end.
+    pub(crate) fn add(&mut self) -> oneshot::Receiver<()> {
+        self.add_labelled(())
+    }
+}
+
+impl<Label> OldestFirst<Label> {
     pub(crate) const fn new(max: usize) -> Self {
         let open = VecDeque::new();
         Self { open, max }
@@ -20,19 +28,32 @@ impl OldestFirst {
     /// Whether the next connection ends another.
     pub(crate) fn is_full(&mut self) -> bool {
         if self.open.len() >= self.max {
-            self.open.retain(|it| !it.is_closed());
+            self.open.retain(|(_, end)| !end.is_closed());
         }
         self.open.len() >= self.max
     }
 
-    /// Counts a connection until the result is dropped. The result completes when it has to end.
-    pub(crate) fn add(&mut self) -> oneshot::Receiver<()> {
+    /// Like [`OldestFirst::add`], with a label.
+    pub(crate) fn add_labelled(&mut self, label: Label) -> oneshot::Receiver<()> {
+        // Otherwise, a large limit would keep that many entries of closed connections.
+        while self.open.pop_front_if(|(_, end)| end.is_closed()).is_some() {}
         if self.is_full() {
-            self.open.pop_front();
+            self.end_oldest(|_| true);
         }
         let (sender, receiver) = oneshot::channel();
-        self.open.push_back(sender);
+        self.open.push_back((label, sender));
         receiver
+    }
+
+    /// Ends the oldest connection whose label `may_end`, and returns whether there was one.
+    pub(crate) fn end_oldest(&mut self, may_end: impl Fn(&Label) -> bool) -> bool {
+        while let Some(at) = self.open.iter().position(|(label, _)| may_end(label)) {
+            let removed = self.open.remove(at);
+            if removed.is_some_and(|(_, end)| end.send(()).is_ok()) {
+                return true;
+            }
+        }
+        false
     }
 }
 
@@ -52,5 +73,13 @@ mod tests {
         let third = all.add();
         let ended = [oldest, second, third].map(|it| it.now_or_never().is_some());
         assert_eq!(ended, [true, false, false]);
+    }
+
+    #[test]
+    fn closed_connections_are_forgotten_below_the_limit() {
+        let mut all = OldestFirst::new(usize::MAX);
+        (0..100).for_each(|_| drop(all.add()));
+        assert_eq!(all.open.len(), 1);
+        assert!(!all.end_oldest(|()| true));
     }
 }

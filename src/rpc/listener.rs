@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::inbound::Inbound;
-use super::slots::Slots;
+use super::slots::{self, Handshakes, Slots};
 use super::{Certified, Dispatch, HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream, propagate_panic};
 use crate::tls::{self, Accepted, Channel, Fault, Incoming, TLS_FIRST_BYTE};
@@ -140,8 +140,9 @@ impl Listener {
         });
         let mut serving = JoinSet::new();
         let mut refused = Refused::default();
+        let mut handshakes = Handshakes::new(usize::MAX);
         tokio::pin!(shutdown);
-        for number in 0..=u64::MAX {
+        loop {
             tokio::select! {
                 biased;
                 () = &mut shutdown => break,
@@ -150,15 +151,16 @@ impl Listener {
                 (stream, from) = accept(&*socket, &mut refused),
                     if serving.len() <= limits.connections =>
                 {
-                    if serving.len() < limits.connections || shared.make_room(from) {
-                        let end = shared.stop.child_token();
-                        shared.slots.begin_handshake(number, from.ip(), end.clone());
-                        serving.spawn(Arc::clone(&shared).serve(stream, from, number, end));
+                    let has_room = serving.len() < limits.connections;
+                    if has_room || shared.make_room(&mut handshakes, from) {
+                        let has_to_end = handshakes.add_labelled(from.ip());
+                        serving.spawn(Arc::clone(&shared).serve(stream, from, has_to_end));
                     }
                 }
             }
         }
         drop(socket);
+        drop(handshakes);
         shared.stop.cancel();
         let drained = timeout(limits.drain, async {
             while let Some(ended) = serving.join_next().await {
@@ -212,27 +214,32 @@ impl<S: Dispatch> Shared<S> {
     }
 
     /// At a full port, ends a handshake for a new connection. Returns whether there was one.
-    fn make_room(&self, from: SocketAddr) -> bool {
+    fn make_room(&self, handshakes: &mut Handshakes, from: SocketAddr) -> bool {
         self.slots.warn_full(from);
         let servers = self.service.servers().into_iter().map(|(_, ip)| ip);
         let servers: Vec<_> = servers.collect();
-        self.slots.make_room(from.ip(), &servers)
+        slots::make_room(handshakes, from.ip(), &servers)
     }
 
-    /// Performs the handshake `number`, unless `end` comes first, and serves the connection until it
+    /// Performs the handshake, unless `has_to_end` comes first, and serves the connection until it
     /// ends.
     async fn serve(
         self: Arc<Self>,
         stream: Stream,
         from: SocketAddr,
-        number: u64,
-        end: CancellationToken,
+        mut has_to_end: oneshot::Receiver<()>,
     ) {
-        let handshake = timeout(self.limits.hello, self.handshake(stream, from));
-        let handshake = end.run_until_cancelled(Box::pin(handshake)).await;
-        let (true, Some(handshake)) = (self.slots.end_handshake(number), handshake) else {
-            return;
+        let handshake = Box::pin(timeout(self.limits.hello, self.handshake(stream, from)));
+        let handshake = tokio::select! {
+            biased;
+            _ = &mut has_to_end => return,
+            handshake = handshake => handshake,
         };
+        // The listener may have given this connection's place away at the last moment.
+        has_to_end.close();
+        if has_to_end.try_recv().is_ok() {
+            return;
+        }
         match handshake.unwrap_or(Err(HelloError::Slow)) {
             Ok((
                 Opened::Agent {

@@ -3,29 +3,25 @@
 //! Only the handshake tells who is calling. So clients may hold only a part of the connections. The
 //! rest is for servers and for handshakes, of which the oldest gives way to a new one.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio_util::sync::CancellationToken;
 
-use crate::host::{Refused, lock};
+use crate::host::{OldestFirst, Refused, lock};
 
 /// A quarter of the connections is kept from clients, but at most this many. A server needs four
 /// for each other server.
 const RESERVE_MAX: usize = 512;
 
-/// The caller of a handshake, and the token that ends it.
-type Handshake = (IpAddr, CancellationToken);
+/// The handshakes under way, each with its caller's address.
+pub(super) type Handshakes = OldestFirst<IpAddr>;
 
 /// The connections of one listener.
 #[derive(Debug)]
 pub(super) struct Slots {
     clients: Semaphore,
     clients_max: usize,
-    /// The handshakes under way, oldest first.
-    handshakes: Mutex<BTreeMap<u64, Handshake>>,
     refused: Mutex<Refused>,
 }
 
@@ -36,7 +32,6 @@ impl Slots {
         Self {
             clients: Semaphore::new(clients_max),
             clients_max,
-            handshakes: Mutex::default(),
             refused: Mutex::default(),
         }
     }
@@ -44,27 +39,6 @@ impl Slots {
     /// Takes one of the slots that clients may hold.
     pub(super) fn take(&self) -> Option<SemaphorePermit<'_>> {
         self.clients.try_acquire().ok()
-    }
-
-    pub(super) fn begin_handshake(&self, number: u64, from: IpAddr, end: CancellationToken) {
-        lock(&self.handshakes).insert(number, (from, end));
-    }
-
-    /// Returns false if the handshake has had to give way, so that its connection must be closed.
-    pub(super) fn end_handshake(&self, number: u64) -> bool {
-        lock(&self.handshakes).remove(&number).is_some()
-    }
-
-    /// Ends the oldest handshake for a connection from `from`, and returns whether there was one. A
-    /// handshake from one of `servers` is the last to go, and only for another such address.
-    pub(super) fn make_room(&self, from: IpAddr, servers: &[IpAddr]) -> bool {
-        let is_server = |ip: &IpAddr| servers.contains(&ip.to_canonical());
-        let mut handshakes = lock(&self.handshakes);
-        let other = handshakes.iter().find(|(_, (ip, _))| !is_server(ip));
-        let oldest = handshakes.first_key_value().filter(|_| is_server(&from));
-        let number = other.or(oldest).map(|(number, _)| *number);
-        let ended = number.and_then(|number| handshakes.remove(&number));
-        ended.inspect(|(_, end)| end.cancel()).is_some()
     }
 
     /// Warns that a connection was closed for lack of room.
@@ -75,6 +49,14 @@ impl Slots {
                  files (LimitNOFILE, ulimit -Hn), of which the port uses a third, or add servers");
         }
     }
+}
+
+/// Ends the oldest handshake for a connection from `from`, and returns whether there was one. A
+/// handshake from one of `servers` is the last to go, and only for another such address.
+pub(super) fn make_room(handshakes: &mut Handshakes, from: IpAddr, servers: &[IpAddr]) -> bool {
+    let is_server = |ip: &IpAddr| servers.contains(&ip.to_canonical());
+    handshakes.end_oldest(|ip| !is_server(ip))
+        || (is_server(&from) && handshakes.end_oldest(|_| true))
 }
 
 #[cfg(test)]
@@ -90,12 +72,14 @@ mod tests {
     #[test]
     fn handshake_of_a_server_gives_way_only_to_a_server() {
         let [server, client] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
-        let (slots, ends) = (Slots::new(2), [(); 2].map(|()| CancellationToken::new()));
-        slots.begin_handshake(0, server, ends[0].clone());
-        slots.begin_handshake(1, client, ends[1].clone());
-        assert!(slots.make_room(client, &[server]));
-        assert!(ends[1].is_cancelled() && !slots.end_handshake(1));
-        assert!(!slots.make_room(client, &[server]) && !ends[0].is_cancelled());
-        assert!(slots.make_room(server, &[server]) && ends[0].is_cancelled());
+        let mut handshakes = Handshakes::new(2);
+        let mut of_server = handshakes.add_labelled(server);
+        let mut of_client = handshakes.add_labelled(client);
+        assert!(make_room(&mut handshakes, client, &[server]));
+        assert!(of_client.try_recv().is_ok());
+        assert!(!make_room(&mut handshakes, client, &[server]));
+        assert!(of_server.try_recv().is_err());
+        assert!(make_room(&mut handshakes, server, &[server]));
+        assert!(of_server.try_recv().is_ok());
     }
 }
