@@ -1,4 +1,5 @@
-//! Decides which proxy a request takes. `NO_PROXY` follows the rules of Go's package `httpproxy`.
+//! Decides which proxy a request takes. `NO_PROXY` follows the rules of Go's package `httpproxy`,
+//! except that `.corp.test` also covers `corp.test`, as in curl and in our earlier releases.
 //!
 //! This module does no I/O.
 
@@ -26,7 +27,7 @@ impl Route {
     }
 
     /// The proxy for `url`, which may contain a password. It is `None` if no valid one is set, or
-    /// if `no_proxy` covers the URL by Go's rules. Loopback gets no special treatment.
+    /// if `no_proxy` covers the URL. Loopback gets no special treatment.
     pub fn proxy_for(&self, url: &Url) -> Option<Url> {
         let proxy = match url.scheme() {
             "https" => self.https_proxy.as_ref()?,
@@ -68,8 +69,11 @@ fn covers(entry: &str, host: &str, port: u16) -> bool {
     if ip.is_some() {
         return ip == parse_ip(name);
     }
-    let parent = name.strip_prefix("*.").or_else(|| name.strip_prefix('.'));
-    !name.is_empty() && (host == name || host.ends_with(&format!(".{}", parent.unwrap_or(name))))
+    if let Some(parent) = name.strip_prefix("*.") {
+        return host.ends_with(&format!(".{parent}"));
+    }
+    let domain = name.strip_prefix('.').unwrap_or(name);
+    !domain.is_empty() && (host == domain || host.ends_with(&format!(".{domain}")))
 }
 
 #[cfg(test)]
@@ -77,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_proxy_follows_the_rules_of_go() {
+    fn no_proxy_takes_names_wildcards_ranges_and_ports() {
         for (entries, url, is_direct) in [
             ("", "http://corp.test.", false),
             ("*", "http://10.0.0.5:9000", true),
@@ -86,7 +90,7 @@ mod tests {
             ("corp.test", "http://api.corp.test", true),
             ("corp.test", "http://mycorp.test", false),
             (".corp.test", "http://api.corp.test", true),
-            (".corp.test", "http://corp.test", false),
+            (".corp.test", "http://corp.test", true),
             ("*.corp.test", "http://api.corp.test:9000", true),
             ("*.corp.test", "http://corp.test", false),
             ("api.corp.test:9000", "http://api.corp.test:9000", true),
