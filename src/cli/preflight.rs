@@ -68,9 +68,13 @@ fn load(matches: &ArgMatches, report: &mut impl FnMut(CheckResult)) -> Option<Ag
                 report(finding);
             }
         }
-        // The agent would wait for the interface.
-        if let Some(missing) = settings.missing_interface() {
-            report(Check::Address.failed(missing));
+        match settings.missing_interface() {
+            Some(missing) if missing.is_optional => {
+                report(Check::Address.warning(missing.description));
+            }
+            // The agent would wait for the interface.
+            Some(missing) => report(Check::Address.failed(missing.description)),
+            None => {}
         }
         settings.check(check_query)
     });

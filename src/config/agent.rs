@@ -30,6 +30,8 @@ pub struct AgentConfig {
     pub(crate) backup: super::BackupConfig,
     /// Sentences that name the settings that have no effect, and what they lack.
     pub(crate) without_effect: Vec<String>,
+    /// Whether a list of addresses leaves out an interface that had no address when it was read.
+    pub(crate) lacks_interface: bool,
 }
 
 /// The settings that concern the machine's place and its cloud.
@@ -143,6 +145,7 @@ impl From<Config> for AgentConfig {
             cloud: CloudConfig::default(),
             backup: super::BackupConfig::default(),
             without_effect: Vec::new(),
+            lacks_interface: false,
         }
     }
 }

@@ -210,6 +210,13 @@ const OWN_ADDRESSES: [&str; 8] = [
     "addresses.dns",
 ];
 
+/// A setting whose template names an interface that has no address.
+pub(crate) struct MissingInterface {
+    pub(crate) description: String,
+    /// Whether the setting gives another address, so that the agent can start without this one.
+    pub(crate) is_optional: bool,
+}
+
 /// The settings of all flags and files, before they are checked against a machine.
 pub(crate) struct Unchecked {
     merged: Merged,
@@ -246,18 +253,22 @@ impl Unchecked {
         })
     }
 
-    /// Describes a setting that names an interface which has no address now. Returns `None` if the
-    /// files have errors, so that nobody waits to be told of those.
-    pub(crate) fn missing_interface(&self) -> Option<String> {
+    /// A setting that names an interface which has no address now; a required one comes first.
+    /// Returns `None` if the files have errors, so that nobody waits to be told of those.
+    pub(crate) fn missing_interface(&self) -> Option<MissingInterface> {
         if !self.report.errors.is_empty() {
             return None;
         }
         let machine = Machine::here();
-        OWN_ADDRESSES.into_iter().find_map(|key| {
+        let missing = OWN_ADDRESSES.into_iter().filter_map(|key| {
             let text = self.merged.find(key)?.as_str()?;
-            template::lacks_named_interface(text, &machine.interfaces)
-                .then(|| format!("{key} = {text} {}", machine.no_match_reason()))
-        })
+            let other_addresses = machine.expand(text).ok()?;
+            template::lacks_named_interface(text, &machine.interfaces).then(|| MissingInterface {
+                description: format!("{key} = {text} {}", machine.no_match_reason()),
+                is_optional: !other_addresses.trim().is_empty(),
+            })
+        });
+        missing.min_by_key(|missing| missing.is_optional)
     }
 
     /// Whether a template for one of the agent's own addresses gives an IPv6 address now.
@@ -273,7 +284,9 @@ impl Unchecked {
     }
 
     pub(crate) fn check(self, check_query: QueryCheck) -> Result<LoadedAgent, ConfigErrors> {
-        let (loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
+        let lacks_interface = self.missing_interface().is_some();
+        let (mut loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
+        loaded.config.lacks_interface = lacks_interface;
         Ok(loaded)
     }
 

@@ -13,7 +13,7 @@ use tracing::{error, info, warn};
 use super::Agent;
 use super::systemd::Manager;
 use crate::agent::common::{AgentError, End};
-use crate::agent::running::moving::settings_after_move;
+use crate::agent::running::moving::{can_listen, settings_after_move};
 use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 use crate::config::{AgentConfig, Config, Unchecked};
 use crate::datadir::DataDirError;
@@ -23,6 +23,9 @@ use crate::host::{Host as _, Real, is_caused_by, run_blocking};
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often an agent that waits for the network looks at the interfaces.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long an agent waits for an interface that it can do without. That usually spares it the
+/// restart when Docker or a VPN starts in the same boot.
+const OPTIONAL_INTERFACE_WAIT: Duration = Duration::from_secs(10);
 /// The pauses between the attempts of a restart; about a minute in all.
 const RESTART_PAUSES_MS: [u64; 9] = [50, 200, 500, 1_000, 2_000, 4_000, 8_000, 15_000, 30_000];
 
@@ -62,7 +65,8 @@ pub(crate) fn report_failed_start(error: &str) {
 }
 
 /// Waits until the interfaces that the settings name have addresses, as a VPN has some time after
-/// the boot. Tells `report` and the service manager what is missing. Returns `false` after a signal.
+/// the boot, or until only optional ones are still missing after [`OPTIONAL_INTERFACE_WAIT`]. Tells
+/// `report` and the service manager what is missing. Returns `false` after a signal.
 pub(crate) async fn await_interfaces(
     settings: &Unchecked,
     mut report: impl FnMut(&str),
@@ -76,11 +80,16 @@ pub(crate) async fn await_interfaces(
     let mut signals = Signals::new()?;
     let manager = Manager::of_process();
     let mut reported = String::new();
-    let mut last_missed = tokio::time::Instant::now();
+    let began = tokio::time::Instant::now();
+    let mut last_missed = began;
     loop {
         if let Some(missing) = settings.missing_interface() {
+            if missing.is_optional && began.elapsed() >= OPTIONAL_INTERFACE_WAIT {
+                report("Starting without that interface, and restarting once it has an address");
+                return Ok(true);
+            }
             last_missed = tokio::time::Instant::now();
-            let line = format!("Waiting for an interface: {missing}");
+            let line = format!("Waiting for an interface: {}", missing.description);
             if line != reported {
                 report(&line);
                 manager.waiting(&line);
@@ -162,7 +171,7 @@ async fn supervise(
     );
     manager.started();
     let updating = manager.keep_updated(agent.parts.why.clone());
-    let lacks_network = config.bind_addr.is_unspecified() && config.advertise_addr.is_loopback();
+    let with_network = settings_with_network(settings.now(), reload);
     let moving = settings_after_move(settings.now(), agent.parts.why.warnings.clone(), reload);
     let code = tokio::select! {
         end = agent.ended() => {
@@ -175,7 +184,7 @@ async fn supervise(
             config.node_name = name;
             return finish(agent, end).await;
         }
-        next = settings_with_network(reload), if lacks_network => {
+        next = with_network => {
             *config = *next;
             return finish(agent, End::Restart).await;
         }
@@ -202,9 +211,18 @@ async fn supervise(
     Some(code)
 }
 
-/// An agent that starts before the network advertises loopback. This returns its settings once the
-/// machine has an address that others can reach.
-async fn settings_with_network(reload: &Arc<Reloader>) -> Box<AgentConfig> {
+/// An agent that starts before the network advertises loopback, or does not listen on an interface
+/// that its settings name. This returns the new settings once the machine has the missing address.
+async fn settings_with_network(
+    running: Arc<AgentConfig>,
+    reload: &Arc<Reloader>,
+) -> Box<AgentConfig> {
+    let lacks_network = running.bind_addr.is_unspecified() && running.advertise_addr.is_loopback();
+    // Without a data directory, a restart would lose everything.
+    let lacks_interface = running.lacks_interface && running.data_dir.is_some();
+    if !lacks_network && !lacks_interface {
+        return std::future::pending().await;
+    }
     let mut tried = Vec::new();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -213,14 +231,18 @@ async fn settings_with_network(reload: &Arc<Reloader>) -> Box<AgentConfig> {
         if addresses == tried {
             continue;
         }
-        tried = addresses;
         let reload = Arc::clone(reload);
         if let Some(Ok(next)) = run_blocking(move || (reload.load)().map(Box::new)).await
-            && !next.advertise_addr.is_loopback()
+            && (lacks_network && !next.advertise_addr.is_loopback()
+                || lacks_interface && !next.lacks_interface)
         {
+            if !can_listen(&next) {
+                continue;
+            }
             info!(target: "agent", addr = %next.advertise_addr, "the network has come up");
             return next;
         }
+        tried = addresses;
     }
 }
 

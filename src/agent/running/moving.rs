@@ -120,7 +120,7 @@ fn is_move(before: &[OwnAddress], after: &[OwnAddress]) -> bool {
 
 /// A restart that cannot bind would end the process. A setting may still name the old address, and
 /// the kernel withholds a new IPv6 address while it checks for duplicates.
-fn can_listen(config: &AgentConfig) -> bool {
+pub(crate) fn can_listen(config: &AgentConfig) -> bool {
     let mut ips = vec![config.bind_addr, config.gossip_bind().ip()];
     if config.dns.port.is_some() {
         ips.extend(&config.dns.addrs);

@@ -303,6 +303,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         backup: before.backup.clone(),
         enrolment,
         without_effect,
+        lacks_interface: before.lacks_interface,
     }
 }
 
