@@ -14,9 +14,9 @@ use object_store::path::Path;
 use object_store::{CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider};
 use quorate_providers::{AwsSource, Io, Query, ResolveError, StorageAccess};
 use tokio::sync::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use super::error::{Action, StoreError, innermost};
+use super::error::{Action, StoreError, innermost, refuses_credentials};
 use super::transport::Transport;
 use crate::backup::{Location, Service};
 use crate::host::propagate_panic;
@@ -25,20 +25,68 @@ use crate::types::aws_domain;
 /// The clouds hand out credentials that last at least five minutes.
 const CREDENTIALS_TTL: Duration = Duration::from_mins(4);
 
+/// How long the machine's credentials are tried. Outside a cloud, no metadata service answers, and
+/// the store's refusal is the error to show.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(5);
+
 type Store = Arc<dyn ObjectStore>;
 type Credentials<T> = Arc<dyn CredentialProvider<Credential = T>>;
 
+/// The keys by which a provider string names credentials of its own.
+const CREDENTIAL_KEYS: [&str; 3] = ["access_key_id", "client_id", "credentials_file"];
+
 /// Returns the store, and the location's path in it.
+///
+/// The credentials in a provider string may be meant only for listing machines. If the store refuses
+/// them and accepts those of the machine, the machine's are used.
 pub(super) async fn open(
     location: &Location,
     io: &Io,
     queries: &[Query],
 ) -> Result<(Store, Path), StoreError> {
-    let provider = match location.service {
-        Service::Folder => return Ok((folder(location).await?, Path::default())),
-        Service::S3 => "aws",
-        Service::Azure => "azure",
-        Service::Google => "gce",
+    let of_provider = connect(location, io, queries).await?;
+    if uses_credentials_of(queries, location)
+        && let Err(error) = try_to_list(&of_provider).await
+        && refuses_credentials(&error)
+        && let Ok(of_machine) = Box::pin(connect(location, io, &[])).await
+        && let Ok(Ok(())) = timeout(FALLBACK_TIMEOUT, try_to_list(&of_machine)).await
+    {
+        return Ok(of_machine);
+    }
+    Ok(of_provider)
+}
+
+fn uses_credentials_of(queries: &[Query], location: &Location) -> bool {
+    let provider = provider_of(location.service);
+    let query = queries
+        .iter()
+        .find(|query| Some(query.provider()) == provider);
+    let has_key = |key| query.is_some_and(|query| query.value(key).is_some());
+    location.credentials.is_none() && CREDENTIAL_KEYS.into_iter().any(has_key)
+}
+
+const fn provider_of(service: Service) -> Option<&'static str> {
+    match service {
+        Service::Folder => None,
+        Service::S3 => Some("aws"),
+        Service::Azure => Some("azure"),
+        Service::Google => Some("gce"),
+    }
+}
+
+/// Lists a folder that has no objects, so that the answer is short.
+async fn try_to_list((store, root): &(Store, Path)) -> object_store::Result<()> {
+    let folder = root.clone().join("access-check");
+    store.list_with_delimiter(Some(&folder)).await.map(drop)
+}
+
+async fn connect(
+    location: &Location,
+    io: &Io,
+    queries: &[Query],
+) -> Result<(Store, Path), StoreError> {
+    let Some(provider) = provider_of(location.service) else {
+        return Ok((folder(location).await?, Path::default()));
     };
     let access = StorageAccess::new(io, provider, queries)?;
     let http = Transport {

@@ -121,6 +121,13 @@ pub(super) struct Refusal {
     pub(super) text: String,
 }
 
+/// Whether the store has answered that the credentials are invalid, or lack a permission.
+pub(super) fn refuses_credentials(error: &(dyn Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |&cause| cause.source())
+        .filter_map(|cause| cause.downcast_ref::<Refusal>())
+        .any(|refusal| matches!(refusal.cause, Cause::Permission | Cause::Credentials))
+}
+
 #[derive(Debug)]
 pub(super) enum Cause {
     Permission,

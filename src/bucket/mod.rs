@@ -59,7 +59,7 @@ pub(crate) struct Object {
     pub(crate) stored_ms: u64,
 }
 
-/// A place in a store. Opening one makes no request for an object.
+/// A place in a store. Opening one reads and writes no object.
 #[derive(Debug, Clone)]
 pub(crate) struct Bucket {
     store: Arc<dyn ObjectStore>,

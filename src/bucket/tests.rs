@@ -19,7 +19,7 @@ const SEALED: usize = SEGMENT + 16;
 
 type Tamper = fn(&Request, Reply) -> Reply;
 
-/// The store, and Google's metadata service.
+/// The store, Google's metadata service, and the credentials of a container in AWS.
 #[derive(Debug, Clone)]
 struct Fake(Arc<Mutex<(store::Objects, Tamper)>>);
 
@@ -38,6 +38,12 @@ impl Http for Fake {
                 .into_iter()
                 .collect(),
                 body: br#"{"access_token": "of-the-machine"}"#.into(),
+            }
+        } else if request.url.path() == "/role-of-the-task" {
+            Reply {
+                status: 200,
+                headers: reqwest::header::HeaderMap::new(),
+                body: br#"{"AccessKeyId": "id", "SecretAccessKey": "key", "Token": "t"}"#.into(),
             }
         } else if proof == "Bearer of-the-machine" || proof.contains("Credential=id/") {
             tamper(&request, store::answer(objects, &request))
@@ -417,6 +423,37 @@ fn refusal_keeps_its_details_and_its_end() {
         transport::message(&body),
         format!("Denied: {long}: no scope")
     );
+}
+
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn credentials_of_the_machine_are_used_if_the_store_refuses_those_of_the_provider() {
+    let container = (
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+        "/role-of-the-task",
+    );
+    let no_identity = ("AWS_EC2_METADATA_DISABLED", "true");
+    for (provider_key, variable, is_stored) in [
+        ("id", no_identity, true),
+        ("only-for-ec2", container, true),
+        ("only-for-ec2", no_identity, false),
+    ] {
+        let (fake, _) = Fake::s3().await;
+        let io = Io::new(Environment::fixed([variable]), FakeDns::default()).with_http(fake);
+        let query = format!(
+            "provider=aws tag_key=a tag_value=b access_key_id={provider_key} secret_access_key=key"
+        );
+        let queries = [Query::parse(&query).unwrap()];
+        let location = "s3://backups?region=eu-west-1".parse().unwrap();
+        let bucket = Bucket::open(&location, &io, &queries).await.unwrap();
+        let saved = save(&bucket.below("dc1"), 1, &key(1), 9).await;
+        assert_eq!(saved.is_ok(), is_stored, "{provider_key}: {saved:?}");
+        assert!(
+            saved
+                .err()
+                .is_none_or(|error| error.to_string().contains("AccessDenied"))
+        );
+    }
 }
 
 #[cfg(feature = "gce")]
