@@ -225,6 +225,9 @@ resource "aws_autoscaling_group" "agent" {
   }
 
   lifecycle {
+    # A change of the hooks would replace the group, and end all its machines at once.
+    ignore_changes = [initial_lifecycle_hook]
+
     precondition {
       condition     = length(distinct(data.aws_subnet.given[*].availability_zone)) >= 3
       error_message = "subnet_ids must cover three zones, or the loss of one zone can stop the cluster."

@@ -1,9 +1,6 @@
-//! Plans the module over what its released version has created in moto.
+//! Plans the module over what its released versions have created in moto.
 
 use super::*;
-
-/// The commit of version 0.6.
-const RELEASED: &str = "624c95ee";
 
 fn configure(account: &Account, variables: &str) {
     let digest = "0".repeat(64);
@@ -20,13 +17,23 @@ fn configure(account: &Account, variables: &str) {
 
 #[tokio::test]
 #[ignore = "needs OpenTofu, moto and the repository's history"]
-async fn plan_over_the_released_module_replaces_nothing_and_keeps_the_size() {
+async fn plan_over_the_module_of_0_5_replaces_nothing_and_keeps_the_size() {
+    assert_plan_keeps_everything("9c2223c1").await;
+}
+
+#[tokio::test]
+#[ignore = "needs OpenTofu, moto and the repository's history"]
+async fn plan_over_the_module_of_0_6_replaces_nothing_and_keeps_the_size() {
+    assert_plan_keeps_everything("624c95ee").await;
+}
+
+async fn assert_plan_keeps_everything(released: &str) {
     let account = Account::new();
     let _moto = account.start_moto().await;
     configure(&account, "client_count = 2");
     account
         .run(&format!(
-            "git -C '{REPOSITORY}' archive {RELEASED} {MODULE} | tar -x"
+            "git -C '{REPOSITORY}' archive {released} {MODULE} | tar -x"
         ))
         .await;
     account.run_tofu("tofu init && tofu apply").await;
