@@ -23,7 +23,7 @@ mod words;
 
 pub(crate) use finding::{Finding, Problem};
 pub(crate) use loopback::{loopback_warning, unbound_warning};
-pub(crate) use observed::{Awaited, LookupNotes, LostCluster, ProbedServer, Signs, Stall};
+pub(crate) use observed::{Awaited, LookupNotes, LostCluster, Observations, ProbedServer, Stall};
 pub use report::{Details, Report};
 pub use table::decide;
 pub(crate) use table::diagnose;

@@ -9,7 +9,7 @@ use crate::types::{ClusterId, Reason};
 /// The observations for which the public [`Facts`] have no room.
 #[derive(Debug, Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
-pub(crate) struct Signs {
+pub(crate) struct Observations {
     /// This agent's name.
     pub(crate) name: String,
     /// This server's advertised server address.

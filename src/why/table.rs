@@ -2,16 +2,20 @@
 
 use super::checks::{bootstrap, cluster, credentials, discovery, machine, network, replication};
 use super::finding::Outcome;
-use super::{Facts, Finding, Problem, Said, Signs, words};
+use super::{Facts, Finding, Observations, Problem, Said, words};
 use crate::types::Reason;
 
 struct Check {
     name: &'static str,
     scope: Scope,
-    run: fn(&Facts, &Signs) -> Outcome,
+    run: fn(&Facts, &Observations) -> Outcome,
 }
 
-const fn check(name: &'static str, scope: Scope, run: fn(&Facts, &Signs) -> Outcome) -> Check {
+const fn check(
+    name: &'static str,
+    scope: Scope,
+    run: fn(&Facts, &Observations) -> Outcome,
+) -> Check {
     Check { name, scope, run }
 }
 
@@ -115,10 +119,10 @@ pub(crate) struct Diagnosis {
 }
 
 /// Runs all checks.
-pub(crate) fn diagnose(facts: &Facts, signs: &Signs) -> Diagnosis {
+pub(crate) fn diagnose(facts: &Facts, observed: &Observations) -> Diagnosis {
     let mut findings: Vec<Finding> = Vec::new();
     for check in CHECKS.iter().filter(|check| check.scope.includes(facts)) {
-        let outcome = (check.run)(facts, signs);
+        let outcome = (check.run)(facts, observed);
         let is_unknown = matches!(outcome, Outcome::Unknown(_));
         let problem = match outcome {
             Outcome::Passed => continue,
@@ -136,7 +140,7 @@ pub(crate) fn diagnose(facts: &Facts, signs: &Signs) -> Diagnosis {
     }
     let said = match (findings.first(), facts.cluster) {
         (Some(first), _) => first.problem.said.clone(),
-        (None, Some(cluster)) => words::ready(cluster, signs.stall.as_ref()),
+        (None, Some(cluster)) => words::ready(cluster, observed.stall.as_ref()),
         (None, None) => Said::plain(Reason::Looking),
     };
     Diagnosis { said, findings }
@@ -144,5 +148,5 @@ pub(crate) fn diagnose(facts: &Facts, signs: &Signs) -> Diagnosis {
 
 /// Returns the reason that best explains why the agent is or is not ready.
 pub fn decide(facts: &Facts) -> Said {
-    diagnose(facts, &Signs::default()).said
+    diagnose(facts, &Observations::default()).said
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Doing, Refused, Said, Signs, Source, Stall, Told, Voter};
+use super::{Doing, Observations, Refused, Said, Source, Stall, Told, Voter};
 use crate::types::{ClusterId, Reason, short_list};
 
 /// The elapsed times that can appear in a message about a slow `retry_join` entry, longest first.
@@ -75,12 +75,12 @@ pub(super) fn refused(refusal: &Refused) -> Said {
 
 /// If servers are missing, appends what each `provider=auto` entry searched. The servers may all be
 /// running, but outside of what its query covers.
-pub(super) fn with_auto_queries(mut said: Said, signs: &Signs) -> Said {
+pub(super) fn with_auto_queries(mut said: Said, observed: &Observations) -> Said {
     let lacks_servers = matches!(
         said.reason,
         Reason::DiscoveryEmpty | Reason::OnlySelf | Reason::NoServers | Reason::WaitingForServers
     );
-    for (entry, notes) in &signs.lookups {
+    for (entry, notes) in &observed.lookups {
         let Some(query) = notes.auto_query.as_ref().filter(|_| lacks_servers) else {
             continue;
         };

@@ -8,9 +8,9 @@
 mod comeback;
 mod facts;
 pub(crate) mod monitor;
+mod observations;
 mod peers;
 pub(crate) mod reporter;
-mod signs;
 
 #[cfg(test)]
 mod tests;
@@ -242,12 +242,12 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
             inputs.why.warnings.set(WarningCode::NotEnrolled, warning);
             enrolment = reason;
         }
-        let mut signs = signs::gather(&inputs, enrolment);
-        signs.awaited = comeback
+        let mut observations = observations::gather(&inputs, enrolment);
+        observations.awaited = comeback
             .as_mut()
             .and_then(|comeback| comeback.awaited(&inputs.gossip.servers()));
-        let diagnosis = diagnose(&facts, &signs);
-        let stall = signs.stall_warning();
+        let diagnosis = diagnose(&facts, &observations);
+        let stall = observations.stall_warning();
         inputs
             .why
             .warnings

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use crate::types::{Reason, short_list};
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Problem, Said, Signs, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
 
 /// The servers have met, but must restore a backup first, and cannot.
-pub(in crate::why) fn backup(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn backup(facts: &Facts, observed: &Observations) -> Outcome {
     const HELD_UP: [Reason; 4] = [
         Reason::Joining,
         Reason::WaitingForProposer,
@@ -16,35 +16,35 @@ pub(in crate::why) fn backup(facts: &Facts, signs: &Signs) -> Outcome {
     ];
     let is_held_up = facts.bootstrap_in(&HELD_UP).is_some() || !facts.not_calling.is_empty();
     let code = WarningCode::RestoreWaiting;
-    let warning = signs.warnings.get(&code).filter(|_| is_held_up);
+    let warning = observed.warnings.get(&code).filter(|_| is_held_up);
     warning
         .map(|warning| Problem::of_warning(Reason::FoundingBlocked, code, warning))
         .into()
 }
 
 /// Says what the bootstrap waits for. It never passes, because the server has no cluster.
-pub(in crate::why) fn progress(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn progress(facts: &Facts, observed: &Observations) -> Outcome {
     let Some(state) = facts.founding.clone() else {
         return Outcome::Unknown(Said::plain(Reason::Looking));
     };
     Outcome::Failed(match state.reason {
-        Reason::WaitingForServers => too_few_servers(state, facts, signs),
-        Reason::WaitingUnknownPeers => silent_peers(state, signs),
-        Reason::Joining => not_added(state, signs),
+        Reason::WaitingForServers => too_few_servers(state, facts, observed),
+        Reason::WaitingUnknownPeers => silent_peers(state, observed),
+        Reason::Joining => not_added(state, observed),
         _ => Problem::new(state),
     })
 }
 
-fn too_few_servers(state: Said, facts: &Facts, signs: &Signs) -> Problem {
+fn too_few_servers(state: Said, facts: &Facts, observed: &Observations) -> Problem {
     if facts.sources.is_empty() && facts.is_alone {
         let said = state.and("no join address is set");
         return Problem::with_remedy(said, Reason::NoSources.advice());
     }
-    let state = words::with_auto_queries(state, signs);
-    if signs.listed_clients.is_empty() {
+    let state = words::with_auto_queries(state, observed);
+    if observed.listed_clients.is_empty() {
         return Problem::new(state);
     }
-    let names = short_list(&signs.listed_clients);
+    let names = short_list(&observed.listed_clients);
     Problem::caused_by(
         state.and(&format!(
             "listed for joining, but running as a client: {names}"
@@ -57,8 +57,8 @@ fn too_few_servers(state: Said, facts: &Facts, signs: &Signs) -> Problem {
     )
 }
 
-fn silent_peers(state: Said, signs: &Signs) -> Problem {
-    let known = |name: &String| signs.servers.get_key_value(name);
+fn silent_peers(state: Said, observed: &Observations) -> Problem {
+    let known = |name: &String| observed.servers.get_key_value(name);
     let servers: Vec<_> = state.missing.iter().filter_map(known).collect();
     if let Some((first, server)) = servers.first() {
         let error = server.error.as_ref().map(|error| format!(": {error}"));
@@ -71,7 +71,7 @@ fn silent_peers(state: Said, signs: &Signs) -> Problem {
             .map(|(name, server)| format!("{name} at {}", server.addr));
         let remedy = format!(
             "Allow TCP from {} to {} in every firewall on the way, or correct `advertise_addr` there.",
-            signs.name,
+            observed.name,
             short_list(ports)
         );
         return Problem::caused_by(state.and(&line), WarningCode::ServerPortClosed, remedy);
@@ -81,17 +81,17 @@ fn silent_peers(state: Said, signs: &Signs) -> Problem {
     if addresses.is_empty() {
         return Problem::new(state);
     }
-    if let Some(warning) = &signs.unbound {
+    if let Some(warning) = &observed.unbound {
         let code = WarningCode::AddressUnreachable;
         return Problem::caused_by(state.and(&warning.line), code, &warning.advice);
     }
-    let port = signs.rpc_addr.map_or(8300, |addr| addr.port());
+    let port = observed.rpc_addr.map_or(8300, |addr| addr.port());
     let open = format!(
         "open that gossip port for TCP and UDP, and port {port} for TCP, between all servers"
     );
     let has_timed_out = |text: &&String| {
         text.parse::<SocketAddr>()
-            .is_ok_and(|addr| signs.timed_out.contains(&addr))
+            .is_ok_and(|addr| observed.timed_out.contains(&addr))
     };
     let timed_out = short_list(state.missing.iter().filter(has_timed_out));
     let first = if timed_out.is_empty() {
@@ -111,8 +111,8 @@ fn silent_peers(state: Said, signs: &Signs) -> Problem {
     Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
 }
 
-fn not_added(mut state: Said, signs: &Signs) -> Problem {
-    let Some(lost) = &signs.lost_cluster else {
+fn not_added(mut state: Said, observed: &Observations) -> Problem {
+    let Some(lost) = &observed.lost_cluster else {
         return Problem::new(state);
     };
     if !lost.clients.is_empty() {
@@ -127,9 +127,9 @@ fn not_added(mut state: Said, signs: &Signs) -> Problem {
          `-hold-clients` if you will restore a backup.",
         lost.id
     );
-    let remedy = match &signs.restores_from {
+    let remedy = match &observed.restores_from {
         None => replace,
-        Some(url) if signs.is_store_empty => format!(
+        Some(url) if observed.is_store_empty => format!(
             "This server has found no backup at {url}. If there should be one, mount the folder or \
              correct backup.url, and do nothing else. {replace}"
         ),

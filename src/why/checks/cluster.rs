@@ -3,24 +3,24 @@
 use super::replication::slow_disks;
 use crate::types::{ClusterId, Reason, Stage, short_list};
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Problem, Said, Signs, Told, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Said, Told, WarningCode, words};
 
 /// A new cluster serves nobody, and refuses the lost cluster's clients, until it has its backup.
-pub(in crate::why) fn restore(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn restore(facts: &Facts, observed: &Observations) -> Outcome {
     let refusal = facts.refusal.as_ref();
     let meets_old_cluster = refusal.is_some_and(|said| said.reason == Reason::ClusterConflict);
     let is_restoring = facts.cluster.is_some() && (facts.has_leader() || meets_old_cluster);
     let code = WarningCode::RestoreWaiting;
-    let warning = signs.warnings.get(&code).filter(|_| is_restoring);
+    let warning = observed.warnings.get(&code).filter(|_| is_restoring);
     warning
         .map(|warning| Problem::of_warning(Reason::Formed, code, warning))
         .into()
 }
 
 /// Servers without a cluster cannot check an enrolled client, so they end its handshakes.
-pub(in crate::why) fn new_servers(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn new_servers(facts: &Facts, observed: &Observations) -> Outcome {
     let is_turned_away =
-        signs.servers_are_blank && facts.silence().is_some() && facts.tls_called.is_none();
+        observed.servers_are_blank && facts.silence().is_some() && facts.tls_called.is_none();
     let Some(cluster) = facts.cluster.filter(|_| is_turned_away) else {
         return Outcome::Passed;
     };
@@ -35,45 +35,45 @@ pub(in crate::why) fn new_servers(facts: &Facts, signs: &Signs) -> Outcome {
     let remedy = format!(
         "Nothing is needed on {}. Run `quorate info -why` on one of the new servers, which says what \
          they wait for.",
-        signs.name
+        observed.name
     );
     Outcome::Failed(Problem::caused_by(said, WarningCode::ClusterGone, remedy))
 }
 
 /// Says why this server's cluster has no leader.
-pub(in crate::why) fn quorum(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn quorum(facts: &Facts, observed: &Observations) -> Outcome {
     // The other servers have a leader, which does not reach this one.
     if facts.cut_off.is_some() {
         return Outcome::Passed;
     }
     let problem = |cluster| {
         if let Some(lost) = facts.bootstrap_in(&[Reason::QuorumLost]) {
-            return lost_quorum(cluster, lost, signs);
+            return lost_quorum(cluster, lost, observed);
         }
         if let Some(joining) = facts.bootstrap_in(&[Reason::Joining]) {
             return Problem::new(joining.clone());
         }
         let leaderless = words::leaderless(cluster, &facts.voters);
-        if signs.slow_disks.is_empty() {
+        if observed.slow_disks.is_empty() {
             return Problem::new(leaderless);
         }
-        slow_disks("no leader has been elected yet", signs).missing(&leaderless.missing)
+        slow_disks("no leader has been elected yet", observed).missing(&leaderless.missing)
     };
     facts.cluster.map(problem).into()
 }
 
-fn lost_quorum(cluster: ClusterId, lost: &Said, signs: &Signs) -> Problem {
+fn lost_quorum(cluster: ClusterId, lost: &Said, observed: &Observations) -> Problem {
     let code = WarningCode::RestoreWaiting;
-    if let Some(warning) = signs.warnings.get(&code) {
+    if let Some(warning) = observed.warnings.get(&code) {
         let said = Said::new(Reason::QuorumLost, "most voters are missing").and(&warning.line);
         return Problem::caused_by(said, code, &warning.advice).missing(&lost.missing);
     }
-    if !signs.has_left {
+    if !observed.has_left {
         return Problem::new(lost.clone());
     }
     // A server that has left never learns of its removal, and does not contact its former peers. The
     // general advice would start a recovery beside a cluster that runs.
-    let name = &signs.name;
+    let name = &observed.name;
     let line = format!("{name} has left cluster {cluster}, and has not found its leader since");
     let remedy = format!(
         "If {name} was replaced, stop it for good. To bring it back, run `quorate join ADDRESS` here \
@@ -88,9 +88,9 @@ fn lost_quorum(cluster: ClusterId, lost: &Said, signs: &Signs) -> Problem {
 }
 
 /// A server answers this client, and has a leader.
-pub(in crate::why) fn servers(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn servers(facts: &Facts, observed: &Observations) -> Outcome {
     if facts.servers.is_empty() {
-        let said = words::with_auto_queries(words::no_servers(&facts.gone), signs);
+        let said = words::with_auto_queries(words::no_servers(&facts.gone), observed);
         return Outcome::Failed(Problem::new(said));
     }
     Outcome::Failed(match &facts.told {

@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::types::{Reason, short_list};
 use crate::why::finding::Outcome;
-use crate::why::{CHECK_CLOCKS, Facts, Problem, Said, Signs, WarningCode, words};
+use crate::why::{CHECK_CLOCKS, Facts, Observations, Problem, Said, WarningCode, words};
 
 /// Servers turn away a client without credentials in several ways, and only its enrolment tells why.
 /// A failed renewal is only a warning while the old credentials work.
-pub(in crate::why) fn enrolment(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn enrolment(facts: &Facts, observed: &Observations) -> Outcome {
     let code = WarningCode::NotEnrolled;
-    let Some(warning) = signs.warnings.get(&code).filter(|_| !facts.has_leader()) else {
+    let Some(warning) = observed.warnings.get(&code).filter(|_| !facts.has_leader()) else {
         return Outcome::Passed;
     };
     let mut symptoms = Vec::new();
@@ -28,7 +28,7 @@ pub(in crate::why) fn enrolment(facts: &Facts, signs: &Signs) -> Outcome {
     let reason = symptoms.into_iter().find_map(|symptom| {
         let is_mismatch = matches!(symptom, Reason::TlsMismatch | Reason::KeyMismatch);
         let is_stranded = matches!(symptom, Reason::ServersSilent | Reason::ClusterConflict);
-        match signs.enrolment {
+        match observed.enrolment {
             Some(Reason::Credentials) if is_mismatch || is_stranded => Some(Reason::Credentials),
             Some(failure) => (failure == symptom).then_some(failure),
             // The agent has enrolled before, but the setting for that is gone.
@@ -46,20 +46,20 @@ pub(in crate::why) fn enrolment(facts: &Facts, signs: &Signs) -> Outcome {
 
 /// Others refuse this agent's name, node id, datacenter or cluster. An agent that serves or has
 /// peers passes, and the other side reports the conflict.
-pub(in crate::why) fn identity(facts: &Facts, _: &Signs) -> Outcome {
+pub(in crate::why) fn identity(facts: &Facts, _: &Observations) -> Outcome {
     let is_shut_out = facts.is_alone && !facts.is_caught_up();
     let refusal = facts.refusal.clone().filter(|_| is_shut_out);
     refusal.map(Problem::new).into()
 }
 
-pub(in crate::why) fn one_cluster(facts: &Facts, _: &Signs) -> Outcome {
+pub(in crate::why) fn one_cluster(facts: &Facts, _: &Observations) -> Outcome {
     let ambiguity = facts.ambiguity.clone().filter(|_| facts.cluster.is_none());
     ambiguity.map(Problem::new).into()
 }
 
 /// Anybody can call the server port. So a failed incoming handshake counts only while this server
 /// waits for a call.
-pub(in crate::why) fn tls(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn tls(facts: &Facts, observed: &Observations) -> Outcome {
     const AWAITS_CALLS: [Reason; 4] = [
         Reason::Joining,
         Reason::WaitingForServers,
@@ -80,12 +80,12 @@ pub(in crate::why) fn tls(facts: &Facts, signs: &Signs) -> Outcome {
     let other_datacenter = facts.refused_for(Reason::WrongDatacenter);
     let other_datacenter = other_datacenter.filter(|_| is_new || !facts.is_server);
     let said = other_datacenter.map_or_else(|| said.clone(), words::refused);
-    Outcome::Failed(refusal_problem(said, facts, signs))
+    Outcome::Failed(refusal_problem(said, facts, observed))
 }
 
 /// Voters with another gossip key look dead although they run. If they are a majority, the advice
 /// for a lost quorum would recover the cluster without them.
-pub(in crate::why) fn voters_key(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn voters_key(facts: &Facts, observed: &Observations) -> Outcome {
     let hosts: Vec<IpAddr> = facts
         .refusals()
         .filter(|refusal| refusal.reason == Reason::KeyMismatch)
@@ -98,21 +98,21 @@ pub(in crate::why) fn voters_key(facts: &Facts, signs: &Signs) -> Outcome {
         .refused_for(Reason::KeyMismatch)
         .filter(|_| is_majority);
     refusal
-        .map(|refusal| refusal_problem(words::refused(refusal), facts, signs))
+        .map(|refusal| refusal_problem(words::refused(refusal), facts, observed))
         .into()
 }
 
 /// A server that has restarted during its bootstrap cannot finish it while its key keeps it alone.
-pub(in crate::why) fn bootstrap_key(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn bootstrap_key(facts: &Facts, observed: &Observations) -> Outcome {
     let is_stuck = facts.is_alone && facts.bootstrap_in(&[Reason::FoundingInProgress]).is_some();
     let refusal = facts.refused_for(Reason::KeyMismatch).filter(|_| is_stuck);
     refusal
-        .map(|refusal| refusal_problem(words::refused(refusal), facts, signs))
+        .map(|refusal| refusal_problem(words::refused(refusal), facts, observed))
         .into()
 }
 
 /// A join is refused. Agents that this server refuses count if they could be all the missing servers.
-pub(in crate::why) fn join(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn join(facts: &Facts, observed: &Observations) -> Outcome {
     let said = if let Some(refusal) = facts.refusals().next() {
         Some(words::refused(refusal))
     } else if facts.is_alone && facts.is_called_with_another_key {
@@ -123,11 +123,12 @@ pub(in crate::why) fn join(facts: &Facts, signs: &Signs) -> Outcome {
             && (1..=facts.strangers.len()).contains(&facts.lacking);
         facts.strangers.first().filter(|_| would_suffice).cloned()
     };
-    said.map(|said| refusal_problem(said, facts, signs)).into()
+    said.map(|said| refusal_problem(said, facts, observed))
+        .into()
 }
 
 /// A server that lacks others also lists a refusal that may concern one of them.
-pub(in crate::why) fn other_agents(facts: &Facts, _: &Signs) -> Outcome {
+pub(in crate::why) fn other_agents(facts: &Facts, _: &Observations) -> Outcome {
     let said = if !facts.is_server || facts.is_led {
         None
     } else if facts.cluster.is_some() {
@@ -140,14 +141,14 @@ pub(in crate::why) fn other_agents(facts: &Facts, _: &Signs) -> Outcome {
 }
 
 /// The remedy for a mismatch of keys or certificates depends on where this agent's own come from.
-fn refusal_problem(said: Said, facts: &Facts, signs: &Signs) -> Problem {
+fn refusal_problem(said: Said, facts: &Facts, observed: &Observations) -> Problem {
     let is_mismatch = matches!(said.reason, Reason::TlsMismatch | Reason::KeyMismatch);
-    if is_mismatch && signs.lacks_credentials {
-        Problem::with_remedy(said, add_credentials(facts, &signs.name))
-    } else if said.reason == Reason::TlsMismatch && signs.has_wrong_dates {
+    if is_mismatch && observed.lacks_credentials {
+        Problem::with_remedy(said, add_credentials(facts, &observed.name))
+    } else if said.reason == Reason::TlsMismatch && observed.has_wrong_dates {
         Problem::with_remedy(said, CHECK_CLOCKS.to_owned())
-    } else if is_mismatch && signs.has_secret_file {
-        let remedy = compare_secret_files(&said, facts, &signs.name);
+    } else if is_mismatch && observed.has_secret_file {
+        let remedy = compare_secret_files(&said, facts, &observed.name);
         Problem::caused_by(said, WarningCode::SecureJoinDiffers, remedy)
     } else {
         Problem::new(said)

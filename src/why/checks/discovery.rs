@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::types::Reason;
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Problem, Said, Signs, Source, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Said, Source, WarningCode, words};
 
 /// How a lookup can fail, starting with what an operator can repair most easily.
 const LOOKUP_FAILURES: [Reason; 7] = [
@@ -29,7 +29,7 @@ const JOIN_FAILURES: [Reason; 3] = [
 const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Every entry gives a complete list of addresses. The remedy is the provider's own.
-pub(in crate::why) fn lookups(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn lookups(facts: &Facts, observed: &Observations) -> Outcome {
     if !depends_on_entries(facts) {
         return Outcome::Passed;
     }
@@ -44,11 +44,11 @@ pub(in crate::why) fn lookups(facts: &Facts, signs: &Signs) -> Outcome {
         let said = words::of_sources(Reason::Looking, &pending);
         return Outcome::Unknown(words::with_silent_sources(said, &pending));
     }
-    let Some(said) = worst_failure(facts, signs, &LOOKUP_FAILURES) else {
+    let Some(said) = worst_failure(facts, observed, &LOOKUP_FAILURES) else {
         return Outcome::Passed;
     };
     let first = said.missing.first();
-    let notes = first.and_then(|name| signs.lookups.get(name));
+    let notes = first.and_then(|name| observed.lookups.get(name));
     let is_awaited = facts.lacking == 0
         && facts
             .bootstrap_in(&[Reason::WaitingUnknownPeers])
@@ -73,14 +73,14 @@ pub(in crate::why) fn lookups(facts: &Facts, signs: &Signs) -> Outcome {
 }
 
 /// Another agent answers at one of the addresses.
-pub(in crate::why) fn peers(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
     if !depends_on_entries(facts) {
         return Outcome::Passed;
     }
     let said = if facts.sources.is_empty() {
         Some(Said::plain(Reason::NoSources))
     } else {
-        worst_failure(facts, signs, &JOIN_FAILURES)
+        worst_failure(facts, observed, &JOIN_FAILURES)
     };
     // A server with `bootstrap_expect` has other codes for these two, which count the servers.
     let state = facts.founding.as_ref();
@@ -103,7 +103,7 @@ fn depends_on_entries(facts: &Facts) -> bool {
 }
 
 /// Describes the entries that have the first of `failures` that occurs.
-fn worst_failure(facts: &Facts, signs: &Signs, failures: &[Reason]) -> Option<Said> {
+fn worst_failure(facts: &Facts, observed: &Observations, failures: &[Reason]) -> Option<Said> {
     let said = failures.iter().find_map(|&reason| {
         let sources = facts.sources.iter();
         let failed: Vec<&Source> = sources
@@ -112,7 +112,7 @@ fn worst_failure(facts: &Facts, signs: &Signs, failures: &[Reason]) -> Option<Sa
         (!failed.is_empty()).then(|| words::of_sources(reason, &failed))
     })?;
     let said = words::with_silent_sources(said, &first_attempts(facts));
-    Some(words::with_auto_queries(said, signs))
+    Some(words::with_auto_queries(said, observed))
 }
 
 fn first_attempts(facts: &Facts) -> Vec<&Source> {

@@ -5,12 +5,12 @@ use std::slice;
 
 use crate::types::{Reason, short_list};
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Problem, Said, Signs, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
 
 /// An agent whose advertised address is wrong sees the others as the ones at fault.
-pub(in crate::why) fn advertised_address(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn advertised_address(facts: &Facts, observed: &Observations) -> Outcome {
     for code in [WarningCode::SameAddress, WarningCode::AddressUnreachable] {
-        let Some(warning) = signs.warnings.get(&code) else {
+        let Some(warning) = observed.warnings.get(&code) else {
             continue;
         };
         // A client that has a server's address sends its requests to itself.
@@ -24,15 +24,15 @@ pub(in crate::why) fn advertised_address(facts: &Facts, signs: &Signs) -> Outcom
                 format!("{}; {}", warning.line, symptom.line),
             );
             let problem = Problem::caused_by(said, code, &warning.advice);
-            return Outcome::Failed(problem.missing(slice::from_ref(&signs.name)));
+            return Outcome::Failed(problem.missing(slice::from_ref(&observed.name)));
         }
     }
     Outcome::Passed
 }
 
 /// The program at each join address speaks the gossip protocol.
-pub(in crate::why) fn join_port(facts: &Facts, signs: &Signs) -> Outcome {
-    let (Some(addr), Some(symptom)) = (signs.foreign.first(), lack_of_peers(facts)) else {
+pub(in crate::why) fn join_port(facts: &Facts, observed: &Observations) -> Outcome {
+    let (Some(addr), Some(symptom)) = (observed.foreign.first(), lack_of_peers(facts)) else {
         return Outcome::Passed;
     };
     let code = WarningCode::NotQuorate;
@@ -43,7 +43,7 @@ pub(in crate::why) fn join_port(facts: &Facts, signs: &Signs) -> Outcome {
             code,
             format!(
                 "Use port 8301 in `retry_join` of {}, and restart it.",
-                signs.name
+                observed.name
             ),
         )
     } else {
@@ -59,14 +59,14 @@ pub(in crate::why) fn join_port(facts: &Facts, signs: &Signs) -> Outcome {
 }
 
 /// This server reaches the leader's server port, and the other servers reach its own.
-pub(in crate::why) fn server_port(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn server_port(facts: &Facts, observed: &Observations) -> Outcome {
     let Some(mut said) = blocked_calls(facts) else {
         return Outcome::Passed;
     };
-    let Some(own) = signs.rpc_addr else {
+    let Some(own) = observed.rpc_addr else {
         return Outcome::Failed(Problem::new(said));
     };
-    let name = &signs.name;
+    let name = &observed.name;
     let others = short_list(&said.missing);
     let remedy = if facts.is_led {
         format!(

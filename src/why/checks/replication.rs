@@ -2,7 +2,7 @@
 
 use crate::types::{Reason, short_list};
 use crate::why::finding::Outcome;
-use crate::why::{Awaited, Facts, Problem, Said, Signs, Warning, WarningCode, words};
+use crate::why::{Awaited, Facts, Observations, Problem, Said, Warning, WarningCode, words};
 
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
     the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
@@ -11,33 +11,34 @@ const NO_COMMITS: &str = "the leader cannot commit its log entries";
 
 /// The leader commits entries, and they reach this server. Only the leader can tell, so a follower
 /// reads the status that this check has produced there.
-pub(in crate::why) fn commits(_: &Facts, signs: &Signs) -> Outcome {
-    if let Some(stall) = &signs.stall {
-        let problem = match signs.stall_warning() {
+pub(in crate::why) fn commits(_: &Facts, observed: &Observations) -> Outcome {
+    if let Some(stall) = &observed.stall {
+        let problem = match observed.stall_warning() {
             Some(warning) => stalled(warning.line).missing(&stall.behind),
-            None => slow_disks(NO_COMMITS, signs),
+            None => slow_disks(NO_COMMITS, observed),
         };
         return stall.stops_writes.then_some(problem).into();
     }
-    let Some((leader, status)) = signs.reported.first_key_value() else {
+    let Some((leader, status)) = observed.reported.first_key_value() else {
         return Outcome::Passed;
     };
-    let is_slow = |name: &String| signs.slow_disks.contains(name);
+    let is_slow = |name: &String| observed.slow_disks.contains(name);
     Outcome::Failed(match status.reason {
-        Reason::NoLeader if status.missing.iter().any(is_slow) => slow_disks(NO_COMMITS, signs),
+        Reason::NoLeader if status.missing.iter().any(is_slow) => slow_disks(NO_COMMITS, observed),
         Reason::PortUnreached => stalled(status.line.clone()).missing(&status.missing),
-        Reason::Ready if status.missing.contains(&signs.name) => {
-            stalled(not_reaching(leader, &signs.name)).missing(std::slice::from_ref(&signs.name))
+        Reason::Ready if status.missing.contains(&observed.name) => {
+            stalled(not_reaching(leader, &observed.name))
+                .missing(std::slice::from_ref(&observed.name))
         }
         _ => return Outcome::Passed,
     })
 }
 
 /// A large write that is lost on its way to the leader stalls no log, so only its sender can tell.
-pub(in crate::why) fn large_packets(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn large_packets(facts: &Facts, observed: &Observations) -> Outcome {
     let code = WarningCode::LargePacketsLost;
-    let loses_writes = signs.writes_keep_failing && facts.is_current;
-    let Some(warning) = signs.warnings.get(&code).filter(|_| loses_writes) else {
+    let loses_writes = observed.writes_keep_failing && facts.is_current;
+    let Some(warning) = observed.warnings.get(&code).filter(|_| loses_writes) else {
         return Outcome::Passed;
     };
     let line = format!("writes keep timing out: {}", warning.line);
@@ -46,9 +47,9 @@ pub(in crate::why) fn large_packets(facts: &Facts, signs: &Signs) -> Outcome {
 }
 
 /// No earlier node keeps this agent out of the catalog.
-pub(in crate::why) fn node_name(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn node_name(facts: &Facts, observed: &Observations) -> Outcome {
     let code = WarningCode::NodeNameHeld;
-    let Some(warning) = signs.warnings.get(&code).filter(|_| !facts.is_current) else {
+    let Some(warning) = observed.warnings.get(&code).filter(|_| !facts.is_current) else {
         return Outcome::Passed;
     };
     let said = Said::new(Reason::Formed, warning.line.clone());
@@ -57,11 +58,11 @@ pub(in crate::why) fn node_name(facts: &Facts, signs: &Signs) -> Outcome {
 
 /// The agent has applied what was committed, and its node is in the catalog. A restarted voter also
 /// votes again.
-pub(in crate::why) fn catch_up(facts: &Facts, signs: &Signs) -> Outcome {
+pub(in crate::why) fn catch_up(facts: &Facts, observed: &Observations) -> Outcome {
     let behind = facts
         .cluster
-        .filter(|_| !facts.is_current || signs.awaited.is_some());
-    let describe = |cluster| match signs.awaited {
+        .filter(|_| !facts.is_current || observed.awaited.is_some());
+    let describe = |cluster| match observed.awaited {
         Some(Awaited::Vote) => words::formed(cluster).and("waiting to get its vote back"),
         _ => words::formed(cluster),
     };
@@ -69,12 +70,12 @@ pub(in crate::why) fn catch_up(facts: &Facts, signs: &Signs) -> Outcome {
 }
 
 /// Names the slow disks as the cause of `effect`.
-pub(super) fn slow_disks(effect: &str, signs: &Signs) -> Problem {
-    let names = short_list(&signs.slow_disks);
+pub(super) fn slow_disks(effect: &str, observed: &Observations) -> Problem {
+    let names = short_list(&observed.slow_disks);
     let said = Said {
         reason: Reason::NoLeader,
         line: format!("{effect}; an fsync takes more than 1 s on the disk of {names}"),
-        missing: signs.slow_disks.clone(),
+        missing: observed.slow_disks.clone(),
     };
     let remedy = format!(
         "Repair or replace the disk of {names}, or take other load off it. The cluster goes on \
@@ -95,7 +96,7 @@ fn not_reaching(leader: &str, behind: &str) -> String {
     )
 }
 
-impl Signs {
+impl Observations {
     /// Describes this leader's stall, unless slow disks explain it.
     pub(crate) fn stall_warning(&self) -> Option<Warning> {
         let stall = self.stall.as_ref()?;

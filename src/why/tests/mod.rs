@@ -140,7 +140,9 @@ fn told(facts: Facts, reason: Reason) -> Facts {
 
 /// The reason codes of all findings.
 fn codes(facts: &Facts) -> Vec<Reason> {
-    let findings = diagnose(facts, &Signs::default()).findings.into_iter();
+    let findings = diagnose(facts, &Observations::default())
+        .findings
+        .into_iter();
     findings
         .map(|finding| finding.problem.said.reason)
         .collect()

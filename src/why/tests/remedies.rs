@@ -2,21 +2,21 @@
 
 use super::*;
 
-fn first(facts: &Facts, signs: &Signs) -> Problem {
-    diagnose(facts, signs).findings.remove(0).problem
+fn first(facts: &Facts, observed: &Observations) -> Problem {
+    diagnose(facts, observed).findings.remove(0).problem
 }
 
-fn warned(code: WarningCode) -> Signs {
-    Signs {
+fn warned(code: WarningCode) -> Observations {
+    Observations {
         warnings: [(code, Warning::new("the line", "The remedy."))].into(),
-        ..Signs::default()
+        ..Observations::default()
     }
 }
 
 /// A leader that has stalled while the disk of s2 is slow.
-fn stall(behind: &[&str], stops_writes: bool) -> Signs {
+fn stall(behind: &[&str], stops_writes: bool) -> Observations {
     let behind = behind.iter().map(|name| (*name).to_owned()).collect();
-    Signs {
+    Observations {
         stall: Some(Stall {
             behind,
             stops_writes,
@@ -25,17 +25,17 @@ fn stall(behind: &[&str], stops_writes: bool) -> Signs {
     }
 }
 
-fn slow_disk() -> Signs {
-    Signs {
+fn slow_disk() -> Observations {
+    Observations {
         slow_disks: vec!["s2".to_owned()],
-        ..Signs::default()
+        ..Observations::default()
     }
 }
 
 #[test]
 fn slow_disk_is_named_instead_of_the_network() {
     let leader = first(&member(true, true), &stall(&[], true));
-    let follower = Signs {
+    let follower = Observations {
         reported: [("s3".to_owned(), leader.said.clone())].into(),
         ..slow_disk()
     };
@@ -60,7 +60,7 @@ fn slow_disk_hides_no_other_cause_and_is_none_while_writes_succeed() {
 fn failed_lookup_shows_the_providers_error_and_remedy() {
     let mut facts = failed(Reason::WaitingForServers, &[Reason::Credentials]);
     facts.sources[0].error = "the error".to_owned();
-    let general = first(&facts, &Signs::default()).advice();
+    let general = first(&facts, &Observations::default()).advice();
     let preface = general.strip_suffix(Reason::Credentials.advice());
     assert_ne!(
         preface.unwrap(),
@@ -71,11 +71,11 @@ fn failed_lookup_shows_the_providers_error_and_remedy() {
         remedy: Some("The remedy.".to_owned()),
         auto_query: None,
     };
-    let signs = Signs {
+    let observed = Observations {
         lookups: [("a".to_owned(), notes)].into(),
-        ..Signs::default()
+        ..Observations::default()
     };
-    let problem = first(&facts, &signs);
+    let problem = first(&facts, &observed);
     assert!(problem.said.line.ends_with("the error"), "{problem:?}");
     assert_eq!(problem.advice(), "The remedy.");
 }
@@ -89,7 +89,7 @@ fn failed_lookup_is_awaited_only_if_no_server_is_lacking() {
             sources: vec![source("a", Some(Reason::DiscoveryFailed))],
             ..server()
         };
-        assert_eq!(first(&facts, &Signs::default()).cause, cause);
+        assert_eq!(first(&facts, &Observations::default()).cause, cause);
     }
 }
 
@@ -107,30 +107,30 @@ fn client_with_a_servers_address_blames_no_port() {
 fn missing_setting_is_named() {
     let unlisted = first(
         &founding(Reason::WaitingForServers, true),
-        &Signs::default(),
+        &Observations::default(),
     );
     assert_eq!(unlisted.advice(), Reason::NoSources.advice());
-    let signs = Signs {
+    let observed = Observations {
         lacks_credentials: true,
-        ..Signs::default()
+        ..Observations::default()
     };
     for (facts, setting) in [(client(), "-join-token"), (server(), "secret_file")] {
-        let advice = first(&refusing(facts, Reason::KeyMismatch), &signs).advice();
+        let advice = first(&refusing(facts, Reason::KeyMismatch), &observed).advice();
         assert!(advice.contains(setting), "{advice}");
     }
 }
 
 #[test]
 fn refused_enrolment_counts_only_while_the_client_is_turned_away() {
-    let signs = Signs {
+    let observed = Observations {
         enrolment: Some(Reason::Credentials),
         ..warned(WarningCode::NotEnrolled)
     };
-    let problem = first(&refusing(client(), Reason::KeyMismatch), &signs);
+    let problem = first(&refusing(client(), Reason::KeyMismatch), &observed);
     assert_eq!(problem.said.reason, Reason::Credentials);
     assert_eq!(problem.advice(), "The remedy.");
     let answered = told(client(), Reason::QuorumLost);
-    assert_eq!(first(&answered, &signs).said.reason, Reason::QuorumLost);
+    assert_eq!(first(&answered, &observed).said.reason, Reason::QuorumLost);
 }
 
 #[test]
@@ -141,14 +141,14 @@ fn client_that_has_no_answer_yet_is_not_ready() {
         told: None,
         ..told(client(), Reason::Ready)
     };
-    let diagnosis = diagnose(&facts, &Signs::default());
+    let diagnosis = diagnose(&facts, &Observations::default());
     assert_eq!(diagnosis.said.reason, Reason::Looking);
     assert!(diagnosis.findings[0].is_unknown);
 }
 
 #[test]
 fn silent_address_does_not_hide_the_answer_of_another_server() {
-    let signs = Signs {
+    let observed = Observations {
         enrolment: Some(Reason::PeersUnreachable),
         ..warned(WarningCode::NotEnrolled)
     };
@@ -156,7 +156,10 @@ fn silent_address_does_not_hide_the_answer_of_another_server() {
         sources: vec![source("a", Some(Reason::PeersUnreachable))],
         ..client()
     };
-    assert_eq!(first(&facts, &signs).cause, Some(WarningCode::NotEnrolled));
+    assert_eq!(
+        first(&facts, &observed).cause,
+        Some(WarningCode::NotEnrolled)
+    );
     let answered = refusing(facts, Reason::NoLeader);
-    assert_eq!(first(&answered, &signs).said.reason, Reason::NoLeader);
+    assert_eq!(first(&answered, &observed).said.reason, Reason::NoLeader);
 }

@@ -11,12 +11,12 @@ use crate::gossip::members::{alive, alive_servers, holder, other_servers};
 use crate::host::lock;
 use crate::raft::Status;
 use crate::types::{Member, Reason};
-use crate::why::{LostCluster, ProbedServer, Signs, Stall, unbound_warning};
+use crate::why::{LostCluster, Observations, ProbedServer, Stall, unbound_warning};
 
 /// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
 const SLOW_DISK: Duration = Duration::from_secs(1);
 
-pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
+pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Observations {
     let (own, members) = (inputs.gossip.own(), inputs.gossip.servers());
     let status = inputs.raft.as_ref().map(crate::raft::Raft::status);
     let servers = other_servers(&members, own.node_id).filter_map(|member| {
@@ -25,7 +25,7 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         let addr = role.rpc_addr;
         Some((member.says.name.to_string(), ProbedServer { addr, error }))
     });
-    let mut signs = Signs {
+    let mut observations = Observations {
         name: own.name.to_string(),
         rpc_addr: own.server().map(|role| role.rpc_addr),
         servers: servers.collect(),
@@ -45,39 +45,43 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         foreign: foreign(inputs),
         warnings: inputs.why.warnings.now(),
         enrolment,
-        ..Signs::default()
+        ..Observations::default()
     };
     for entry in inputs.why.source_statuses.borrow().iter() {
-        signs.lookups.insert(entry.now().name, entry.notes.clone());
-        signs.timed_out.extend(&entry.timed_out);
+        observations
+            .lookups
+            .insert(entry.now().name, entry.notes.clone());
+        observations.timed_out.extend(&entry.timed_out);
     }
     if let Some((raft, status)) = inputs.raft.as_ref().zip(status) {
         if status.leader.is_some() {
             inputs.membership.has_left.store(false, Relaxed);
         }
-        signs.has_left = inputs.membership.has_left.load(Relaxed);
-        signs.slow_disks = raft.slow_disks(&status, SLOW_DISK);
-        signs.stall = stall(inputs, &status, &signs.slow_disks);
+        observations.has_left = inputs.membership.has_left.load(Relaxed);
+        observations.slow_disks = raft.slow_disks(&status, SLOW_DISK);
+        observations.stall = stall(inputs, &status, &observations.slow_disks);
         let listed = status.peer(status.id).map(|it| it.peer.name.as_str());
-        signs.is_copy =
+        observations.is_copy =
             holder(&members, status.id, listed).is_some_and(|it| it.says.node_id != own.node_id);
         if let Some((_, leader)) = &status.leader {
             // The leader may have changed since the others were asked.
-            signs.reported.retain(|name, _| *name == leader.name);
+            observations.reported.retain(|name, _| *name == leader.name);
         } else if own.cluster.is_none() {
             let members = inputs.gossip.members();
-            signs.listed_clients = listed_clients(inputs, &members);
+            observations.listed_clients = listed_clients(inputs, &members);
             let listed = inputs.evidence.borrow().listed.clone();
             if !listed.contains(&own.gossip_addr) {
                 let bound = inputs.gossip.local_addr();
-                signs.unbound = unbound_warning(bound, listed, &inputs.host.addresses());
+                observations.unbound = unbound_warning(bound, listed, &inputs.host.addresses());
             }
-            signs.lost_cluster = lost_cluster(&members);
-            signs.restores_from = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
-            signs.is_store_empty = *lock(&inputs.backups.finding) == BackupAvailability::Empty;
+            observations.lost_cluster = lost_cluster(&members);
+            observations.restores_from =
+                (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
+            observations.is_store_empty =
+                *lock(&inputs.backups.finding) == BackupAvailability::Empty;
         }
     }
-    signs
+    observations
 }
 
 fn stall(inputs: &Inputs, status: &Status, slow_disks: &[String]) -> Option<Stall> {
