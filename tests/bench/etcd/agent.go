@@ -11,32 +11,51 @@ import (
 )
 
 // An agent is Quorate or Consul.
-type agent struct{ path string }
+type agent struct {
+	path string
+	// secure creates the credentials of a cluster. Its argument runs the program in the cluster's folder.
+	secure func(run func(arguments ...string) string) security
+	// The token of each request, if the cluster is secured.
+	token string
+}
+
+func (a agent) String() string { return a.path }
 
 func (a agent) command(hosts []string, n int, dir string) *exec.Cmd {
-	return exec.Command(a.path, "agent", "-server", "-bootstrap-expect=3", fmt.Sprint("-node=s", n),
+	command := exec.Command(a.path, "agent", fmt.Sprint("-node=n", n),
 		"-data-dir="+dir, "-bind="+hosts[n], "-client="+hosts[n], "-retry-join="+hosts[0], "-retry-interval=1s",
 		"-log-level=error", "-hcl=disable_update_check = true", "-hcl=limits { http_max_conns_per_client = 2000 }")
+	if n < servers {
+		command.Args = append(command.Args, "-server", fmt.Sprint("-bootstrap-expect=", servers))
+	}
+	return command
 }
 
 // HTTP/1.1 has one request at a time on a connection.
 func (agent) connections(callers int) []int { return []int{callers} }
 
-func (agent) connect(host string) (client, error) {
+func (a agent) connect(host string) (client, error) { return a.dial(host) }
+
+func (a agent) dial(host string) (*httpClient, error) {
+	headers := "Host: " + host
+	if a.token != "" {
+		headers += "\r\nX-Consul-Token: " + a.token
+	}
 	conn, err := net.Dial("tcp", host+":8500")
-	return &httpClient{host, conn, bufio.NewReader(conn)}, err
+	return &httpClient{host, headers, conn, bufio.NewReader(conn)}, err
 }
 
 type httpClient struct {
-	host   string
-	conn   net.Conn
-	reader *bufio.Reader
+	host    string
+	headers string
+	conn    net.Conn
+	reader  *bufio.Reader
 }
 
 // call returns the body and the index of a successful response.
 func (c *httpClient) call(method, path, body string) (text, index string, err error) {
-	const request = "%s /v1/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s"
-	if _, err = fmt.Fprintf(c.conn, request, method, path, c.host, len(body), body); err != nil {
+	const request = "%s /v1/%s HTTP/1.1\r\n%s\r\nContent-Length: %d\r\n\r\n%s"
+	if _, err = fmt.Fprintf(c.conn, request, method, path, c.headers, len(body), body); err != nil {
 		return "", "", err
 	}
 	response, err := http.ReadResponse(c.reader, nil)
@@ -62,6 +81,11 @@ func (c *httpClient) put(key, value string) error {
 
 func (c *httpClient) get(key string) error {
 	_, _, err := c.call("GET", "kv/"+key+"?consistent", "")
+	return err
+}
+
+func (c *httpClient) getDefault(key string) error {
+	_, _, err := c.call("GET", "kv/"+key, "")
 	return err
 }
 

@@ -13,7 +13,8 @@ import (
 
 // A program is a server that stores keys.
 type program interface {
-	// command starts the server at hosts[n].
+	fmt.Stringer
+	// command starts the process at hosts[n].
 	command(hosts []string, n int, dir string) *exec.Cmd
 	connect(host string) (client, error)
 	// connections lists the numbers of connections that this many callers can share.
@@ -26,31 +27,49 @@ type client interface {
 	put(key, value string) error
 	// get is a linearizable read.
 	get(key string) error
+	// getDefault reads with the consistency that a caller gets if it asks for none.
+	getDefault(key string) error
 	// watch reports each later change of the key, until the client is closed.
 	watch(key string, changed chan<- struct{}) error
 	close()
 }
 
-// A cluster is three running servers.
+// A cluster is three running servers, and perhaps client agents.
 type cluster struct {
 	program program
-	// The leader is first.
-	hosts   []string
-	servers []*exec.Cmd
-	dir     string
+	// The hosts that callers use: the servers with the leader first, or the client agents.
+	hosts     []string
+	processes []*exec.Cmd
+	dir       string
+	// The measured calls so far.
+	calls atomic.Int64
 }
 
-// start forms a cluster on loopback addresses of its own, and fills it with keys.
-func start(program program) *cluster {
-	c := &cluster{program: program, dir: must(os.MkdirTemp("", "bench"))}
-	for n := range 3 {
-		c.hosts = append(c.hosts, fmt.Sprintf("127.99.%d.%d", os.Getpid()%256, n+1))
+func newCluster(program program) *cluster {
+	return &cluster{program: program, dir: must(os.MkdirTemp("", "bench"))}
+}
+
+// addresses returns loopback addresses that no other run uses.
+func addresses(count int) (hosts []string) {
+	for n := range count {
+		hosts = append(hosts, fmt.Sprintf("127.99.%d.%d", os.Getpid()%256, n+1))
 	}
+	return hosts
+}
+
+func (c *cluster) launch(command *exec.Cmd) {
+	command.Dir = c.dir
+	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	check(command.Start())
+	c.processes = append(c.processes, command)
+}
+
+// startOpen forms a cluster of three servers without any security.
+func startOpen(program program) *cluster {
+	c := newCluster(program)
+	c.hosts = addresses(servers)
 	for n, host := range c.hosts {
-		server := program.command(c.hosts, n, filepath.Join(c.dir, host))
-		server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		check(server.Start())
-		c.servers = append(c.servers, server)
+		c.launch(program.command(c.hosts, n, filepath.Join(c.dir, host)))
 	}
 	deadline := time.Now().Add(time.Minute)
 	for !c.leads(c.hosts[leader]) {
@@ -60,11 +79,17 @@ func start(program program) *cluster {
 		c.hosts = slices.Concat(c.hosts[1:], c.hosts[:1])
 		time.Sleep(100 * time.Millisecond)
 	}
-	var next atomic.Int64
-	for next.Load() < keys {
-		c.rate(leader, callers, func(it client) error { return it.put(key(int(next.Add(1))%keys), value) })
-	}
+	c.fill()
 	return c
+}
+
+// fill writes every key.
+func (c *cluster) fill() {
+	var next atomic.Int64
+	writeNext := func(writer client) error { return writer.put(key(int(next.Add(1))%keys), value) }
+	for next.Load() < keys {
+		c.rate(0, callers, window/4, writeNext)
+	}
 }
 
 func (c *cluster) leads(host string) bool {
@@ -77,9 +102,9 @@ func (c *cluster) leads(host string) bool {
 }
 
 func (c *cluster) stop() {
-	for _, server := range c.servers {
-		check(server.Process.Kill())
-		must(server.Process.Wait())
+	for _, process := range c.processes {
+		check(process.Process.Kill())
+		must(process.Process.Wait())
 	}
 	check(os.RemoveAll(c.dir))
 }

@@ -14,6 +14,8 @@ import (
 
 type etcdServer struct{ path string }
 
+func (e etcdServer) String() string { return e.path }
+
 func (e etcdServer) command(hosts []string, n int, dir string) *exec.Cmd {
 	var peers []string
 	for i, host := range hosts {
@@ -26,7 +28,7 @@ func (e etcdServer) command(hosts []string, n int, dir string) *exec.Cmd {
 }
 
 func (etcdServer) connections(callers int) []int {
-	return slices.Compact([]int{1, min(4, callers), callers})
+	return slices.Compact([]int{1, min(2, callers), min(4, callers), callers})
 }
 
 func (etcdServer) connect(host string) (client, error) {
@@ -52,6 +54,8 @@ func (c etcdClient) get(key string) error {
 	_, err := c.Get(c.Ctx(), key)
 	return err
 }
+
+func (c etcdClient) getDefault(key string) error { return c.get(key) }
 
 func (c etcdClient) watch(key string, changed chan<- struct{}) error {
 	responses := c.Watch(c.Ctx(), key, clientv3.WithCreatedNotify())

@@ -1,7 +1,7 @@
-// Command etcd measures three servers each of Quorate, etcd and Consul with one load generator.
+// Command etcd measures Quorate beside etcd and Consul with one load generator.
 //
 // It is written in Go so that etcd is called through its own client. The programs take turns, and the
-// table shows the median of the runs. Two light callers work beside the measured ones.
+// tables show the median of the runs. Two light callers work beside the measured ones.
 package main
 
 import (
@@ -10,6 +10,8 @@ import (
 	"log"
 	"math/rand/v2"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +21,7 @@ import (
 )
 
 const (
+	servers  = 3
 	keys     = 10_000
 	callers  = 64
 	watchers = 1_000
@@ -35,54 +38,96 @@ type row struct {
 	measure func(*cluster) float64
 }
 
-var rows = []row{
-	{"writes/s, 1 caller", func(c *cluster) float64 { return c.rate(leader, 1, write) }},
-	{"writes/s, 64 callers", func(c *cluster) float64 { return c.rate(leader, callers, write) }},
-	{"consistent reads/s at the leader", func(c *cluster) float64 { return c.rate(leader, callers, read) }},
-	{"consistent reads/s at a follower", func(c *cluster) float64 { return c.rate(follower, callers, read) }},
+// The rows for a cluster without security, whose callers use the servers directly.
+var openRows = []row{
+	{"writes/s, 1 caller", func(c *cluster) float64 { return c.rate(leader, 1, window, write) }},
+	{"writes/s, 64 callers", func(c *cluster) float64 { return c.rate(leader, callers, window, write) }},
+	{"consistent reads/s at the leader", func(c *cluster) float64 { return c.rate(leader, callers, window, read) }},
+	{"consistent reads/s at a follower", func(c *cluster) float64 { return c.rate(follower, callers, window, read) }},
 	{"a write to 1,000 watchers, ms", (*cluster).wakeWatchers},
 }
 
+// The rows for the path that programs take: a token, a client agent, mutual TLS and default deny.
+var securedRows = []row{
+	{"secured writes/s, 64 callers", func(c *cluster) float64 { return c.meanRate(callers, write) }},
+	{"secured reads/s, 64 callers", func(c *cluster) float64 { return c.meanRate(callers, readDefault) }},
+	{"secured writes/s, 1 caller", func(c *cluster) float64 { return c.meanRate(1, write) }},
+	{"secured reads/s, 1 caller", func(c *cluster) float64 { return c.meanRate(1, readDefault) }},
+}
+
+var (
+	quorate = flag.String("quorate", "quorate", "the program, or several builds of it, separated by commas")
+	etcd    = flag.String("etcd", "etcd", "the program; empty to leave it out")
+	consul  = flag.String("consul", "", "the program; optional")
+	runs    = flag.Int("runs", 3, "how often each program is measured")
+	only    = flag.String("only", "", "a word in the names of the rows to measure")
+)
+
 func main() {
-	quorate := flag.String("quorate", "quorate", "the program, or several builds of it, separated by commas")
-	etcd := flag.String("etcd", "etcd", "the program")
-	consul := flag.String("consul", "", "the program; optional")
-	runs := flag.Int("runs", 3, "how often each program is measured")
-	only := flag.String("only", "", "a word in the names of the rows to measure")
 	flag.Parse()
-	var programs []program
-	header := "| work |"
+	var agents []agent
 	for path := range strings.SplitSeq(*quorate, ",") {
-		programs, header = append(programs, agent{path}), header+" "+path+" |"
+		agents = append(agents, agent{path: absolute(path), secure: secureQuorate})
 	}
-	programs, header = append(programs, etcdServer{*etcd}), header+" etcd |"
 	if *consul != "" {
-		programs, header = append(programs, agent{*consul}), header+" Consul |"
+		agents = append(agents, agent{path: absolute(*consul), secure: secureConsul})
 	}
-	rows = slices.DeleteFunc(rows, func(it row) bool { return !strings.Contains(it.name, *only) })
-	figures := map[[2]int][]float64{}
+	compare(agents, startSecured, securedRows)
+
+	var programs []program
+	for _, agent := range agents {
+		programs = append(programs, agent)
+	}
+	if *etcd != "" {
+		programs = append(programs, etcdServer{absolute(*etcd)})
+	}
+	compare(programs, startOpen, openRows)
+	fmt.Printf("The disk alone, for three servers: %.0f fsyncs/s\n", syncRate())
+}
+
+// absolute finds a program, because each cluster runs in a folder of its own.
+func absolute(program string) string { return must(filepath.Abs(must(exec.LookPath(program)))) }
+
+// compare measures the rows for each program, and prints a table.
+func compare[P program](programs []P, start func(P) *cluster, rows []row) {
+	rows = slices.DeleteFunc(rows, func(row row) bool { return !strings.Contains(row.name, *only) })
+	if len(rows) == 0 {
+		return
+	}
+	type cell struct{ row, program int }
+	samples := map[cell][]sample{}
 	for run := range *runs {
 		for p, program := range programs {
 			log.Printf("run %d of %d: %v", run+1, *runs, program)
 			c := start(program)
 			stopCompany := c.startCompany()
 			for r, row := range rows {
-				figures[[2]int{r, p}] = append(figures[[2]int{r, p}], row.measure(c))
+				samples[cell{r, p}] = append(samples[cell{r, p}], c.sample(row.measure))
 			}
 			stopCompany()
 			c.stop()
 		}
 	}
-	fmt.Printf("%s\n|---|%s\n", header, strings.Repeat("---|", len(programs)))
+	fmt.Println("| work | program | median | range | CPU of a call, µs | its thread switches | CPU of the load generator, µs |")
+	fmt.Println("|---|---|---|---|---|---|---|")
 	for r, row := range rows {
-		fmt.Printf("| %s |", row.name)
-		for p := range programs {
-			all := figures[[2]int{r, p}]
-			fmt.Printf(" %.1f (%.1f-%.1f) |", median(all), slices.Min(all), slices.Max(all))
+		for p, program := range programs {
+			printSamples(row.name, program, samples[cell{r, p}])
 		}
-		fmt.Println()
 	}
-	fmt.Printf("\nThe disk alone, for three servers: %.0f fsyncs/s\n", syncRate())
+	fmt.Println()
+}
+
+func printSamples(work string, program program, samples []sample) {
+	var figures, agentCPU, switches, generatorCPU []float64
+	for _, sample := range samples {
+		figures = append(figures, sample.figure)
+		agentCPU = append(agentCPU, sample.agentCPU)
+		switches = append(switches, sample.switches)
+		generatorCPU = append(generatorCPU, sample.generatorCPU)
+	}
+	fmt.Printf("| %s | %v | %.1f | %.1f-%.1f | %.0f | %.2f | %.0f |\n", work, program, median(figures),
+		slices.Min(figures), slices.Max(figures), median(agentCPU), median(switches), median(generatorCPU))
 }
 
 func key(n int) string { return fmt.Sprintf("load/%08d", n) }
@@ -91,12 +136,14 @@ func write(c client) error { return c.put(key(rand.N(keys)), fmt.Sprintf("%0100d
 
 func read(c client) error { return c.get(key(rand.N(keys))) }
 
-// startCompany starts a writer and a reader with 100 requests a second each, at a server of their own.
+func readDefault(c client) error { return c.getDefault(key(rand.N(keys))) }
+
+// startCompany starts a writer and a reader with 100 requests a second each, at a host of their own.
 func (c *cluster) startCompany() (stop func()) {
 	var isOver atomic.Bool
 	var group sync.WaitGroup
 	// The watchers must not see these writes.
-	writeOwnKey := func(light client) error { return light.put("company", value) }
+	writeOwnKey := func(light client) error { return light.put("load/company", value) }
 	for _, call := range []func(client) error{writeOwnKey, read} {
 		light := must(c.program.connect(c.hosts[company]))
 		group.Go(func() {
@@ -113,11 +160,11 @@ func (c *cluster) startCompany() (stop func()) {
 }
 
 // rate returns the calls per second, on the number of connections that suits the program best.
-func (c *cluster) rate(server, callers int, call func(client) error) (best float64) {
+func (c *cluster) rate(host, callers int, window time.Duration, call func(client) error) (best float64) {
 	for _, connections := range c.program.connections(callers) {
 		clients := make([]client, connections)
 		for i := range clients {
-			clients[i] = must(c.program.connect(c.hosts[server]))
+			clients[i] = must(c.program.connect(c.hosts[host]))
 			check(call(clients[i]))
 		}
 		var calls atomic.Int64
@@ -132,6 +179,7 @@ func (c *cluster) rate(server, callers int, call func(client) error) (best float
 			})
 		}
 		group.Wait()
+		c.calls.Add(calls.Load())
 		best = max(best, float64(calls.Load())/time.Since(began).Seconds())
 		for _, it := range clients {
 			it.close()
@@ -160,6 +208,7 @@ func (c *cluster) wakeWatchers() float64 {
 		for range watchers {
 			<-seen
 		}
+		c.calls.Add(watchers)
 		times = append(times, time.Since(began).Seconds()*1e3)
 	}
 	return median(times)
@@ -170,7 +219,7 @@ func (c *cluster) wakeWatchers() float64 {
 func syncRate() float64 {
 	var syncs atomic.Int64
 	var group sync.WaitGroup
-	for range 3 {
+	for range servers {
 		file := must(os.CreateTemp("", "sync"))
 		defer os.Remove(file.Name())
 		group.Go(func() {
@@ -181,7 +230,7 @@ func syncRate() float64 {
 		})
 	}
 	group.Wait()
-	return float64(syncs.Load()) / 3 / (2 * window).Seconds()
+	return float64(syncs.Load()) / servers / (2 * window).Seconds()
 }
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
