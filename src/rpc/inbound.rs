@@ -1,20 +1,26 @@
 //! Serves one inbound connection. Requests run concurrently, and responses are sent in order of
 //! completion.
+//!
+//! Most requests take less time than a hand-over to another thread, so the connection's task runs
+//! them itself. It handles all that have arrived together, and sends their responses in one write.
 
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use futures_util::future::{AbortHandle, abortable};
+use futures_util::future::{AbortHandle, BoxFuture, abortable};
+use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt, TryFutureExt as _};
-use tokio::task::{JoinError, JoinSet};
+use tokio::io::ReadHalf;
+use tokio::task::coop::{Unconstrained, unconstrained};
 use tokio::time::Instant;
 use tokio_util::codec::FramedRead;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::listener::Shared;
-use super::outbox::{Outbox, let_others_queue};
+use super::outbox::{BATCH_MAX, Outbox, let_others_queue};
 use super::{Caller, Certified, Dispatch, Refusal, Remote, Work};
 use crate::host::{Stream, propagate_panic};
 use crate::tls::{Fault, NodePeer};
@@ -39,7 +45,8 @@ pub(super) struct Inbound<S> {
     certified: Certified,
     /// Set if the peer has shown a node certificate.
     node: Option<NodePeer>,
-    running: JoinSet<Done>,
+    /// Exempt from tokio's budget. Once that is used up, each request would be polled in vain.
+    running: FuturesUnordered<Unconstrained<BoxFuture<'static, Done>>>,
     /// The running requests that are dropped if their caller goes, by id.
     cancellable: HashMap<u64, AbortHandle>,
     /// Payload bytes of the requests in `running`.
@@ -64,7 +71,7 @@ impl<S: Dispatch> Inbound<S> {
             may_be_server,
             certified,
             node,
-            running: JoinSet::new(),
+            running: FuturesUnordered::new(),
             cancellable: HashMap::new(),
             running_bytes: 0,
             next_id: 0,
@@ -81,8 +88,8 @@ impl<S: Dispatch> Inbound<S> {
     pub(super) async fn run(mut self, stream: Stream, is_plain: bool) -> io::Result<()> {
         let ended = self.serve(stream, is_plain).await;
         self.cancellable.values().for_each(AbortHandle::abort);
-        while let Some(done) = self.running.join_next().await {
-            propagate_panic(done);
+        while self.running.next().await.is_some() {
+            tokio::task::coop::consume_budget().await;
         }
         ended
     }
@@ -108,10 +115,12 @@ impl<S: Dispatch> Inbound<S> {
                     self.check_tls(is_plain)?;
                     last_frame = Instant::now();
                     self.handle_frame(frame?, stopping)?;
+                    self.handle_arrived(&mut frames, stopping)?;
                 }
-                Some(done) = self.running.join_next() => {
-                    let_others_queue(self.running.len()).await;
+                Some(done) = self.running.next() => {
                     self.answer(done);
+                    let_others_queue(self.running.len()).await;
+                    self.answer_finished();
                 }
                 written = self.outbox.write_some(&mut to, limits.stall),
                     if self.outbox.has_work() => written?,
@@ -152,6 +161,24 @@ impl<S: Dispatch> Inbound<S> {
     fn has_room(&self) -> bool {
         self.running_bytes < self.shared.limits.running_bytes
             && self.outbox.remaining() < self.shared.limits.unsent_bytes
+    }
+
+    /// Handles further frames that need no waiting.
+    fn handle_arrived(
+        &mut self,
+        frames: &mut FramedRead<ReadHalf<Stream>, FrameDecoder>,
+        is_stopping: bool,
+    ) -> io::Result<()> {
+        for _ in 1..BATCH_MAX {
+            if self.has_room()
+                && let Some(Some(frame)) = frames.next().now_or_never()
+            {
+                self.handle_frame(frame?, is_stopping)?;
+            } else {
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn handle_frame(&mut self, frame: Frame, is_stopping: bool) -> io::Result<()> {
@@ -214,29 +241,30 @@ impl<S: Dispatch> Inbound<S> {
             self.cancellable.insert(id, handle);
             reply = Box::pin(work.unwrap_or_else(|_aborted| Err(Refusal::new("cancelled"))));
         }
-        let task = reply.map(move |answer| {
+        if let Some(runtime) = runtime {
+            let task = AbortOnDropHandle::new(runtime.spawn(reply));
+            let stopped = || Err(Refusal::new("the agent is stopping"));
+            reply = Box::pin(task.map(move |ended| propagate_panic(ended).unwrap_or_else(stopped)));
+        }
+        let request = reply.map(move |answer| {
             drop(permit);
             Done { id, bytes, answer }
         });
-        match runtime {
-            Some(runtime) => self.running.spawn_on(task, &runtime),
-            None => self.running.spawn(task),
-        };
+        self.running.push(unconstrained(request.boxed()));
     }
 
-    /// Queues the response to a finished request, and any other responses that are ready.
-    fn answer(&mut self, done: Result<Done, JoinError>) {
-        let mut next = Some(done);
-        while let Some(done) = next {
-            self.answer_one(done);
-            next = self.running.try_join_next();
+    /// Queues the responses to further requests that need no waiting.
+    fn answer_finished(&mut self) {
+        for _ in 1..BATCH_MAX {
+            let Some(Some(done)) = self.running.next().now_or_never() else {
+                return;
+            };
+            self.answer(done);
         }
     }
 
-    fn answer_one(&mut self, done: Result<Done, JoinError>) {
-        let Some(Done { id, bytes, answer }) = propagate_panic(done) else {
-            return;
-        };
+    /// Queues the response to a finished request.
+    fn answer(&mut self, Done { id, bytes, answer }: Done) {
         let is_read = self.cancellable.remove(&id).is_some();
         self.running_bytes = self.running_bytes.saturating_sub(bytes);
         match answer {

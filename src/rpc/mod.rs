@@ -89,14 +89,14 @@ pub(crate) type Reply = BoxFuture<'static, Result<Bytes, Refusal>>;
 /// The work for a request.
 pub(crate) struct Work {
     pub(crate) reply: Reply,
-    /// Where it runs, unless on the listener's runtime.
+    /// Where it runs as a task of its own. Otherwise the connection's task runs it.
     pub(crate) runtime: Option<Handle>,
     /// Whether it is dropped when its caller gives up or disconnects. It must then change nothing.
     pub(crate) is_cancellable: bool,
 }
 
 impl From<Reply> for Work {
-    /// Work that runs to completion on the listener's runtime.
+    /// Work that runs to completion on the connection's task.
     fn from(reply: Reply) -> Self {
         Self {
             reply,
@@ -132,6 +132,9 @@ pub(crate) trait Dispatch: Send + Sync + 'static {
 impl<S: Service> Dispatch for S {
     fn dispatch(self: Arc<Self>, caller: Caller, _certified: Certified, payload: Bytes) -> Work {
         let reply: Reply = Box::pin(async move { self.call(caller, payload).await });
-        reply.into()
+        Work {
+            runtime: Some(Handle::current()),
+            ..reply.into()
+        }
     }
 }

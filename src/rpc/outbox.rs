@@ -17,6 +17,10 @@ const HEADS: usize = 64;
 /// alone stays below this threshold, with at most two requests in flight.
 const BUSY_FROM: usize = 4;
 
+/// How many frames or responses a connection's task handles in a row, before it turns to its other
+/// work. That takes about a millisecond.
+pub(super) const BATCH_MAX: usize = 64;
+
 /// Yields to the scheduler if the connection has many requests in flight. Other tasks can then
 /// queue their frames, and a single write sends them all.
 ///
