@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::runtime::Handle;
 use tokio::sync::{broadcast, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -34,6 +35,8 @@ struct Shared {
     host: Arc<dyn Host>,
     identity: Identity,
     limits: Limits,
+    /// Where the connections' tasks run. `None` is the runtime of the first request.
+    runtime: Option<Handle>,
     connections: Mutex<HashMap<SocketAddr, Connection>>,
     /// Tells the connections of a failed peer. It also reaches those that were retired.
     failed: broadcast::Sender<SocketAddr>,
@@ -53,11 +56,22 @@ impl Pool {
     /// Creates an empty pool that opens its connections through `host`. Unlike
     /// [`Pool::with_limits`], this allows a simulated network.
     pub fn on(host: Arc<dyn Host>, identity: Identity, limits: Limits) -> Self {
+        Self::running_on(None, host, identity, limits)
+    }
+
+    /// Like [`Pool::on`], with the runtime that runs the connections.
+    pub(crate) fn running_on(
+        runtime: Option<Handle>,
+        host: Arc<dyn Host>,
+        identity: Identity,
+        limits: Limits,
+    ) -> Self {
         Self {
             shared: Arc::new(Shared {
                 host,
                 identity,
                 limits,
+                runtime,
                 connections: Mutex::default(),
                 failed: broadcast::Sender::new(FAILED_MAX),
             }),
@@ -66,20 +80,19 @@ impl Pool {
 
     /// Creates an empty pool with the same settings, for traffic that must not delay this pool's.
     pub(crate) fn sibling(&self) -> Self {
+        self.with_identity(self.shared.identity.clone())
+    }
+
+    fn with_identity(&self, identity: Identity) -> Self {
         let shared = &self.shared;
-        Self::on(
-            Arc::clone(&shared.host),
-            shared.identity.clone(),
-            shared.limits,
-        )
+        let host = Arc::clone(&shared.host);
+        Self::running_on(shared.runtime.clone(), host, identity, shared.limits)
     }
 
     /// Creates an empty pool that names no cluster, so that servers of any cluster answer. It must
     /// carry no request of a user.
     pub(crate) fn without_cluster(&self) -> Self {
-        let shared = &self.shared;
-        let identity = shared.identity.without_cluster();
-        Self::on(Arc::clone(&shared.host), identity, shared.limits)
+        self.with_identity(self.shared.identity.without_cluster())
     }
 
     /// Closes the connections on which no request waits, except that to `addr`.
@@ -98,10 +111,9 @@ impl Pool {
     /// Creates an empty pool for the servers of a datacenter, or of any. Its frames name no cluster,
     /// so each request of a user must.
     pub(crate) fn to_datacenter(&self, name: Option<&Datacenter>) -> Self {
-        let shared = &self.shared;
-        let mut identity = shared.identity.without_cluster();
+        let mut identity = self.shared.identity.without_cluster();
         identity.peers = Peers::Datacenter(name.cloned());
-        Self::on(Arc::clone(&shared.host), identity, shared.limits)
+        self.with_identity(identity)
     }
 
     /// Sends a request to the agent at `addr` and waits for the response. `deadline` limits the
@@ -208,6 +220,7 @@ impl Pool {
             return connection.clone();
         }
         connections.retain(|_addr, connection| !connection.is_closed());
+        let _spawns_there = self.shared.runtime.as_ref().map(Handle::enter);
         let connection = Connection::open(self.dialler(addr), self.shared.failed.subscribe());
         connections.insert(addr, connection.clone());
         connection

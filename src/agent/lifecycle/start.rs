@@ -12,6 +12,7 @@ use tracing::warn;
 use super::enrolled::{Keeper, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
 use crate::agent::common::AgentError;
+use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::join::Sources;
 use crate::agent::join::lookup::Lookup;
@@ -375,7 +376,14 @@ async fn open_base(
     let identity = Identity::new(node_id, name, datacenter, membership.watch())
         .in_life(generation)
         .proven_by(tls);
-    let pool = Pool::on(Arc::clone(&host), identity.clone(), Limits::default());
+    // Nearly all of a client's requests are its users'. Each would otherwise change threads twice.
+    let runtime = (config.mode == Mode::Client).then(runtime::for_users);
+    let pool = Pool::running_on(
+        runtime,
+        Arc::clone(&host),
+        identity.clone(),
+        Limits::default(),
+    );
     Ok(Base {
         clock: Arc::new(Clock::new(Arc::clone(&host))),
         host,
