@@ -203,7 +203,7 @@ life *ARGS:
 load *ARGS:
     cargo bench --profile dist {{small}} --bench agents -- load {{ARGS}}
 
-# Measure writes, reads and watchers beside etcd; needs Go: just etcd -quorate PATH[,PATH] -etcd PATH [-consul PATH] [-runs 3]
+# Measure a secured cluster beside Consul, and an open one beside etcd; needs Go: just etcd -quorate PATH[,PATH] -etcd PATH [-consul PATH] [-only secured]
 etcd *ARGS:
     go run -C tests/bench/etcd . {{ARGS}}
 
@@ -244,3 +244,7 @@ fix:
 # Run everything that a change has to pass, or only some steps: just ci [clippy tests]
 ci *STEPS:
     .ci/run {{STEPS}}
+
+# Run what CI leaves out, for several hours; needs root and an idle machine. `just ci STEP` repeats one step.
+before-release:
+    .ci/run --before-release
