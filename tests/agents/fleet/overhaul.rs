@@ -47,6 +47,16 @@ impl Fleet {
             servers.push(self.server(dc, n));
             self.all_vote(dc, &servers[2]).await;
         }
+        // Raft can drop a killed server before gossip does, and `keyring` asks every live member.
+        let killed = [1, 2, 3].map(|n| format!("n{}", number(dc, n)));
+        let members = format!("/v1/agent/members?token={}", self.root());
+        eventually("gossip has noticed the killed servers", || async {
+            let members = servers[0].get_json(&members).await;
+            let is_live_and_killed =
+                |it: &Value| it["Status"] == 1 && killed.iter().any(|name| it["Name"] == *name);
+            (!members.as_array()?.iter().any(is_live_and_killed)).then_some(())
+        })
+        .await;
     }
 
     async fn snapshot(&self, verb: &str, servers: &Servers) {

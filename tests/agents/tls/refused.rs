@@ -78,10 +78,8 @@ async fn invalid_certificates_are_reported_on_both_sides() {
     let (here, there) = ("it requires TLS", "it connects in plaintext");
     stays_out(&mut plain, &servers, here, there).await;
     let mut plain = server(&world, 5, &[]);
-    let (here, there) = (
-        "it connects with TLS, but this agent has no",
-        "it accepts only plaintext",
-    );
+    // Servers call each other, so the first failure may be of either direction. Both have this remedy.
+    let (here, there) = ("in this agent's tls block", "it accepts only plaintext");
     stays_out(&mut plain, &servers, here, there).await;
     let mut foreign = server(&world, 6, &[&other_ca]);
     // Each side distrusts the other's CA, and this agent reports the handshake that failed last.
