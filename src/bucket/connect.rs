@@ -35,21 +35,22 @@ type Credentials<T> = Arc<dyn CredentialProvider<Credential = T>>;
 /// The keys by which a provider string names credentials of its own.
 const CREDENTIAL_KEYS: [&str; 3] = ["access_key_id", "client_id", "credentials_file"];
 
-/// Returns the store, and the location's path in it.
+/// Like [`connect`], for an agent of `datacenter`.
 ///
 /// The credentials in a provider string may be meant only for listing machines. If the store refuses
 /// them and accepts those of the machine, the machine's are used.
-pub(super) async fn open(
+pub(super) async fn connect_agent(
     location: &Location,
+    datacenter: &str,
     io: &Io,
     queries: &[Query],
 ) -> Result<(Store, Path), StoreError> {
     let of_provider = connect(location, io, queries).await?;
     if uses_credentials_of(queries, location)
-        && let Err(error) = try_to_list(&of_provider).await
+        && let Err(error) = try_to_list(&of_provider, datacenter).await
         && refuses_credentials(&error)
         && let Ok(of_machine) = Box::pin(connect(location, io, &[])).await
-        && let Ok(Ok(())) = timeout(FALLBACK_TIMEOUT, try_to_list(&of_machine)).await
+        && let Ok(Ok(())) = timeout(FALLBACK_TIMEOUT, try_to_list(&of_machine, datacenter)).await
     {
         return Ok(of_machine);
     }
@@ -74,13 +75,15 @@ const fn provider_of(service: Service) -> Option<&'static str> {
     }
 }
 
-/// Lists a folder that has no objects, so that the answer is short.
-async fn try_to_list((store, root): &(Store, Path)) -> object_store::Result<()> {
-    let folder = root.clone().join("access-check");
+/// Lists a folder that has no objects, so that the answer is short. It lies in the datacenter's folder,
+/// because a policy may allow nothing else.
+async fn try_to_list((store, root): &(Store, Path), datacenter: &str) -> object_store::Result<()> {
+    let folder = root.clone().join(datacenter).join("access-check");
     store.list_with_delimiter(Some(&folder)).await.map(drop)
 }
 
-async fn connect(
+/// Returns the store, and the location's path in it.
+pub(super) async fn connect(
     location: &Location,
     io: &Io,
     queries: &[Query],

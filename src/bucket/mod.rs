@@ -68,17 +68,30 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// `queries` are those of `retry_join`, which may have credentials for the same cloud.
-    pub(crate) async fn open(
+    /// Opens a place with the credentials of its URL, or of this machine.
+    pub(crate) async fn open(location: &Location, io: &Io) -> Result<Self, BucketError> {
+        Self::from_connection(location, Box::pin(connect::connect(location, io, &[]))).await
+    }
+
+    /// Opens a datacenter's folder for its agent. `queries` are those of `retry_join`, which may have
+    /// credentials for the same cloud.
+    pub(crate) async fn open_datacenter(
         location: &Location,
+        datacenter: &str,
         io: &Io,
         queries: &[Query],
     ) -> Result<Self, BucketError> {
-        let opened = timeout(
-            RECORD_TIMEOUT,
-            Box::pin(connect::open(location, io, queries)),
-        )
-        .await;
+        let connecting = Box::pin(connect::connect_agent(location, datacenter, io, queries));
+        Ok(Self::from_connection(location, connecting)
+            .await?
+            .below(datacenter))
+    }
+
+    async fn from_connection(
+        location: &Location,
+        connecting: impl Future<Output = Result<(Arc<dyn ObjectStore>, Path), StoreError>>,
+    ) -> Result<Self, BucketError> {
+        let opened = timeout(RECORD_TIMEOUT, connecting).await;
         let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
         let (store, root) = opened.map_err(|why| why.during(&format!("cannot open {location}")))?;
         let location = location.clone();

@@ -63,7 +63,7 @@ impl Fake {
             ("GCE_METADATA_HOST", "metadata.example"),
         ]);
         let io = Io::new(variables, FakeDns::default()).with_http(fake.clone());
-        let bucket = Bucket::open(&url.parse().unwrap(), &io, &[]).await.unwrap();
+        let bucket = Bucket::open(&url.parse().unwrap(), &io).await.unwrap();
         (fake, bucket.below("dc1"))
     }
 
@@ -445,8 +445,10 @@ async fn credentials_of_the_machine_are_used_if_the_store_refuses_those_of_the_p
         );
         let queries = [Query::parse(&query).unwrap()];
         let location = "s3://backups?region=eu-west-1".parse().unwrap();
-        let bucket = Bucket::open(&location, &io, &queries).await.unwrap();
-        let saved = save(&bucket.below("dc1"), 1, &key(1), 9).await;
+        let bucket = Bucket::open_datacenter(&location, "dc1", &io, &queries)
+            .await
+            .unwrap();
+        let saved = save(&bucket, 1, &key(1), 9).await;
         assert_eq!(saved.is_ok(), is_stored, "{provider_key}: {saved:?}");
         assert!(
             saved
@@ -454,6 +456,37 @@ async fn credentials_of_the_machine_are_used_if_the_store_refuses_those_of_the_p
                 .is_none_or(|error| error.to_string().contains("AccessDenied"))
         );
     }
+}
+
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn credentials_of_the_provider_are_kept_if_they_reach_only_the_datacenters_folder() {
+    let (fake, _) = Fake::s3().await;
+    // The machine's role, which has a session token, may only read.
+    fake.tamper(|request, reply| {
+        let is_allowed = if request.headers.contains_key("x-amz-security-token") {
+            request.method == reqwest::Method::GET
+        } else {
+            request.url.as_str().contains("dc1")
+        };
+        if is_allowed {
+            reply
+        } else {
+            store::refusal(403, "AccessDenied")
+        }
+    });
+    let role = (
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+        "/role-of-the-task",
+    );
+    let io = Io::new(Environment::fixed([role]), FakeDns::default()).with_http(fake);
+    let query = "provider=aws tag_key=a tag_value=b access_key_id=id secret_access_key=key";
+    let queries = [Query::parse(query).unwrap()];
+    let location = "s3://backups?region=eu-west-1".parse().unwrap();
+    let bucket = Bucket::open_datacenter(&location, "dc1", &io, &queries)
+        .await
+        .unwrap();
+    save(&bucket, 1, &key(1), 9).await.unwrap();
 }
 
 #[cfg(feature = "gce")]

@@ -37,10 +37,12 @@ async fn try_place(
     location: &Location,
     keys: Option<&Keys>,
 ) -> Vec<CheckResult> {
-    let bucket = match Bucket::open(location, &subject.io, &subject.queries).await {
-        Ok(bucket) => bucket.below(&subject.config.datacenter.to_string()),
-        Err(error) => return vec![failed(Check::Store, &error)],
-    };
+    let datacenter = subject.config.datacenter.as_str();
+    let bucket =
+        match Bucket::open_datacenter(location, datacenter, &subject.io, &subject.queries).await {
+            Ok(bucket) => bucket,
+            Err(error) => return vec![failed(Check::Store, &error)],
+        };
     let url = &bucket.location;
     let restores = subject.config.backup.restores;
     let store = match bucket.try_requests().await {

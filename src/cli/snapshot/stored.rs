@@ -118,9 +118,7 @@ pub(super) async fn upload(
     (mut snapshot, index): (File, u64),
     out: &mut Out,
 ) -> Result<Location, Failure> {
-    let bucket = Bucket::open(location, &Io::real(), &[])
-        .await
-        .map_err(failed)?;
+    let bucket = Bucket::open(location, &Io::real()).await.map_err(failed)?;
     let bucket = bucket.below(datacenter);
     let backups = bucket.backups(cluster).await.map_err(failed)?;
     // The new backup becomes the newest, so the servers have to be able to open it.
@@ -170,9 +168,7 @@ pub(super) async fn download(
     out: &mut Out,
 ) -> Result<File, Failure> {
     let file = location.path.pop_if(|it| it.ends_with(".backup"));
-    let bucket = Bucket::open(&location, &Io::real(), &[])
-        .await
-        .map_err(failed)?;
+    let bucket = Bucket::open(&location, &Io::real()).await.map_err(failed)?;
     if let Some(name) = file {
         return fetch(&bucket, &name, keys, out).await;
     }
@@ -312,9 +308,7 @@ impl List {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let no_url = || Failure::new("Error: give a URL, such as s3://BUCKET or file:///FOLDER");
         let location = location(&self.url)?.ok_or_else(no_url)?;
-        let bucket = Bucket::open(&location, &Io::real(), &[])
-            .await
-            .map_err(failed)?;
+        let bucket = Bucket::open(&location, &Io::real()).await.map_err(failed)?;
         let mut objects = bucket.objects().await.map_err(failed)?;
         objects.sort_by(|a, b| a.path.cmp(&b.path));
         let paths: BTreeSet<&str> = objects.iter().map(|it| it.path.as_str()).collect();

@@ -60,8 +60,7 @@ impl Stores {
     }
 
     pub(crate) async fn open(&self, location: &Location) -> Result<Bucket, BucketError> {
-        let bucket = Bucket::open(location, &self.io, &self.queries).await?;
-        Ok(bucket.below(&self.datacenter))
+        Bucket::open_datacenter(location, &self.datacenter, &self.io, &self.queries).await
     }
 
     /// This datacenter's part of the first place, which has the head record.
