@@ -213,7 +213,8 @@ const OWN_ADDRESSES: [&str; 8] = [
 /// A setting whose template names an interface that has no address.
 pub(crate) struct MissingInterface {
     pub(crate) description: String,
-    /// Whether the setting gives another address, so that the agent can start without this one.
+    /// Whether the agent can start on the setting's other addresses, and restart when this one comes.
+    /// With `-dev` it cannot, because a restart would lose its data.
     pub(crate) is_optional: bool,
 }
 
@@ -265,7 +266,7 @@ impl Unchecked {
             let other_addresses = machine.expand(text).ok()?;
             template::lacks_named_interface(text, &machine.interfaces).then(|| MissingInterface {
                 description: format!("{key} = {text} {}", machine.no_match_reason()),
-                is_optional: !other_addresses.trim().is_empty(),
+                is_optional: !self.dev && !other_addresses.trim().is_empty(),
             })
         });
         missing.min_by_key(|missing| missing.is_optional)
@@ -284,7 +285,7 @@ impl Unchecked {
     }
 
     pub(crate) fn check(self, check_query: QueryCheck) -> Result<LoadedAgent, ConfigErrors> {
-        let lacks_interface = self.missing_interface().is_some();
+        let lacks_interface = self.missing_interface().is_some_and(|it| it.is_optional);
         let (mut loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
         loaded.config.lacks_interface = lacks_interface;
         Ok(loaded)

@@ -218,9 +218,7 @@ async fn settings_with_network(
     reload: &Arc<Reloader>,
 ) -> Box<AgentConfig> {
     let lacks_network = running.bind_addr.is_unspecified() && running.advertise_addr.is_loopback();
-    // Without a data directory, a restart would lose everything.
-    let lacks_interface = running.lacks_interface && running.data_dir.is_some();
-    if !lacks_network && !lacks_interface {
+    if !lacks_network && !running.lacks_interface {
         return std::future::pending().await;
     }
     let mut tried = Vec::new();
@@ -234,7 +232,7 @@ async fn settings_with_network(
         let reload = Arc::clone(reload);
         if let Some(Ok(next)) = run_blocking(move || (reload.load)().map(Box::new)).await
             && (lacks_network && !next.advertise_addr.is_loopback()
-                || lacks_interface && !next.lacks_interface)
+                || running.lacks_interface && !next.lacks_interface)
         {
             if !can_listen(&next) {
                 continue;
