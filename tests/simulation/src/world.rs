@@ -30,6 +30,10 @@ const SURVEY_MS: u64 = 250;
 pub const LARGE_CLUSTER: usize = 64;
 /// In that mode a client may lack a member until its next exchange of lists, in milliseconds.
 pub const NEXT_EXCHANGE_MS: u64 = 120_000;
+/// From this many members on, agents exchange their lists every minute instead of every 30 s.
+const MEDIUM_CLUSTER: usize = 33;
+/// That minute with its jitter and the exchange itself, in milliseconds.
+const MEDIUM_EXCHANGE_MS: u64 = 70_000;
 const LISTS_DIFFER: &str = "the member lists differ";
 
 /// The whole state of a simulation.
@@ -368,12 +372,12 @@ impl World {
     pub fn settle_within(&mut self, limit_ms: u64) -> u64 {
         let began = self.now;
         while let Some(lack) = self.families.keys().find_map(|it| self.lack(*it)) {
-            let is_large = self.computers.iter().any(|it| alive(it) >= LARGE_CLUSTER);
-            let waits_for_exchange = is_large && lack.starts_with(LISTS_DIFFER);
-            let limit_ms = if waits_for_exchange {
-                NEXT_EXCHANGE_MS
-            } else {
-                limit_ms
+            // An agent that has missed a broadcast learns the news from its next exchange of lists.
+            let lists_differ = lack.starts_with(LISTS_DIFFER);
+            let limit_ms = match self.computers.iter().map(alive).max() {
+                Some(LARGE_CLUSTER..) if lists_differ => NEXT_EXCHANGE_MS,
+                Some(MEDIUM_CLUSTER..) if lists_differ => limit_ms.max(MEDIUM_EXCHANGE_MS),
+                _ => limit_ms,
             };
             if self.now >= began + limit_ms {
                 self.explain(&format!(
