@@ -66,8 +66,12 @@ async fn follower_warns_while_the_leader_lacks_the_setting() {
     })
     .await;
     back_up(&follower, "k", "1").await;
-    let (_, why) = follower.get("/v1/agent/why").await;
-    assert!(!why.contains("backup-failed"), "{why}");
+    // The leader reports a backup as verified at once, but clears the warning only after it has pruned.
+    eventually("the warning ends", || async {
+        let (_, why) = follower.get("/v1/agent/why").await;
+        (!why.contains("backup-failed")).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
