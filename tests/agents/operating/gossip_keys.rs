@@ -59,7 +59,8 @@ async fn fingerprint(agent: &Agent, begin: &str) -> String {
     found.next().unwrap().0.clone()
 }
 
-/// Waits until `agent` reports a message from `from` that was encrypted with `key`.
+/// Waits until `agent` reports a message from `from` that was encrypted with `key`. An agent shows
+/// only the last sender, so no other agent may encrypt with that key.
 async fn hears(agent: &Agent, key: &str, from: &Agent) {
     let end = format!("s ago from {}", from.addr());
     eventually(&format!("{} opens with {key}", agent.addr()), || async {
@@ -130,11 +131,12 @@ async fn gossip_key_rotates_by_reload_without_failures() {
         for (n, agent) in (1..).zip(&agents) {
             set(&world, n, keys);
             reload(agent).await;
+            // In the middle of the second round, both keys are in use.
             if (n, keys) == (1, ROUNDS[1]) {
-                // In the middle of the round, both keys are in use.
-                hears(&servers[0], &old, &servers[1]).await;
                 let new = fingerprint(&servers[0], "primary").await;
                 hears(&servers[1], &new, &servers[0]).await;
+            } else if (n, keys) == (3, ROUNDS[1]) {
+                hears(&servers[0], &old, &client).await;
             }
         }
         writer.more().await;
