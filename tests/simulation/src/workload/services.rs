@@ -169,8 +169,8 @@ async fn shares_address(round: &Round) -> Option<bool> {
 const SYNC_MS: u64 = 120_000;
 
 /// Whether the agent has given up on a write, and the catalog now has a check for its node that the
-/// agent has removed, or has with another status. The manual allows such a write to arrive late, and
-/// to stay until the next sync.
+/// agent has removed, or has with another status or other tags. The manual allows such a write to
+/// arrive late, and to stay until the next sync.
 async fn has_late_write(round: &Round) -> Option<bool> {
     story::has_logged(story::UNSYNCED, SYNC_MS).then_some(())?;
     let get = async |path: &str| round.agent.get(APPLICATION, path).await.ok();
@@ -179,7 +179,8 @@ async fn has_late_write(round: &Round) -> Option<bool> {
     let listed = get(&format!("/v1/health/node/{node}")).await?;
     Some(listed.as_array()?.iter().any(|check| {
         let id = check["CheckID"].as_str().unwrap_or_default();
-        id != "serfHealth" && own[id]["Status"] != check["Status"]
+        let differs = |field: &str| own[id][field] != check[field];
+        id != "serfHealth" && (differs("Status") || differs("ServiceTags"))
     }))
 }
 
