@@ -34,6 +34,9 @@ const KINDS_EACH: usize = 7;
 const CLIENTS_MAX: [u32; 8] = [1, 2, 2, 3, 5, 8, 16, 30];
 /// One season in this many has over 64 members instead, from where on gossip has a mode of its own.
 const LARGE_EVERY: u64 = 29;
+/// One season in this many is sure to have a `LongCut`. That fault needs a quiet cluster, so chance
+/// alone brings it only once in a hundred seasons.
+const LONG_CUT_EVERY: u64 = 31;
 /// The operations take turns in a cycle of this many seeds; the rest of them have none. Like
 /// `LARGE_EVERY` it is a prime, so that each operation meets each number of servers.
 const OPERATION_CYCLE: u64 = 23;
@@ -85,6 +88,10 @@ enum Sight {
     All,
 }
 
+const fn needs_long_cut(seed: u64) -> bool {
+    seed % LONG_CUT_EVERY == LONG_CUT_EVERY - 1
+}
+
 /// A season under way.
 #[derive(Debug)]
 pub struct Season {
@@ -132,6 +139,9 @@ impl Season {
             let least = operation.map_or(0, Operation::clients_needed);
             world.rng.random_range(most / 2..=most).max(least)
         };
+        if needs_long_cut(seed) {
+            kinds.push(Kind::LongCut);
+        }
         let is_secured =
             world.rng.random_bool(0.5) || operation.is_some_and(Operation::needs_security);
         let secure = match operation {
@@ -249,6 +259,9 @@ impl Season {
             self.pass_until(self.until);
         }
         self.awaits_bootstrap = false;
+        if needs_long_cut(self.seed) && !self.had_long_cut && self.calm().is_some() {
+            self.force_long_cut();
+        }
         if let Some(operation) = self.calm().and(self.operation) {
             self.is_operating = true;
             if self.operate(operation).is_some() {

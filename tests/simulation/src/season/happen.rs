@@ -281,6 +281,14 @@ impl Season {
         }
     }
 
+    /// Injects a `LongCut` into a quiet cluster, and lets time pass until it is mended.
+    pub(super) fn force_long_cut(&mut self) {
+        if let Some(at) = self.victim(Kind::LongCut) {
+            self.inject(Kind::LongCut, at);
+            self.pass_until(self.world.now + LONG_CUT_MS);
+        }
+    }
+
     /// Partitions the network until each side has forgotten the other.
     fn long_cut(&mut self, at: usize) {
         let all = 0..self.world.computers.len();
