@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{join, join_all};
 
-use crate::support::{Agent, World, assert_time_with_slack, eventually};
+use crate::support::{Agent, STEADY, World, assert_time_with_slack, eventually};
 
 /// How many writes are in progress at the same time.
 const WRITERS: usize = 4;
@@ -81,7 +81,8 @@ async fn restart_each(servers: &mut [Agent], signal: &str) -> usize {
 #[tokio::test]
 async fn rolling_restart_loses_no_write() {
     let world = World::new();
-    let mut servers = world.servers(3, &[]);
+    // A stray election could move the leader to a server that has already been restarted.
+    let mut servers = world.servers(3, &[STEADY]);
     let client = world.agent(4, &[&world.list([1])[0]]);
     client.write("before", "1").await;
     for agent in servers.iter().chain([&client]) {
