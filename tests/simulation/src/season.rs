@@ -34,9 +34,10 @@ const KINDS_EACH: usize = 7;
 const CLIENTS_MAX: [u32; 8] = [1, 2, 2, 3, 5, 8, 16, 30];
 /// One season in this many has over 64 members instead, from where on gossip has a mode of its own.
 const LARGE_EVERY: u64 = 29;
-/// One season in this many is sure to have a `LongCut`. That fault needs a quiet cluster, so chance
-/// alone brings it only once in a hundred seasons.
-const LONG_CUT_EVERY: u64 = 31;
+/// These faults need a quiet cluster, so chance alone brings each only a few times in 300 seasons.
+const RARE_KINDS: [Kind; 3] = [Kind::LongCut, Kind::Wipe, Kind::Copy];
+/// In a cycle of this many seeds, each of the `RARE_KINDS` is forced on one season.
+const RARE_CYCLE: u64 = 31;
 /// The operations take turns in a cycle of this many seeds; the rest of them have none. Like
 /// `LARGE_EVERY` it is a prime, so that each operation meets each number of servers.
 const OPERATION_CYCLE: u64 = 23;
@@ -88,10 +89,6 @@ enum Sight {
     All,
 }
 
-const fn needs_long_cut(seed: u64) -> bool {
-    seed % LONG_CUT_EVERY == LONG_CUT_EVERY - 1
-}
-
 /// A season under way.
 #[derive(Debug)]
 pub struct Season {
@@ -99,6 +96,8 @@ pub struct Season {
     world: World,
     later: Vec<(u64, Later)>,
     kinds: Vec<Kind>,
+    /// The fault that follows the random ones, once the cluster is quiet.
+    forced: Option<Kind>,
     last_wipe: u64,
     slowest_ms: u64,
     /// When the next fault is injected, and when fault injection ends.
@@ -139,9 +138,6 @@ impl Season {
             let least = operation.map_or(0, Operation::clients_needed);
             world.rng.random_range(most / 2..=most).max(least)
         };
-        if needs_long_cut(seed) {
-            kinds.push(Kind::LongCut);
-        }
         let is_secured =
             world.rng.random_bool(0.5) || operation.is_some_and(Operation::needs_security);
         let secure = match operation {
@@ -153,6 +149,7 @@ impl Season {
             seed,
             later: Vec::new(),
             kinds,
+            forced: RARE_KINDS.get((seed % RARE_CYCLE) as usize).copied(),
             last_wipe: 0,
             slowest_ms: world.choose(&SLOWEST_MS).unwrap(),
             next: world.rng.random_range(0..8_000),
@@ -206,6 +203,7 @@ impl Season {
             "--hcl=dns_config {{ use_cache = {has_dns_cache} }}"
         )]);
         let forgets = self.kinds.contains(&Kind::LongCut)
+            || self.forced == Some(Kind::LongCut)
             || self.operation == Some(Operation::LetThingsExpire);
         Role {
             name: format!("{family}-{kind}{}", self.world.computers.len()),
@@ -259,8 +257,8 @@ impl Season {
             self.pass_until(self.until);
         }
         self.awaits_bootstrap = false;
-        if needs_long_cut(self.seed) && !self.had_long_cut && self.calm().is_some() {
-            self.force_long_cut();
+        if let Some(kind) = self.forced {
+            self.force(kind);
         }
         if let Some(operation) = self.calm().and(self.operation) {
             self.is_operating = true;

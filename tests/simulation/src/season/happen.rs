@@ -7,6 +7,7 @@ use super::{FAMILY, Later, Season};
 use crate::clock::{DAY_MS, HOUR_MS};
 use crate::coverage::Event;
 use crate::net::{TICK_MS, Weather, What};
+use crate::operator::Run as _;
 use crate::oracle::alive;
 use crate::world::LARGE_CLUSTER;
 
@@ -69,6 +70,15 @@ impl Season {
         };
         if self.is_possible(kind, at) {
             self.inject(kind, at);
+        }
+    }
+
+    /// Waits for a quiet cluster, injects a fault, and lets enough time pass for even a `LongCut`.
+    pub(super) fn force(&mut self, kind: Kind) {
+        let victim = self.calm().and_then(|()| self.victim(kind));
+        if let Some(at) = victim.filter(|at| self.is_possible(kind, *at)) {
+            self.inject(kind, at);
+            self.pass_until(self.world.now + LONG_CUT_MS);
         }
     }
 
@@ -278,14 +288,6 @@ impl Season {
     fn stop_all(&mut self, kind: Kind) {
         for at in self.running() {
             self.stop(at, kind);
-        }
-    }
-
-    /// Injects a `LongCut` into a quiet cluster, and lets time pass until it is mended.
-    pub(super) fn force_long_cut(&mut self) {
-        if let Some(at) = self.victim(Kind::LongCut) {
-            self.inject(Kind::LongCut, at);
-            self.pass_until(self.world.now + LONG_CUT_MS);
         }
     }
 
