@@ -30,6 +30,8 @@ pub(crate) struct Agent {
     env: Vec<(String, String)>,
     child: Child,
     log: watch::Receiver<Vec<String>>,
+    /// The logs of the processes before the last restart, oldest first.
+    earlier_logs: Vec<String>,
     client: reqwest::Client,
 }
 
@@ -80,6 +82,7 @@ impl Agent {
             env,
             child,
             log,
+            earlier_logs: Vec::new(),
             client,
         }
     }
@@ -167,6 +170,7 @@ impl Agent {
 
     /// Starts the same command line again.
     pub(crate) fn restart(&mut self) {
+        self.earlier_logs.push(self.log_text());
         (self.child, self.log) = spawn(&self.words, &self.flags, &self.env);
     }
 
@@ -229,6 +233,9 @@ pub(crate) fn from_to(from: Duration, to: Duration) -> Duration {
 impl Drop for Agent {
     fn drop(&mut self) {
         if std::thread::panicking() {
+            for log in &self.earlier_logs {
+                println!("--- {}, before a restart\n{log}", self.addr);
+            }
             println!("--- {} {:?}\n{}", self.addr, self.flags, self.log_text());
         }
     }
