@@ -144,7 +144,8 @@ async fn client_names_the_rate_that_fails_its_dns() {
 async fn servers_of_another_datacenter_in_retry_join_are_named() {
     let deployment = Deployment::start().await;
     let secret = deployment.shell.localise(&format!("-secret-file={FILE}"));
-    let join = deployment.world.list([1, 5, 6]);
+    // As a majority of the list, the two would form their own cluster at once, and be ready.
+    let join = deployment.world.list([1, 2, 3, 5, 6]);
     let mut flags = vec!["-server", "-bootstrap-expect=2", "-datacenter=dc2", &secret];
     flags.extend(join.iter().map(String::as_str));
     let servers = [5, 6].map(|n| deployment.world.agent(n, &flags));
