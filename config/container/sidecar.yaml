@@ -25,7 +25,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: quorate
-          image: registry.example/quorate:0.7.0
+          image: registry.example/quorate:0.8.0
           # This makes it a sidecar, which is ready before the program starts and stops after it.
           restartPolicy: Always
           args:
@@ -46,7 +46,7 @@ spec:
       containers:
         # Put your program here.
         - name: web
-          image: registry.example/quorate:0.7.0
+          image: registry.example/quorate:0.8.0
           args: [sleep, infinity]
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       volumes:

@@ -13,9 +13,9 @@ from pathlib import Path
 
 from installation import ROOT, Failure, Installation, example, request, wait_until
 
-IMAGE = "registry.example/quorate:0.7.0"
-RELEASED_IMAGE = "registry.example/quorate:0.6.0"
-RELEASED_COMMIT = "624c95ee"
+IMAGE = "registry.example/quorate:0.8.0"
+RELEASED_IMAGE = "registry.example/quorate:0.7.0"
+RELEASED_COMMIT = "21413b87"
 
 
 def report_start(site: Installation) -> None:
@@ -251,10 +251,8 @@ def upgrade_manifest(_production: Installation) -> None:
         site.await_voters()
 
     apply(f"git -C '{ROOT}' show {RELEASED_COMMIT}:config/container/kubernetes.yaml", RELEASED_IMAGE)
-    # The released pods have no preStop hook, and none can be added to a running pod.
-    with site.writing(may_refuse=True):
+    with site.writing():
         apply("cat config/container/kubernetes.yaml", IMAGE)
-    site.run("kubectl delete clusterrole/quorate-server clusterrolebinding/quorate-server-old-manifest")
     check_warnings(site)
     site.run("kubectl delete -f manifest.yaml")
 
