@@ -37,16 +37,16 @@ walk RUNS="20":
     cargo build --release --bin quorate
     tests/walk.sh "${CARGO_TARGET_DIR:-target}/release/quorate" {{RUNS}}
 
-# Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a | 286fcc0e | b9d64a6a | d6308a12 | 9c2223c1]
-upgrade COMMIT="624c95ee":
-    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade {{ if COMMIT == "286fcc0e" { "released::acl" } else if COMMIT =~ "9c2223c1|624c95ee" { "--skip before_0_5" } else { "" } }}
+# Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a | 286fcc0e | b9d64a6a | d6308a12 | 9c2223c1 | 624c95ee]
+upgrade COMMIT="21413b87":
+    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade {{ if COMMIT == "286fcc0e" { "released::acl" } else if COMMIT =~ "9c2223c1|624c95ee|21413b87" { "--skip before_0_5" } else { "" } }}
 
 # Compare the public items of both crates with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
 public-api *ARGS:
     tests/released/public-api/check {{small}} {{ARGS}}
 
 # Check that programs written for a released commit compile with the current providers; needs `cargo install cargo-semver-checks`.
-semver COMMIT="624c95ee":
+semver COMMIT="21413b87":
     cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --release-type minor --only-explicit-features --features conformance
 
 # Test network cuts, in separate network namespaces, and the owners of files; needs root and `ip`.
@@ -176,7 +176,7 @@ book:
 # Operate the Helm chart on five real kubelets, for about 40 minutes; needs root, `nft` and micromamba: just kubernetes [drain scale]
 kubernetes *STEPS:
     cargo build --profile ci --bin quorate
-    tests/kubernetes/run "${CARGO_TARGET_DIR:-target}/ci/quorate" "$(tests/released/build 624c95ee)" {{STEPS}}
+    tests/kubernetes/run "${CARGO_TARGET_DIR:-target}/ci/quorate" "$(tests/released/build 21413b87)" {{STEPS}}
 
 # Test the entrypoint without a container engine; needs root and tini.
 containers:

@@ -2,6 +2,8 @@
 //!
 //! The data are of the servers `s1` to `s3` and the enrolled client `c1` in the primary datacenter,
 //! and of `w1`, the only server of `dc2`. The token in `app-token` reads only the keys under `app/`.
+//! The folder `bucket` holds a backup that was saved by hand. Since version 0.7, `store` holds the
+//! servers' scheduled backups and their head record.
 
 use std::time::UNIX_EPOCH;
 
@@ -74,10 +76,11 @@ impl Stored {
     }
 
     /// Starts the three servers and the client of the primary datacenter.
-    fn primary(&self) -> [Agent; 4] {
+    fn primary(&self, more: &[&str]) -> [Agent; 4] {
         let list = self.world.list(1..=3);
         let mut flags = vec!["-bootstrap-expect=3", "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="];
         flags.extend(list.iter().map(String::as_str));
+        flags.extend(more);
         let [a, b, c] = [1, 2, 3].map(|n| self.server(n, &format!("s{n}"), &flags));
         let token = self.world.path("join-token");
         let client = [list, vec![format!("-join-token-file={}", token.display())]].concat();
@@ -137,13 +140,18 @@ async fn data_directories_of_version_0_6_open_whole() {
     open_data_directories("624c95ee").await;
 }
 
+#[tokio::test]
+async fn data_directories_of_version_0_7_open_whole() {
+    open_data_directories("21413b87").await;
+}
+
 #[expect(clippy::cognitive_complexity, reason = "assertions count as branches")]
 async fn open_data_directories(commit: &str) {
     let stored = Stored::unpack(commit).await;
     let mut second = stored.server(5, "w1", &["-bootstrap", "-datacenter=dc2"]);
     // The primary is down, so only the stored copy of the token can allow this.
     stored.reaches_dc2(&second).await;
-    let mut agents = stored.primary();
+    let mut agents = stored.primary(&[]);
     for is_restart in [false, true] {
         for agent in agents
             .iter_mut()
@@ -192,6 +200,11 @@ async fn backup_of_version_0_6_restores_whole() {
     restore_saved_snapshot("624c95ee").await;
 }
 
+#[tokio::test]
+async fn backup_of_version_0_7_restores_whole() {
+    restore_saved_snapshot("21413b87").await;
+}
+
 async fn restore_saved_snapshot(commit: &str) {
     let mut stored = Stored::unpack(commit).await;
     let server = stored.empty_server(&["-bootstrap"]);
@@ -201,15 +214,25 @@ async fn restore_saved_snapshot(commit: &str) {
 
 #[tokio::test]
 async fn encrypted_backup_of_version_0_5_restores_whole() {
-    restore_from_store("9c2223c1").await;
+    restore_from_store("9c2223c1", "bucket").await;
 }
 
 #[tokio::test]
 async fn encrypted_backup_of_version_0_6_restores_whole() {
-    restore_from_store("624c95ee").await;
+    restore_from_store("624c95ee", "bucket").await;
 }
 
-async fn restore_from_store(commit: &str) {
+#[tokio::test]
+async fn encrypted_backup_of_version_0_7_restores_whole() {
+    restore_from_store("21413b87", "bucket").await;
+}
+
+#[tokio::test]
+async fn scheduled_backup_of_version_0_7_restores_whole() {
+    restore_from_store("21413b87", "store").await;
+}
+
+async fn restore_from_store(commit: &str, folder: &str) {
     let mut stored = Stored::unpack(commit).await;
     let server = stored.empty_server(&["-bootstrap"]);
     server.write("before", "x").await;
@@ -217,7 +240,7 @@ async fn restore_from_store(commit: &str) {
         "-secret-file={}",
         stored.world.path("cluster.secret").display()
     );
-    let bucket = format!("file://{}", stored.world.path("bucket").display());
+    let bucket = format!("file://{}", stored.world.path(folder).display());
     let output = quorate(
         &["snapshot", "restore", &secret, &bucket],
         Some(server.url("")),
@@ -229,20 +252,42 @@ async fn restore_from_store(commit: &str) {
 
 #[tokio::test]
 async fn store_of_version_0_5_restores_at_bootstrap() {
-    restore_at_bootstrap("9c2223c1").await;
+    restore_at_bootstrap("9c2223c1", "bucket").await;
 }
 
 #[tokio::test]
 async fn store_of_version_0_6_restores_at_bootstrap() {
-    restore_at_bootstrap("624c95ee").await;
+    restore_at_bootstrap("624c95ee", "bucket").await;
+}
+
+#[tokio::test]
+async fn store_of_version_0_7_restores_at_bootstrap() {
+    restore_at_bootstrap("21413b87", "store").await;
+}
+
+#[tokio::test]
+async fn servers_of_version_0_7_go_on_using_their_store() {
+    let stored = Stored::unpack("21413b87").await;
+    let block = format!(
+        r#"-hcl=backup {{ url = "file://{}" interval = "1s" restore_at_bootstrap = true }}"#,
+        stored.world.path("store").display()
+    );
+    let agents = stored.primary(&[&block]);
+    stored.assert_serves(&agents[0], false).await;
+    eventually("the leader saves a backup", || async {
+        let has_saved = |agent: &Agent| agent.log_text().contains("saved and verified a backup");
+        agents.iter().any(has_saved).then_some(())
+    })
+    .await;
 }
 
 /// The stored cluster ran without a cloud, so an operator has to confirm that it is lost.
-async fn restore_at_bootstrap(commit: &str) {
+async fn restore_at_bootstrap(commit: &str, folder: &str) {
     let mut stored = Stored::unpack(commit).await;
-    let bucket = stored.world.path("bucket");
-    let mut folders = bucket.join("dc1").read_dir().unwrap();
-    let lost = folders.next().unwrap().unwrap().file_name();
+    let bucket = stored.world.path(folder);
+    let folders = bucket.join("dc1").read_dir().unwrap();
+    let mut names = folders.map(|entry| entry.unwrap().file_name());
+    let lost = names.find(|name| name != "head").unwrap();
     let block = format!(
         r#"-hcl=backup {{ url = "file://{}" restore_at_bootstrap = true }}"#,
         bucket.display()

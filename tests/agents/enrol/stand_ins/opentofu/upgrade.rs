@@ -27,6 +27,12 @@ async fn plan_over_the_module_of_0_6_replaces_nothing_and_keeps_the_size() {
     assert_plan_keeps_everything("624c95ee").await;
 }
 
+#[tokio::test]
+#[ignore = "needs OpenTofu, moto and the repository's history"]
+async fn plan_over_the_module_of_0_7_replaces_nothing_and_keeps_the_size() {
+    assert_plan_keeps_everything("21413b87").await;
+}
+
 async fn assert_plan_keeps_everything(released: &str) {
     let account = Account::new();
     let _moto = account.start_moto().await;
