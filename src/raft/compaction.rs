@@ -126,10 +126,8 @@ impl Compaction {
             }
             let entries = count(applied.get()).saturating_sub(covered);
             let budgets = self.published.log_sizes.since(covered) / self.budget();
-            // A server that starts from a snapshot knows none of the lock delays that began before it.
-            let is_due = entries >= threshold
-                && entries >= self.published.key_count() / KEYS_PER_ENTRY
-                && !self.published.lock_delays.is_any_active();
+            let is_due =
+                entries >= threshold && entries >= self.published.key_count() / KEYS_PER_ENTRY;
             let is_overdue = entries / threshold >= THRESHOLDS_MAX || budgets > 0;
             // openraft ignores a snapshot request while it is already writing a snapshot. So
             // request again when that snapshot is done, or after another threshold or budget.

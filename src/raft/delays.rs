@@ -4,13 +4,14 @@
 //! The delay exists because the previous holder may not know yet that it lost the lock. Every
 //! server starts its own timer when it applies the log entry that ends the session. The delay
 //! therefore survives a leader change, and starts over when a server restarts and replays that entry.
-//! A snapshot holds no delays, so [compaction](super::compaction) waits for them while it can.
+//! A snapshot holds the time that is left of each delay, and a server that loads it waits that long.
 
 use std::collections::HashMap;
-use std::hash::BuildHasher as _;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::host::lock;
@@ -30,17 +31,26 @@ pub(super) struct LockDelays(Mutex<Table>);
 struct Table {
     /// When each delay ends, by the hash of its key. The key itself may be long, and no longer
     /// counts towards the quota once it is deleted.
-    until: HashMap<u64, Instant>,
-    /// When the last of them ends.
-    last_end: Option<Instant>,
+    until: HashMap<KeyHash, Instant>,
     swept: Option<Instant>,
 }
 
-impl Table {
-    fn hash(&self, key: &str) -> u64 {
-        self.until.hasher().hash_one(key)
-    }
+/// A running delay, as a snapshot stores it. Clocks differ, so it has a duration and no end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct StoredDelay {
+    key_hash: KeyHash,
+    remaining: Duration,
+}
 
+/// The start of a key's SHA-256, which is the same on every server.
+type KeyHash = [u8; 8];
+
+fn hash(key: &str) -> KeyHash {
+    let sum = digest(&SHA256, key.as_bytes());
+    sum.as_ref().first_chunk().copied().unwrap_or_default()
+}
+
+impl Table {
     fn sweep(&mut self, now: Instant) {
         if self.swept.is_none_or(|at| at + SWEEP_INTERVAL <= now) {
             self.swept = Some(now);
@@ -58,22 +68,35 @@ impl LockDelays {
         let (now, mut table) = (Instant::now(), lock(&self.0));
         table.sweep(now);
         for (key, delay) in &changes.lock_delays {
-            let hash = table.hash(key.as_str());
             let end = now + (*delay).min(DELAY_MAX);
-            table.until.insert(hash, end);
-            table.last_end = table.last_end.max(Some(end));
+            table.until.insert(hash(key.as_str()), end);
         }
+    }
+
+    /// The delays that are running, for a snapshot.
+    pub(super) fn running(&self) -> Vec<StoredDelay> {
+        let (now, table) = (Instant::now(), lock(&self.0));
+        let running = table.until.iter().filter(|(_, until)| **until > now);
+        running
+            .map(|(key_hash, until)| StoredDelay {
+                key_hash: *key_hash,
+                remaining: until.duration_since(now),
+            })
+            .collect()
+    }
+
+    /// Replaces all delays with those of a snapshot, counted from now.
+    pub(super) fn restart(&self, stored: &[StoredDelay]) {
+        let now = Instant::now();
+        let end = |delay: &StoredDelay| (delay.key_hash, now + delay.remaining.min(DELAY_MAX));
+        lock(&self.0).until = stored.iter().map(end).collect();
     }
 
     /// Whether the key's lock delay is still in effect.
     pub(super) fn is_active(&self, key: &str) -> bool {
-        let table = lock(&self.0);
-        let until = table.until.get(&table.hash(key));
+        let (key_hash, table) = (hash(key), lock(&self.0));
+        let until = table.until.get(&key_hash);
         until.is_some_and(|until| *until > Instant::now())
-    }
-
-    pub(super) fn is_any_active(&self) -> bool {
-        lock(&self.0).last_end > Some(Instant::now())
     }
 
     /// How many keys are in their delay, or have just left it.
@@ -97,5 +120,26 @@ mod tests {
         tokio::time::advance(SWEEP_INTERVAL).await;
         assert_eq!(delays.count(), 1);
         assert_eq!(["a", "b"].map(|it| delays.is_active(it)), [false, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stored_delay_runs_for_its_remaining_time_from_when_it_is_loaded() {
+        let second = Duration::from_secs(1);
+        let (delays, mut changes) = (LockDelays::default(), Changes::default());
+        changes.lock_delays = vec![("ended".into(), second), ("a".into(), 3 * second)];
+        delays.record(&changes);
+        tokio::time::advance(second).await;
+        let stored = delays.running();
+        // One delay: the hash of "a", 2 s and 0 ns. Snapshots hold these bytes.
+        let bytes = postcard::to_allocvec(&stored).unwrap();
+        assert_eq!(bytes, b"\x01\xca\x97\x81\x12\xca\x1b\xbd\xca\x02\x00");
+
+        tokio::time::advance(DELAY_MAX).await;
+        let loaded = LockDelays::default();
+        loaded.restart(&stored);
+        for is_active in [true, false] {
+            tokio::time::advance(second).await;
+            assert_eq!(loaded.is_active("a"), is_active);
+        }
     }
 }

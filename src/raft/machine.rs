@@ -20,7 +20,8 @@ use super::compaction::LogSizes;
 use super::delays::LockDelays;
 use super::snapshot::{SnapshotError, SnapshotStore};
 use super::type_config::{
-    Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, Written,
+    Contents, Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
+    Written,
 };
 use super::watchers::{Watch, Watchers};
 use crate::host::lock;
@@ -218,7 +219,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 last_log_id: self.applied,
                 last_membership: self.membership.clone(),
             },
-            state: self.state.clone(),
+            contents: Contents {
+                state: self.state.clone(),
+                lock_delays: self.published.lock_delays.running(),
+            },
             snapshots: Arc::clone(&self.snapshots),
         }
     }
@@ -228,10 +232,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
         meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> io::Result<()> {
-        let loading = self.snapshots.storage().work(|| snapshot.into_state());
-        let state = loading.await.map_err(io::Error::other)?;
-        save(&self.snapshots, meta.clone(), state.clone()).await?;
-        let old = std::mem::replace(&mut self.state, state);
+        let loading = self.snapshots.storage().work(|| snapshot.into_contents());
+        let contents = loading.await.map_err(io::Error::other)?;
+        save(&self.snapshots, meta.clone(), contents.clone()).await?;
+        self.published.lock_delays.restart(&contents.lock_delays);
+        let old = std::mem::replace(&mut self.state, contents.state);
         self.applied = meta.last_log_id;
         self.set_membership(meta.last_membership.clone());
         self.published.publish(self.state.clone(), self.applied);
@@ -250,7 +255,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 #[derive(Debug)]
 pub(super) struct Builder {
     meta: SnapshotMeta,
-    state: State,
+    contents: Contents,
     snapshots: Arc<SnapshotStore>,
 }
 
@@ -258,16 +263,22 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let (meta, state) = (self.meta.clone(), self.state.clone());
-        save(&self.snapshots, meta.clone(), state.clone()).await?;
-        let snapshot = SnapshotData::Memory(state.into());
+        let (meta, contents) = (self.meta.clone(), self.contents.clone());
+        save(&self.snapshots, meta.clone(), contents.clone()).await?;
+        let snapshot = SnapshotData::Memory(contents.into());
         Ok(Snapshot { meta, snapshot })
     }
 }
 
 /// Saves a snapshot on a blocking thread, because a large state is slow to write.
-async fn save(snapshots: &Arc<SnapshotStore>, meta: SnapshotMeta, state: State) -> io::Result<()> {
+async fn save(
+    snapshots: &Arc<SnapshotStore>,
+    meta: SnapshotMeta,
+    contents: Contents,
+) -> io::Result<()> {
     let writer = Arc::clone(snapshots);
-    let saving = snapshots.storage().work(move || writer.save(meta, state));
+    let saving = snapshots
+        .storage()
+        .work(move || writer.save(meta, contents));
     saving.await.map_err(SnapshotError::into_io)
 }

@@ -175,7 +175,11 @@ pub fn write_snapshot(
         last_log_id: end,
         last_membership: StoredMembership::new(end, membership),
     };
-    Ok(snapshot::replace(&snapshot_dir(dir), &meta, &replay.state)?)
+    Ok(snapshot::replace(
+        &snapshot_dir(dir),
+        &meta,
+        &replay.state.into(),
+    )?)
 }
 
 /// The state after the whole log. Its last entries may have been acknowledged, although this server
@@ -247,7 +251,7 @@ impl Data {
         };
         let start = match stored_snapshot {
             Some(stored_snapshot) => Replay {
-                state: stored_snapshot.snapshot.into_state()?,
+                state: stored_snapshot.snapshot.into_contents()?.state,
                 applied: stored_snapshot.meta.last_log_id,
                 membership: stored_snapshot.meta.last_membership,
             },

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::delays::StoredDelay;
 use super::error::ErrorMessage;
 use crate::host::Location;
 use crate::state::parts::Growth;
@@ -79,10 +80,27 @@ pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot's metadata and state. Cheap to clone.
 pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
-/// Where a snapshot's state is.
+/// What a snapshot holds, apart from its metadata.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Contents {
+    pub(super) state: State,
+    /// They are no part of the state, because each server times them by itself.
+    pub(super) lock_delays: Vec<StoredDelay>,
+}
+
+impl From<State> for Contents {
+    fn from(state: State) -> Self {
+        Self {
+            state,
+            lock_delays: Vec::new(),
+        }
+    }
+}
+
+/// Where a snapshot's contents are.
 #[derive(Debug, Clone)]
 pub(super) enum SnapshotData {
-    Memory(Box<State>),
+    Memory(Box<Contents>),
     File(Location),
 }
 

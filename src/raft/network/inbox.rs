@@ -317,7 +317,7 @@ impl Inbox {
             }
         };
         let decoding = storage.work(move || snapshot::decode(file, Path::new("the snapshot")));
-        let (meta, state) = decoding
+        let (meta, contents) = decoding
             .await
             .map_err(|error| malformed(error.to_string()))?;
         if meta.last_log_id != transfer.last_log_id {
@@ -326,7 +326,7 @@ impl Inbox {
         }
         let snapshot = Snapshot {
             meta,
-            snapshot: SnapshotData::Memory(state.into()),
+            snapshot: SnapshotData::Memory(contents.into()),
         };
         let installed = self
             .raft

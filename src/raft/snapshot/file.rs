@@ -4,8 +4,11 @@
 //! 8 bytes   "QRSNAP" and the version, 2 bytes big endian
 //! 8 bytes   length of the body, big endian
 //! 32 bytes  SHA-256 of the body
-//! body      the snapshot's metadata in postcard, then the state in the version's `Layout`
+//! body      the snapshot's metadata in postcard, then the state in the version's `Layout`,
+//!           then the running lock delays in postcard, if there are any
 //! ```
+//!
+//! The lock delays need no version: releases before 0.8 ignore what follows the state.
 //!
 //! The encoder uses the lowest version that can represent the state, so that older releases can
 //! read the snapshot. Both directions stream, so no copy of the state is held in memory.
@@ -13,13 +16,12 @@
 //! The same bytes are sent to a peer that needs entries already purged from the log. A file is
 //! written atomically: temporary file, fsync, rename, fsync of the directory.
 
-use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use super::super::type_config::{LogId, SnapshotMeta, index_and_term};
+use super::super::type_config::{Contents, LogId, SnapshotMeta, index_and_term};
 use super::{SnapshotError, io_error, sync_dir};
 use crate::host::{Hashed, Location, Opening, SyncTimes};
-use crate::state::State;
 use crate::state::codec::{DecodeError, Layout, read_value, write_value};
 
 const MAGIC: &[u8; 6] = b"QRSNAP";
@@ -30,12 +32,19 @@ const EXTENSION: &str = "snapshot";
 const TEMPORARY: &str = "writing";
 
 /// Writes a snapshot to an empty file, and returns its length.
-fn encode_to(mut to: impl Write + Seek, meta: &SnapshotMeta, state: &State) -> io::Result<u64> {
-    let (version, layout) = Layout::oldest(Layout::SNAPSHOTS, state);
+fn encode_to(
+    mut to: impl Write + Seek,
+    meta: &SnapshotMeta,
+    contents: &Contents,
+) -> io::Result<u64> {
+    let (version, layout) = Layout::oldest(Layout::SNAPSHOTS, &contents.state);
     to.seek(SeekFrom::Start(HEADER_BYTES))?;
     let mut body = BufWriter::with_capacity(BUFFER_BYTES, Hashed::new(&mut to));
     write_value(meta, &mut body)?;
-    layout.write(state, &mut body)?;
+    layout.write(&contents.state, &mut body)?;
+    if !contents.lock_delays.is_empty() {
+        write_value(&contents.lock_delays, &mut body)?;
+    }
     let sum = body.into_inner()?.finish();
     let total = to.stream_position()?;
     let len = total.saturating_sub(HEADER_BYTES).to_be_bytes();
@@ -48,9 +57,9 @@ fn encode_to(mut to: impl Write + Seek, meta: &SnapshotMeta, state: &State) -> i
 ///
 /// # Errors
 /// `Encode`.
-pub(super) fn encode(meta: &SnapshotMeta, state: &State) -> Result<Vec<u8>, SnapshotError> {
+pub(super) fn encode(meta: &SnapshotMeta, contents: &Contents) -> Result<Vec<u8>, SnapshotError> {
     let mut bytes = Vec::new();
-    let encoded = encode_to(io::Cursor::new(&mut bytes), meta, state);
+    let encoded = encode_to(io::Cursor::new(&mut bytes), meta, contents);
     encoded.map_err(|error| SnapshotError::Encode {
         reason: error.to_string(),
     })?;
@@ -92,16 +101,24 @@ pub(super) fn verify(mut from: impl Read + Seek, path: &Path) -> Result<Layout, 
 pub(in crate::raft) fn decode(
     mut from: impl Read + Seek,
     path: &Path,
-) -> Result<(SnapshotMeta, State), SnapshotError> {
+) -> Result<(SnapshotMeta, Contents), SnapshotError> {
     let layout = verify(&mut from, path)?;
     from.seek(SeekFrom::Start(HEADER_BYTES))
         .map_err(io_error("read", path))?;
     let mut body = BufReader::with_capacity(BUFFER_BYTES, from);
-    let read = read_value(&mut body).and_then(|meta| Ok((meta, layout.read(&mut body)?)));
+    let read = read_value(&mut body).and_then(|meta| Ok((meta, read_contents(layout, &mut body)?)));
     read.map_err(|error| match error {
         DecodeError::Io(source) => io_error("read", path)(source),
         other => damaged(&other.to_string()),
     })
+}
+
+fn read_contents(layout: Layout, body: &mut impl BufRead) -> Result<Contents, DecodeError> {
+    let mut contents = Contents::from(layout.read(body)?);
+    if !body.fill_buf().map_err(DecodeError::Io)?.is_empty() {
+        contents.lock_delays = read_value(body)?;
+    }
+    Ok(contents)
 }
 
 /// Consumes and returns the first `N` bytes.
@@ -160,7 +177,7 @@ const TIMED_BYTES_MAX: u64 = 8 << 20;
 pub(super) fn write(
     dir: &Location,
     meta: &SnapshotMeta,
-    state: &State,
+    contents: &Contents,
     times: &SyncTimes,
 ) -> Result<u64, SnapshotError> {
     let path = dir.join(name(meta.last_log_id));
@@ -168,7 +185,7 @@ pub(super) fn write(
     let mut file = temporary
         .open(Opening::Create)
         .map_err(io_error("create", temporary.path()))?;
-    let len = encode_to(&mut file, meta, state)
+    let len = encode_to(&mut file, meta, contents)
         .and_then(|len| {
             let _timer = (len <= TIMED_BYTES_MAX).then(|| times.start());
             file.sync_all().map(|()| len)

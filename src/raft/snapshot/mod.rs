@@ -22,9 +22,8 @@ use arc_swap::ArcSwapOption;
 use tempfile::SpooledTempFile;
 use tokio::sync::Notify;
 
-use super::type_config::{LogId, Snapshot, SnapshotData, SnapshotMeta};
+use super::type_config::{Contents, LogId, Snapshot, SnapshotData, SnapshotMeta};
 use crate::host::{Counter, Location, OpenFile, Opening, Store, SyncTimes, Volume, lock};
-use crate::state::State;
 use crate::state::codec::Layout;
 
 pub use error::SnapshotError;
@@ -45,13 +44,13 @@ pub(super) trait Source: Read + Seek + Send {}
 impl<T: Read + Seek + Send> Source for T {}
 
 impl SnapshotData {
-    /// Returns the state, and reads the file if necessary. Blocks.
+    /// Returns the contents, and reads the file if necessary. Blocks.
     ///
     /// # Errors
     /// `Io`, `Damaged`.
-    pub(super) fn into_state(self) -> Result<State, SnapshotError> {
+    pub(super) fn into_contents(self) -> Result<Contents, SnapshotError> {
         match self {
-            Self::Memory(state) => Ok(*state),
+            Self::Memory(contents) => Ok(*contents),
             Self::File(path) => Ok(decode(open(&path)?, path.path())?.1),
         }
     }
@@ -120,7 +119,7 @@ impl SnapshotStore {
 
     fn new(storage: Volume, found: Option<Snapshot>) -> Self {
         let bytes = match found.as_ref().map(|found| &found.snapshot) {
-            Some(SnapshotData::Memory(state)) => encoded_len(state),
+            Some(SnapshotData::Memory(contents)) => encoded_len(contents),
             _ => 0,
         };
         Self {
@@ -200,7 +199,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// `Io` or `Encode`; existing snapshots are untouched.
-    pub(super) fn save(&self, meta: SnapshotMeta, state: State) -> Result<(), SnapshotError> {
+    pub(super) fn save(&self, meta: SnapshotMeta, contents: Contents) -> Result<(), SnapshotError> {
         // The lock guards no data, so poisoning can be ignored.
         let _writing = lock(&self.writing);
         let have = self
@@ -212,13 +211,13 @@ impl SnapshotStore {
         let is_stored = have.is_some() && have == meta.last_log_id;
         if !is_stored || self.is_lost.load(Ordering::Relaxed) {
             self.bytes
-                .store(self.write(&meta, &state)?, Ordering::Relaxed);
+                .store(self.write(&meta, &contents)?, Ordering::Relaxed);
             self.is_lost.store(false, Ordering::Relaxed);
         }
         // Holding the state would keep data in memory after it was overwritten or deleted.
         let snapshot = match &self.storage {
             Volume::Directory(dir) => SnapshotData::File(dir.with_path(self.path(&meta))),
-            Volume::Store(_) | Volume::Nowhere => SnapshotData::Memory(state.into()),
+            Volume::Store(_) | Volume::Nowhere => SnapshotData::Memory(contents.into()),
         };
         let snapshot = Snapshot { meta, snapshot };
         self.current.store(Some(snapshot.into()));
@@ -226,19 +225,19 @@ impl SnapshotStore {
     }
 
     /// Stores a snapshot, and returns its size.
-    fn write(&self, meta: &SnapshotMeta, state: &State) -> Result<u64, SnapshotError> {
+    fn write(&self, meta: &SnapshotMeta, contents: &Contents) -> Result<u64, SnapshotError> {
         match &self.storage {
             Volume::Directory(dir) => {
-                let len = file::write(dir, meta, state, &self.sync_times)?;
+                let len = file::write(dir, meta, contents, &self.sync_times)?;
                 return prune(dir).map(|()| len);
             }
             Volume::Store(store) => {
-                let written = store.write(IN_STORE, &encode(meta, state)?);
+                let written = store.write(IN_STORE, &encode(meta, contents)?);
                 written.map_err(io_error("write", Path::new(IN_STORE)))?;
             }
             Volume::Nowhere => {}
         }
-        Ok(encoded_len(state))
+        Ok(encoded_len(contents))
     }
 }
 
@@ -248,7 +247,7 @@ impl SnapshotStore {
 /// `Io` or `Encode`. The file may have been removed in favour of newer ones.
 pub(super) fn source(snapshot: &Snapshot) -> Result<Box<dyn Source>, SnapshotError> {
     Ok(match &snapshot.snapshot {
-        SnapshotData::Memory(state) => Box::new(Cursor::new(encode(&snapshot.meta, state)?)),
+        SnapshotData::Memory(contents) => Box::new(Cursor::new(encode(&snapshot.meta, contents)?)),
         SnapshotData::File(path) => Box::new(open(path)?),
     })
 }
@@ -261,10 +260,10 @@ pub(super) fn source(snapshot: &Snapshot) -> Result<Box<dyn Source>, SnapshotErr
 pub(super) fn replace(
     dir: &Location,
     meta: &SnapshotMeta,
-    state: &State,
+    contents: &Contents,
 ) -> Result<(), SnapshotError> {
     file::prepare_dir(dir)?;
-    file::write(dir, meta, state, &SyncTimes::default())?;
+    file::write(dir, meta, contents, &SyncTimes::default())?;
     prune(dir)
 }
 
@@ -274,15 +273,15 @@ fn open(file: &Location) -> Result<Box<dyn OpenFile>, SnapshotError> {
 }
 
 fn load(from: impl Read + Seek, path: &Path) -> Result<Snapshot, SnapshotError> {
-    let (meta, state) = decode(from, path)?;
-    let snapshot = SnapshotData::Memory(state.into());
+    let (meta, contents) = decode(from, path)?;
+    let snapshot = SnapshotData::Memory(contents.into());
     Ok(Snapshot { meta, snapshot })
 }
 
-/// The approximate size of a snapshot of `state`.
-fn encoded_len(state: &State) -> u64 {
+/// The approximate size of a snapshot.
+fn encoded_len(contents: &Contents) -> u64 {
     let mut counter = Counter::default();
-    let _infallible = Layout::Tagged.write(state, &mut counter);
+    let _infallible = Layout::Tagged.write(&contents.state, &mut counter);
     u64::try_from(counter.0).unwrap_or(u64::MAX)
 }
 

@@ -1,11 +1,13 @@
 //! Tests which snapshot file is loaded at startup.
 
 use std::fs;
+use std::time::Duration;
 
+use super::super::delays::LockDelays;
 use super::super::type_config::{LogId, SnapshotMeta, StoredMembership};
 use super::*;
 use crate::host::faulty::Faulty;
-use crate::state::{Command, Removal};
+use crate::state::{Changes, Command, Removal, State};
 use crate::types::RaftId;
 
 fn meta(index: u64) -> SnapshotMeta {
@@ -28,15 +30,20 @@ fn state(index: u64) -> State {
 }
 
 fn save(store: &SnapshotStore, index: u64) {
-    store.save(meta(index), state(index)).unwrap();
+    store.save(meta(index), state(index).into()).unwrap();
 }
 
 fn index_of(store: &SnapshotStore) -> Option<u64> {
     Some(store.current()?.meta.last_log_id?.index())
 }
 
+fn encode(meta: &SnapshotMeta, state: &State) -> Result<Vec<u8>, SnapshotError> {
+    file::encode(meta, &state.clone().into())
+}
+
 fn decode(bytes: &[u8]) -> Result<(SnapshotMeta, State), SnapshotError> {
-    file::decode(Cursor::new(bytes), Path::new("test"))
+    let (meta, contents) = file::decode(Cursor::new(bytes), Path::new("test"))?;
+    Ok((meta, contents.state))
 }
 
 fn damage(path: &Path) {
@@ -49,6 +56,23 @@ fn damage(path: &Path) {
 fn snapshot_round_trips() {
     let bytes = encode(&meta(7), &state(7)).unwrap();
     assert_eq!(decode(&bytes).unwrap(), (meta(7), state(7)));
+}
+
+#[test]
+fn lock_delays_follow_the_bytes_that_older_releases_read() {
+    let (delays, mut changes) = (LockDelays::default(), Changes::default());
+    changes.lock_delays = vec![("a".into(), Duration::from_mins(1))];
+    delays.record(&changes);
+    let contents = Contents {
+        state: state(7),
+        lock_delays: delays.running(),
+    };
+    let with = file::encode(&meta(7), &contents).unwrap();
+    let without = encode(&meta(7), &state(7)).unwrap();
+    assert_eq!(with[..8], without[..8], "the version");
+    assert!(with[48..].starts_with(&without[48..]), "the body");
+    let decoded = file::decode(Cursor::new(with), Path::new("test"));
+    assert_eq!(decoded.unwrap().1, contents);
 }
 
 #[test]
@@ -113,7 +137,7 @@ fn newest_two_are_kept_and_newest_is_loaded() {
     save(&again, 11);
     let data = again.current().unwrap().snapshot;
     assert!(matches!(data, SnapshotData::File(_)), "not kept in memory");
-    assert_eq!(data.into_state().unwrap(), state(11));
+    assert_eq!(data.into_contents().unwrap().state, state(11));
 }
 
 #[test]
@@ -167,7 +191,7 @@ fn partial_snapshot_file_is_deleted() {
 fn failed_write_leaves_no_file() {
     let dir = tempfile::tempdir().unwrap();
     let store = SnapshotStore::open(Some(Faulty::full().at(dir.path())), None).unwrap();
-    assert!(store.save(meta(1), state(1)).is_err());
+    assert!(store.save(meta(1), state(1).into()).is_err());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }
 

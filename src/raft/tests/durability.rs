@@ -70,7 +70,7 @@ async fn snapshot_is_made_when_the_threshold_is_reached_and_the_log_is_purged() 
 }
 
 #[tokio::test]
-async fn lock_delay_outlasts_a_restart_but_does_not_let_the_log_grow_without_end() {
+async fn lock_delay_postpones_no_snapshot_and_outlasts_a_restart_from_it() {
     use crate::state::tests::{lock, on_node, session};
 
     let mut cluster = Cluster::on_disk();
@@ -84,17 +84,14 @@ async fn lock_delay_outlasts_a_restart_but_does_not_let_the_log_grow_without_end
     ] {
         within(node.write(command)).await.unwrap();
     }
+    let ended = node.status().last_log;
     for _ in 0..30 {
         put(&node, "k").await;
     }
+    until(&node, "a snapshot", |status| status.snapshot > ended).await;
     cluster.stop(node).await;
     let node = leader(&[cluster.start(id(1)).await]).await;
     assert!(node.is_lock_delayed("lock"));
-
-    for _ in 0..50 {
-        put(&node, "k").await;
-    }
-    until(&node, "a snapshot", |status| status.snapshot.is_some()).await;
 }
 
 #[tokio::test]
