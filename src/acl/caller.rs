@@ -83,6 +83,10 @@ pub(crate) struct ApiCaller {
     /// It travels after `origin`, and only the audit log reads it.
     #[serde(skip)]
     pub(crate) initiator: Initiator,
+    /// For a write of an agent's catalog sync, the epoch that the leader has issued to that agent. It
+    /// travels after `initiator`.
+    #[serde(skip)]
+    pub(crate) sync_epoch: Option<u64>,
 }
 
 /// What has made an agent send a request, according to that agent.

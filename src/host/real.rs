@@ -133,8 +133,8 @@ fn without_nagle(stream: TcpStream) -> io::Result<TcpStream> {
 }
 
 /// Has the system end a connection to another agent, and discard its data, once that data has been
-/// unacknowledged for 5 s. The system would retransmit it for minutes, also after a close. So a write
-/// that had failed during a network cut would arrive when the cut heals, and overwrite a later one.
+/// unacknowledged for 5 s. The system would retransmit it for minutes, also after a close. So a user's
+/// write that had failed during a network cut would arrive when the cut heals, and overwrite a later one.
 fn outbound(stream: TcpStream) -> io::Result<TcpStream> {
     #[cfg(target_os = "linux")]
     setsockopt(&stream, sockopt::TcpUserTimeout, &5_000)?;

@@ -209,6 +209,9 @@ calls! {
     fleet(node: Option<String>) -> Fleet {
         Request::Fleet(node), Response::Fleet(fleet) => *fleet
     }
+    sync_epoch() -> u64 {
+        Request::SyncEpoch, Response::SyncEpoch(epoch) => epoch
+    }
     stopping(server: RaftId) -> () {
         Request::Stopping(server), Response::Changed => ()
     }

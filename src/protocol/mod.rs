@@ -144,6 +144,8 @@ pub(crate) enum Request {
     Report(Box<NodeReport>),
     /// Asks the leader for the warnings of all agents, or of the one with this name.
     Fleet(Option<String>),
+    /// Asks the leader for a new epoch for the sender's catalog sync, which ends the former one.
+    SyncEpoch,
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -260,6 +262,7 @@ impl Request {
             | Self::OwnAddresses(_)
             | Self::Stopping(_)
             | Self::Report(_)
+            | Self::SyncEpoch
             | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -352,6 +355,7 @@ impl Request {
             | Self::OwnAddresses(_)
             | Self::Stopping(_)
             | Self::Report(_)
+            | Self::SyncEpoch
             | Self::Time => true,
             Self::Write(_)
             | Self::Read(_)
@@ -478,6 +482,8 @@ pub(crate) enum Response {
     Warnings(Vec<crate::why::ListedWarning>),
     /// The response to `Fleet`.
     Fleet(Box<Fleet>),
+    /// The response to `SyncEpoch`.
+    SyncEpoch(u64),
 }
 
 /// The result of a `Select`.
@@ -596,18 +602,22 @@ pub(crate) fn encode_request_to(
     }
 }
 
-/// What follows a request: the node that a server forwards it for, and then its initiator. Earlier
-/// versions skip what they do not know.
+/// What follows a request: the node that a server forwards it for, its initiator, and the epoch of
+/// a catalog sync. Earlier versions skip what they do not know.
 struct Trailer<'a>(&'a ApiCaller);
 
 impl Serialize for Trailer<'_> {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         /// Invalid UTF-8, because version 0.5 would take an empty string for a node's name.
         const NO_ORIGIN: &[u8] = &[0xff];
-        match (self.0.origin.as_deref(), self.0.initiator) {
-            (None, Initiator::Unknown) => serializer.serialize_unit(),
-            (origin, initiator) => {
-                (origin.map_or(NO_ORIGIN, str::as_bytes), initiator).serialize(serializer)
+        match (
+            self.0.origin.as_deref(),
+            self.0.initiator,
+            self.0.sync_epoch,
+        ) {
+            (None, Initiator::Unknown, None) => serializer.serialize_unit(),
+            (origin, initiator, epoch) => {
+                (origin.map_or(NO_ORIGIN, str::as_bytes), initiator, epoch).serialize(serializer)
             }
         }
     }
@@ -631,7 +641,10 @@ pub(crate) fn decode_request(payload: &[u8]) -> Result<Decoded, WireError> {
         (envelope.request, rest) = postcard::take_from_bytes(rest).map_err(WireError)?;
     }
     if let Ok((origin, rest)) = postcard::take_from_bytes::<&[u8]>(rest) {
-        caller.initiator = decode(rest).unwrap_or_default();
+        if let Ok((initiator, rest)) = postcard::take_from_bytes(rest) {
+            caller.initiator = initiator;
+            caller.sync_epoch = decode(rest).unwrap_or_default();
+        }
         let origin = str::from_utf8(origin)
             .ok()
             .filter(|origin| origin.len() <= ORIGIN_BYTES_MAX);
@@ -671,6 +684,17 @@ mod tests {
             let (_, trailer) = postcard::take_from_bytes::<Envelope>(&bytes).unwrap();
             assert_eq!(decode::<&str>(trailer).ok(), origin);
         }
+    }
+
+    #[test]
+    fn sync_epoch_follows_all_that_an_older_server_reads() {
+        let mut caller = ApiCaller::default().initiated_by(Initiator::CatalogSync);
+        caller.sync_epoch = Some(7);
+        let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
+        assert_eq!(decode_request(&bytes).unwrap().1, caller);
+        let of_0_7 = bytes.strip_suffix(&[1, 7]).unwrap();
+        caller.sync_epoch = None;
+        assert_eq!(decode_request(of_0_7).unwrap().1, caller);
     }
 
     #[test]

@@ -15,6 +15,7 @@ use super::reads::{Admitted, Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
 use super::stopping::StoppingServers;
+use super::sync_epochs::SyncEpochs;
 use super::transfers::Transfers;
 use super::voters;
 use super::warnings::Reports;
@@ -68,6 +69,7 @@ pub(crate) struct Local {
     pub(crate) backups: Arc<BackupStatus>,
     pub(crate) stopping_servers: Arc<StoppingServers>,
     pub(super) reports: Arc<Reports>,
+    sync_epochs: Arc<SyncEpochs>,
 }
 
 impl Local {
@@ -128,6 +130,7 @@ impl Local {
             links: Arc::default(),
             stopping_servers: Arc::default(),
             reports: Arc::default(),
+            sync_epochs: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config
                 .audit
@@ -218,10 +221,42 @@ impl Local {
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
     pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
-        // No limit or missing right may suppress a line of the audit log.
-        if let Request::Audit(change) = request {
-            return self.audit_agent_change(caller, change);
+        match (request, caller.sync_epoch) {
+            // No limit or missing right may suppress a line of the audit log.
+            (Request::Audit(change), _) => self.audit_agent_change(caller, change),
+            // It needs no right, because it affects only the writes of the node that asks.
+            (Request::SyncEpoch, _) => Box::pin(self.issue_sync_epoch(caller)).await,
+            (Request::Write(_), Some(epoch)) => {
+                Box::pin(self.write_in_epoch(caller, request, epoch)).await
+            }
+            _ => self.admit_and_run(caller, request).await,
         }
+    }
+
+    async fn issue_sync_epoch(&self, caller: &ApiCaller) -> Response {
+        // A deposed leader's epoch would not end the one that the real leader has issued.
+        if let Err(rejection) = barrier(&self.raft, Freshness::Lease).await {
+            return rejection;
+        }
+        let (term, members) = (self.raft.status().term, self.gossip.roster().len());
+        let node = caller.origin.clone();
+        Response::SyncEpoch(self.sync_epochs.issue(node, term, members).await)
+    }
+
+    /// Handles a write of an agent's catalog sync. Responds with `Mismatch` if its epoch has ended.
+    async fn write_in_epoch(&self, caller: &ApiCaller, request: &Request, epoch: u64) -> Response {
+        if !self.is_leader() {
+            return Response::NotLeader;
+        }
+        let (node, term) = (caller.origin.clone(), self.raft.status().term);
+        // The server port does not cancel a write, so this is held until raft has handled it.
+        let Some(_admitted) = self.sync_epochs.admit(node, term, epoch).await else {
+            return Response::Written(Applied::Mismatch);
+        };
+        self.admit_and_run(caller, request).await
+    }
+
+    async fn admit_and_run(&self, caller: &ApiCaller, request: &Request) -> Response {
         let authorizer = match self.admit(caller, request).await {
             Ok(authorizer) => authorizer,
             Err(response) => {
@@ -324,6 +359,7 @@ impl Local {
             | Request::Stopping(_)
             | Request::Report(_)
             | Request::Audit(_)
+            | Request::SyncEpoch
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

@@ -13,6 +13,7 @@
 //! |---|---|
 //! | Read | `reads.rs`; `transfers.rs` holds a large result until it is fetched |
 //! | Write | `writes.rs`, which checks `limits/quota.rs` and appends to the raft log |
+//! | Epoch of an agent's catalog sync | `sync_epochs.rs`, which also checks that sync's writes before step 1 |
 //! | ACL edit or login | `acl/admin.rs` |
 //! | ACL pull from a secondary | `acl/primary.rs` |
 //! | Session renewal | `session_timers.rs` |
@@ -37,6 +38,7 @@ mod reads;
 pub(crate) mod session_timers;
 mod snapshots;
 pub(crate) mod stopping;
+mod sync_epochs;
 mod transfers;
 pub(crate) mod voters;
 mod warnings;

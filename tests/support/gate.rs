@@ -6,7 +6,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, copy_bidirectional, sink};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -26,6 +26,9 @@ pub(crate) enum Door {
     Silent,
     /// They are refused, and existing ones are closed.
     Refusing,
+    /// They are forwarded until a request contains this text. Its sender then loses the connection, and
+    /// the request is delivered when the gate is `Open` again.
+    Delaying(&'static str),
 }
 
 /// The gate. It closes when it is dropped.
@@ -116,12 +119,47 @@ async fn guard(listener: TcpListener, to: SocketAddr, mut door: watch::Receiver<
 /// Forwards while the gate is open. A connection that went `Silent` is closed afterwards, because
 /// it may have lost data in flight.
 async fn pass_while_open(mut stream: TcpStream, to: SocketAddr, mut door: watch::Receiver<Door>) {
-    let is_open = *door.borrow_and_update() == Door::Open;
+    let is_open = matches!(*door.borrow_and_update(), Door::Open | Door::Delaying(_));
     if is_open && let Ok(mut onward) = TcpStream::connect(to).await {
         tokio::select! {
             _ended = copy_bidirectional(&mut stream, &mut onward) => return,
             _shut = door.wait_for(|now| *now != Door::Open) => {}
         }
+        if matches!(*door.borrow(), Door::Delaying(_)) {
+            let _ended = delay(stream, onward, door).await;
+            return;
+        }
     }
     let _opened = door.wait_for(|now| *now != Door::Silent).await;
+}
+
+async fn delay(
+    mut from: TcpStream,
+    mut to: TcpStream,
+    mut door: watch::Receiver<Door>,
+) -> Option<()> {
+    let ((mut requests, mut back), (mut responses, mut onward)) = (from.split(), to.split());
+    let catching = async {
+        loop {
+            let mut bytes = Vec::with_capacity(DATAGRAM_MAX);
+            requests
+                .read_buf(&mut bytes)
+                .await
+                .ok()
+                .filter(|len| *len > 0)?;
+            let request = String::from_utf8_lossy(&bytes);
+            if matches!(*door.borrow(), Door::Delaying(text) if request.contains(text)) {
+                return Some(bytes);
+            }
+            onward.write_all(&bytes).await.ok()?;
+        }
+    };
+    let caught = tokio::select! {
+        caught = catching => caught?,
+        _ended = copy(&mut responses, &mut back) => return None,
+    };
+    drop(from);
+    door.wait_for(|now| *now == Door::Open).await.ok()?;
+    to.write_all(&caught).await.ok()?;
+    copy(&mut to, &mut sink()).await.ok().map(drop)
 }

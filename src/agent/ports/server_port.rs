@@ -122,7 +122,7 @@ impl ServerPort {
             Request::Report(report) => self.take_report(caller, *report)?,
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             // After a partition heals, TCP may deliver a write that a killed process sent long ago.
-            // That write would undo those of the restarted agent.
+            // That write would undo those of the restarted agent. Epochs protect only its catalog sync.
             Request::Write(_) if self.has_restarted(caller) => {
                 info!(target: "agent.server", member = %party.name, "refused a write of an earlier run");
                 return Err(Refusal::new("a later process has this node's id"));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use rand::RngExt as _;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::Parts;
@@ -52,6 +52,9 @@ pub(crate) struct AgentCatalog {
     machine: Arc<OwnMachine>,
     /// Whether the leader refused to write services because an older server could not read them.
     was_refused: Arc<AtomicBool>,
+    /// The epoch for the next write, as `serve/sync_epochs.rs` describes. It is `None` if an earlier
+    /// write may still be on its way, including one from before this agent's start.
+    epoch: Arc<Mutex<Option<u64>>>,
 }
 
 impl AgentCatalog {
@@ -63,6 +66,7 @@ impl AgentCatalog {
             raft_view: parts.raft_view.clone(),
             machine: Arc::clone(&parts.machine),
             was_refused: Arc::default(),
+            epoch: Arc::default(),
             caller: ApiCaller::default(),
         }
     }
@@ -99,9 +103,43 @@ impl AgentCatalog {
             .await
     }
 
+    /// Gets an epoch if this agent has none, so that no earlier write can arrive any more. The epoch
+    /// stays `None` while a server is too old for that.
+    async fn ensure_epoch(&self, epoch: &mut Option<u64>) -> Result<(), NodeError> {
+        if epoch.is_none() && !upgrade::has_server_before(upgrade::V0_8, &self.gossip.servers()) {
+            match self.router.ask(call::sync_epoch()).await {
+                Err(error) if error.kind() == ErrorKind::TooOld => {}
+                issued => *epoch = Some(issued?),
+            }
+        }
+        Ok(())
+    }
+
     async fn write(&self, command: Command) -> Result<Applied, NodeError> {
-        let caller = self.caller.clone().initiated_by(Initiator::CatalogSync);
-        self.router.ask_for(caller, call::write(command)).await
+        let mut epoch = self.epoch.lock().await;
+        // The second attempt is for a new leader, which knows no epoch of the former one.
+        for _attempt in 0..2 {
+            self.ensure_epoch(&mut epoch).await?;
+            let sent = epoch.take();
+            let mut caller = self.caller.clone().initiated_by(Initiator::CatalogSync);
+            caller.sync_epoch = sent;
+            match self
+                .router
+                .ask_for(caller, call::write(command.clone()))
+                .await
+            {
+                Ok(Applied::Mismatch) => {}
+                Err(error) if !is_rejection(&error) => return Err(error),
+                known => {
+                    *epoch = sent;
+                    return known;
+                }
+            }
+        }
+        Err(NodeError::Failed(
+            "the leader has changed during the write, or another agent writes under this node's name"
+                .to_owned(),
+        ))
     }
 
     /// Registers this agent's node without its services and checks, in the format of version 0.1.
@@ -116,6 +154,15 @@ impl AgentCatalog {
         }
         self.write(Command::RegisterNode(record)).await.map(drop)
     }
+}
+
+/// Whether a server has turned a write down, so that it cannot arrive later.
+fn is_rejection(error: &NodeError) -> bool {
+    let is_limit = matches!(
+        error.kind(),
+        ErrorKind::QuotaExceeded | ErrorKind::RateLimited
+    );
+    is_limit || error.is_refusal()
 }
 
 impl Catalogue for AgentCatalog {
@@ -159,9 +206,16 @@ impl Catalogue for AgentCatalog {
             let older = members
                 .wait_for(|members| upgrade::has_server_before(upgrade::V0_2, members))
                 .map(|seen| seen.is_ok());
+            let reading = async {
+                // The sync writes nothing if the entry is right, so no late write may follow the read.
+                if node == self.gossip.own().name.as_str() {
+                    self.ensure_epoch(&mut *self.epoch.lock().await).await?;
+                }
+                self.ask(Query::NodeItems { node }, newer_than).await
+            };
             let found = tokio::select! {
                 biased;
-                found = self.ask(Query::NodeItems { node }, newer_than) => found,
+                found = reading => found,
                 true = older => return Err(ErrorKind::TooOld.message("")),
             };
             let found = found.map_err(|error| error.to_string())?;

@@ -557,6 +557,7 @@ impl Guard {
             | Request::Stopping(_)
             | Request::Report(_)
             | Request::Audit(_)
+            | Request::SyncEpoch
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

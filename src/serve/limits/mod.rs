@@ -78,6 +78,7 @@ fn class_of(request: &Request, state: Option<&State>) -> Class {
         | Request::Warnings
         | Request::Report(_)
         | Request::Fleet(_)
+        | Request::SyncEpoch
         | Request::Audit(_) => Class::Vital,
     }
 }

@@ -4,6 +4,7 @@ mod coordinates;
 mod datacenters;
 pub(super) mod dns;
 mod hostile;
+mod late_writes;
 mod reads;
 mod services;
 mod small_clients;

@@ -16,17 +16,10 @@ use crate::coverage::{self, BRANCHES};
 pub const JOINED: &str = "Join cluster completed";
 /// The start of the message with which a server proposes a new cluster.
 pub const PROPOSED: &str = "Attempting bootstrap";
-/// The start of the message with which an agent says that a write of its services has failed, and
-/// the words that tell that the write may still arrive.
-pub const UNSYNCED: &str = "failed to sync changes";
-const UNKNOWN_OUTCOME: &str = "may or may not";
-
-/// An agent's name, and the time at which it has logged a message.
-type Spoken = (String, u64);
 
 static IS_TOLD: AtomicBool = AtomicBool::new(false);
-/// The agents that have logged each of the three messages above.
-static SPEAKERS: Mutex<BTreeMap<&str, Vec<Spoken>>> = Mutex::new(BTreeMap::new());
+/// The agents that have logged each of the two messages above.
+static SPEAKERS: Mutex<BTreeMap<&str, Vec<String>>> = Mutex::new(BTreeMap::new());
 static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 static SPEAKER: Mutex<String> = Mutex::new(String::new());
 static NOW: AtomicU64 = AtomicU64::new(0);
@@ -72,13 +65,6 @@ pub fn tell(text: &str) {
     }
 }
 
-/// Whether the agent that runs now has logged one of the messages of [`speakers`] within this time.
-pub fn has_logged(message: &str, within_ms: u64) -> bool {
-    let (all, name) = (SPEAKERS.lock().unwrap(), SPEAKER.lock().unwrap().clone());
-    let mut lines = all.get(message).into_iter().flatten();
-    lines.any(|(speaker, at)| *speaker == name && now() <= at + within_ms)
-}
-
 /// Records a violated invariant.
 pub fn fail(text: &str) {
     tell(&format!("BROKEN: {text}"));
@@ -89,11 +75,10 @@ pub fn fail(text: &str) {
         .push(format!("at {}.{:03} s: {text}", now / 1000, now % 1000));
 }
 
-/// The names of the agents that have logged [`JOINED`], [`PROPOSED`] or [`UNSYNCED`], the earliest first.
+/// The names of the agents that have logged [`JOINED`] or [`PROPOSED`], the earliest first.
 pub fn speakers(message: &str) -> Vec<String> {
     let all = SPEAKERS.lock().unwrap();
-    let lines = all.get(message).into_iter().flatten();
-    lines.map(|(speaker, _)| speaker.clone()).collect()
+    all.get(message).cloned().unwrap_or_default()
 }
 
 /// Whether a violation has been recorded.
@@ -120,14 +105,9 @@ impl<S: Subscriber> Layer<S> for Lines {
         let mut line = Line::default();
         event.record(&mut line);
         let is_logged = |start: &&str| line.message.starts_with(start);
-        let unsynced = line.fields.contains(UNKNOWN_OUTCOME).then_some(UNSYNCED);
-        if let Some(message) = [JOINED, PROPOSED]
-            .into_iter()
-            .chain(unsynced)
-            .find(is_logged)
-        {
+        if let Some(message) = [JOINED, PROPOSED].into_iter().find(is_logged) {
             let (mut all, name) = (SPEAKERS.lock().unwrap(), SPEAKER.lock().unwrap().clone());
-            all.entry(message).or_default().push((name, now()));
+            all.entry(message).or_default().push(name);
         }
         let branches = BRANCHES.iter().copied();
         branches.filter(is_logged).for_each(coverage::count);

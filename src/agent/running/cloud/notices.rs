@@ -23,8 +23,8 @@ use crate::why::{Warning, WarningCode};
 const TICK: Duration = Duration::from_secs(1);
 /// The pause after a hand-over or a leave has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
-/// How often a draining agent compares its entries with the catalog. A restore or a late write can
-/// undo the drain, and the usual comparison would come only after the machine's end.
+/// How often a draining agent compares its entries with the catalog. A restore can undo the drain,
+/// and the usual comparison would come only after the machine's end.
 const COMPARE_EVERY: FleetInterval = FleetInterval {
     least: Duration::from_secs(5),
     per_second: 1_000,

@@ -128,9 +128,6 @@ async fn expect_in_dns(round: &Round, name: &str, is_healthy: bool, why: &str) {
     let (name, own) = (format!("{name}.service.consul."), round.users.ip);
     let found = round.agent.resolve(&name).await;
     let fits = found.as_ref().map(|it| it.contains(&own)) == Some(is_healthy);
-    if !fits && has_late_write(round).await == Some(true) {
-        return;
-    }
     if !fits && !is_healthy && shares_address(round).await == Some(true) {
         return;
     }
@@ -163,25 +160,6 @@ async fn shares_address(round: &Round) -> Option<bool> {
         .ok()?;
     let name = &checks.as_object()?.values().next()?["Node"];
     Some(here.filter(|it| it["Node"]["Node"] != *name).count() > 0)
-}
-
-/// The longest time between two syncs of an agent.
-const SYNC_MS: u64 = 120_000;
-
-/// Whether the agent has given up on a write, and the catalog now has a check for its node that the
-/// agent has removed, or has with another status or other tags. The manual allows such a write to
-/// arrive late, and to stay until the next sync.
-async fn has_late_write(round: &Round) -> Option<bool> {
-    story::has_logged(story::UNSYNCED, SYNC_MS).then_some(())?;
-    let get = async |path: &str| round.agent.get(APPLICATION, path).await.ok();
-    let own = get("/v1/agent/checks").await?;
-    let node = own.as_object()?.values().next()?["Node"].as_str()?;
-    let listed = get(&format!("/v1/health/node/{node}")).await?;
-    Some(listed.as_array()?.iter().any(|check| {
-        let id = check["CheckID"].as_str().unwrap_or_default();
-        let differs = |field: &str| own[id][field] != check[field];
-        id != "serfHealth" && (differs("Status") || differs("ServiceTags"))
-    }))
 }
 
 /// Asks for the healthy instances of the service by one of the ways that there are, and compares
