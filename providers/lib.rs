@@ -40,7 +40,8 @@
 //!    [`Address::private`], [`Address::public`], [`Address::name`] or, if the kind is unknown,
 //!    [`Address::of`], with [`Address::in_network`] for each name and id of its network. Mark the
 //!    addresses of further interfaces with [`Address::spare`]. Report stopped instances too, with
-//!    [`Instance::drop_because`]. The caller chooses by `addr`, `addr_type`, `network`, `port` and
+//!    [`Instance::drop_because`] and the reason `is STATE`, from which [`Answer::starting`] tells
+//!    those that are still starting. The caller chooses by `addr`, `addr_type`, `network`, `port` and
 //!    [`Provider::order`], sorts, removes duplicates, and leaves out instances without a suitable
 //!    address. If the provider itself chose a region or project, name it with [`Io::searched`], so
 //!    that an empty answer can name what was searched.
@@ -105,7 +106,7 @@ pub use common::watch;
 pub use exec::plugins;
 
 pub use common::answer::{
-    Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen,
+    Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen, Starting,
 };
 pub use common::aws_identity::{AwsCredentials, AwsSource};
 pub use common::cloud::{MachineAnswer, MachineId, MachineState, Machines, Notice, Place};

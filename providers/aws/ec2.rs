@@ -66,7 +66,13 @@ async fn page(
         .max_results(PAGE_SIZE)
         .set_next_token(token);
     if settings.ids.is_empty() {
-        let states = settings.states.iter().copied().map(str::to_owned).collect();
+        // A pending instance is not joined, but a bootstrap has to wait for it.
+        let states = settings.states.iter().filter(|state| **state != "pending");
+        let states = states
+            .chain(&["pending"])
+            .copied()
+            .map(str::to_owned)
+            .collect();
         let states = Filter::builder().set_values(Some(states));
         call = call
             .filters(tag)

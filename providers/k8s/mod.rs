@@ -30,7 +30,7 @@ use crate::common::host_port;
 use crate::common::machine::group;
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Machines,
-    Pace, Provider, Query, QueryError, ResolveError, Seen, escape, judge_status,
+    Pace, Provider, Query, QueryError, ResolveError, Seen, Starting, escape, judge_status,
 };
 
 const NAME: &str = "k8s";
@@ -115,12 +115,23 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         controller = Some(pod.controller().ok_or_else(alone)?);
     }
     let add = |pod: pods::Pod, seen: &mut Vec<Instance>| {
-        seen.push(match &controller {
-            Some(name) if pod.controller() != controller => pod
-                .instance(&wanted)
-                .drop_because(format!("does not belong to the {name}")),
-            _ => pod.instance(&wanted),
-        });
+        let (why, command) = (pod.why_starting(), pod.command_to_leave_out());
+        let stranger = controller
+            .as_ref()
+            .filter(|_| pod.controller() != controller);
+        let instance = pod.instance(&wanted);
+        if let Some(name) = stranger {
+            seen.push(instance.drop_because(format!("does not belong to the {name}")));
+            return;
+        }
+        if let (Some(why), Some(notes)) = (why, &lookup.io.notes) {
+            notes.add_starting(Starting {
+                instance: instance.clone(),
+                why: why.to_owned(),
+                command: Some(command),
+            });
+        }
+        seen.push(instance);
     };
     list.read(&rest, &mut seen.instances, add).await?;
     note_unready(lookup, seen);

@@ -18,6 +18,10 @@ pub(super) const OPERATION: &str = "list pods";
 /// The pod annotation that sets which port to join, by name or by number.
 const PORT: &str = "consul.hashicorp.com/auto-join-port";
 
+/// The pod annotation that leaves a pod out if it is `false`. A `StatefulSet` replaces a deleted pod,
+/// so deleting one does not end the wait for it.
+const AUTO_JOIN: &str = "quorate/auto-join";
+
 /// The Kubernetes label for the availability zone. Newer clusters copy this label from each node to
 /// its pods.
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -111,7 +115,40 @@ impl Pod {
         }
     }
 
+    /// Why the pod's agent may not answer yet; `None` if the pod is ready, has ended or is left out.
+    pub(super) fn why_starting(&self) -> Option<&'static str> {
+        if self.is_left_out() {
+            return None;
+        }
+        if self.metadata.deletion_timestamp.is_some() {
+            // Its successor gets the same volume, and cannot be created before this pod is gone.
+            let mut owners = self.metadata.owner_references.iter().flatten();
+            let has_successor = owners.any(|owner| owner.kind == "StatefulSet");
+            return has_successor.then_some("is being deleted, and may be replaced");
+        }
+        let status = self.status.as_ref()?;
+        match status.phase.as_deref()? {
+            "Pending" => Some("is Pending"),
+            "Succeeded" | "Failed" => None,
+            _ => (!status.is_ready()).then_some(super::keys::NOT_READY),
+        }
+    }
+
+    /// The command that leaves this pod out of all lookups.
+    pub(super) fn command_to_leave_out(&self) -> String {
+        let namespace = self.metadata.namespace.as_deref().unwrap_or("default");
+        let name = &self.metadata.name;
+        format!("kubectl -n {namespace} annotate pod {name} {AUTO_JOIN}=false")
+    }
+
+    fn is_left_out(&self) -> bool {
+        let annotations = self.metadata.annotations.as_ref();
+        let value = annotations.and_then(|all| all.get(AUTO_JOIN));
+        value.is_some_and(|value| value == "false")
+    }
+
     pub(super) fn instance(self, wanted: &Wanted) -> Instance {
+        let is_left_out = self.is_left_out();
         let metadata = self.metadata;
         let spec = self.spec.unwrap_or_default();
         let status = self.status.unwrap_or_default();
@@ -119,7 +156,9 @@ impl Pod {
         let phase = status.phase.as_deref().unwrap_or("of no known phase");
         let annotation = metadata.annotations.as_ref().and_then(|all| all.get(PORT));
         let port = spec.port(annotation.map(String::as_str), wanted);
-        let dropped = if metadata.deletion_timestamp.is_some() {
+        let dropped = if is_left_out {
+            Some(format!("has the annotation {AUTO_JOIN}=false"))
+        } else if metadata.deletion_timestamp.is_some() {
             Some("is being deleted".to_owned())
         } else if let Some(reason) = not_running(phase, "Running") {
             Some(reason)

@@ -66,6 +66,10 @@ impl Machine {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
         let (state, running) = match self.power_status {
+            // An instance is switched off until it is installed.
+            Some(state) if state != "running" && self.status.as_deref() == Some("pending") => {
+                ("pending".to_owned(), "active")
+            }
             Some(state) => (state, "running"),
             None => (
                 self.status.unwrap_or_else(|| "unknown".to_owned()),

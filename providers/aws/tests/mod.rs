@@ -55,7 +55,7 @@ async fn three() -> StandIn {
 const THREE: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 
 #[tokio::test]
-async fn request_filters_by_tag_and_running_state() {
+async fn request_filters_by_tag_and_state() {
     let ec2 = three().await;
     let answer = ask(&ec2, "").await.unwrap();
     assert_eq!(contact_list(&answer), THREE);
@@ -68,6 +68,7 @@ async fn request_filters_by_tag_and_running_state() {
         ("Filter.1.Value.1", "server"),
         ("Filter.2.Name", "instance-state-name"),
         ("Filter.2.Value.1", "running"),
+        ("Filter.2.Value.2", "pending"),
         ("MaxResults", "1000"),
     ];
     let wanted: BTreeMap<String, String> = wanted

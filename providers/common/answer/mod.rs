@@ -9,6 +9,7 @@
 mod empty;
 mod instance;
 mod notes;
+mod starting;
 mod state;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use std::time::Duration;
 pub(crate) use instance::is_reachable;
 pub use instance::{Address, AddressKind, Instance, Seen};
 pub use notes::Notes;
+pub use starting::Starting;
 pub(crate) use state::{not_in_state, not_running};
 
 use crate::ResolveError;

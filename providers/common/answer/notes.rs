@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::instance::shown;
+use super::{Instance, Starting};
 
 /// A log of where a lookup searched and what it decided. It explains the lookup's result or failure
 /// to the user. Pass a new log to [`Io::with_notes`](crate::Io::with_notes) for each lookup. Clones
@@ -17,6 +18,7 @@ struct Lines {
     hints: Vec<String>,
     remedy: Option<String>,
     was_throttled: bool,
+    starting: Vec<Starting>,
 }
 
 impl Notes {
@@ -60,6 +62,18 @@ impl Notes {
         if !hints.contains(&hint) {
             hints.push(hint);
         }
+    }
+
+    /// Records that a machine is starting, for a provider that knows more than its state tells.
+    pub(crate) fn add_starting(&self, starting: Starting) {
+        self.lines().starting.push(starting);
+    }
+
+    pub(super) fn starting(&self, instance: &Instance) -> Option<Starting> {
+        let all = &self.lines().starting;
+        all.iter()
+            .rfind(|one| one.instance.id == instance.id)
+            .cloned()
     }
 
     pub(crate) fn add_throttling(&self) {

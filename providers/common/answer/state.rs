@@ -1,4 +1,4 @@
-//! Decides from a machine's state whether the machine may be running.
+//! Decides from a machine's state whether the machine may be running, or is about to.
 //!
 //! This module does no I/O. An answer that omits a running server looks complete, and the other
 //! servers could then bootstrap without it. So a machine is kept unless it is known not to run.
@@ -16,6 +16,38 @@ const MAY_RUN: &[&str] = &[
     "unknown",              // Azure, Hetzner, Kubernetes, OpenStack, Proxmox
     "verify_resize",        // OpenStack
 ];
+
+/// The states from which a machine goes on to run without anybody's help.
+const STARTING: &[&str] = &[
+    "activating",   // ECS
+    "booting",      // Linode
+    "build",        // OpenStack
+    "creating",     // Azure
+    "hard_reboot",  // OpenStack
+    "in process",   // Hetzner Robot
+    "initializing", // Hetzner
+    "maintenance",  // UpCloud
+    "new",          // DigitalOcean
+    "not ready",    // Kubernetes endpoints
+    "pending",      // Alibaba, EC2, ECS, Google, IBM, Kubernetes, Tencent, Vultr
+    "provisioning", // ECS, Google, Linode, Oracle
+    "reboot",       // OpenStack
+    "rebooting",    // Linode, Tencent
+    "rebuild",      // OpenStack
+    "rebuilding",   // Hetzner, Linode
+    "repairing",    // Google
+    "resize",       // OpenStack
+    "resizing",     // Linode
+    "restarting",   // IBM
+    "restoring",    // Linode
+    "staging",      // Google
+    "starting",     // Alibaba, Azure, Exoscale, Hetzner, IBM, Oracle, Scaleway, Tencent, plug-ins
+];
+
+/// Whether a machine in `state` is on its way to running.
+pub(super) fn is_starting(state: &str) -> bool {
+    STARTING.iter().any(|word| word.eq_ignore_ascii_case(state))
+}
 
 /// Returns why a machine in `state` is excluded, or `None` if it may be running. `running` is the
 /// vendor's word for that.

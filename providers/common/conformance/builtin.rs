@@ -1,6 +1,7 @@
 //! Further rules for every provider of this crate that calls an API. They are not part of
 //! [`super::check`], because they depend on code that other crates need not use.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
@@ -8,7 +9,9 @@ use serde_json::Value;
 use super::server::{Behavior, FakeServer, HOST, LIMITS};
 use super::{Sample, samples::samples};
 use crate::tests::mock::contact_list;
-use crate::{Answer, BoxFuture, Http, HttpError, PROVIDERS, Query, Reply, Request, ResolveError};
+use crate::{
+    Answer, BoxFuture, Http, HttpError, Notes, PROVIDERS, Query, Reply, Request, ResolveError,
+};
 
 /// Passes requests on, and keeps them as text.
 #[derive(Debug)]
@@ -135,6 +138,84 @@ async fn machine_in_an_unknown_state_is_kept() {
     for (sample, query) in all().filter(|(_, query)| !["aws", "gce"].contains(&query.provider())) {
         let wanted = addresses(&sample).await;
         assert_eq!(addresses(&edited(&sample, edit)).await, wanted, "{query}");
+    }
+}
+
+/// The labels of the machines that the sample's answer keeps, and of those that are starting.
+async fn kept_and_starting(sample: &Sample) -> (BTreeSet<String>, BTreeSet<String>) {
+    let answer = resolve(sample, &format!("endpoint=http://{HOST}")).await.0;
+    let answer = answer.unwrap();
+    let instances = answer.seen.iter().map(|(instance, _)| instance);
+    let kept = instances.filter(|instance| instance.dropped.is_none());
+    let starting = answer.starting(&Notes::default());
+    (
+        kept.map(crate::Instance::label).collect(),
+        starting.iter().map(|one| one.instance.label()).collect(),
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn starting_machine_is_reported_if_the_query_asks_for_it() {
+    // The text that shows a running machine, what replaces it while one starts, and once it is off.
+    #[rustfmt::skip]
+    let rows: &[(&str, &str, &[&str], &str)] = &[
+        ("aliyun", "Running", &["Pending", "Starting"], "Stopped"),
+        ("aws", "running", &["pending"], "terminated"),
+        ("azure", "running", &["starting"], "deallocated"),
+        ("digitalocean", "active", &["new"], "off"),
+        ("exoscale", "running", &["starting"], "stopped"),
+        ("gce", "RUNNING", &["PENDING", "PROVISIONING", "STAGING", "REPAIRING"], "TERMINATED"),
+        ("hetzner", "running", &["initializing", "starting", "rebuilding"], "off"),
+        ("ibm", "running", &["pending", "starting", "restarting"], "failed"),
+        ("k8s", "Running", &["Pending"], "Failed"),
+        ("linode", "running", &["provisioning", "booting", "rebooting"], "offline"),
+        ("oci", "RUNNING", &["PROVISIONING", "STARTING"], "TERMINATED"),
+        ("os", "ACTIVE", &["BUILD", "REBOOT", "HARD_REBOOT"], "ERROR"),
+        ("proxmox", r#"running","tags"#, &[], r#"stopped","tags"#),
+        ("scaleway", "running", &["starting"], "stopped"),
+        ("tencentcloud", "RUNNING", &["PENDING", "STARTING", "REBOOTING"], "LAUNCH_FAILED"),
+        ("upcloud", "started", &["maintenance"], "stopped"),
+        ("vsphere", "POWERED_ON", &[], "POWERED_OFF"),
+        ("vultr", "running", &["starting"], "stopped"),
+    ];
+    for (sample, query) in all() {
+        let provider = query.provider();
+        // These list addresses, not machines.
+        if ["http", "nomad"].contains(&provider) {
+            continue;
+        }
+        let row = rows.iter().find(|row| row.0 == provider);
+        let (_, running, states, off) = row.unwrap_or_else(|| panic!("{provider} has no row"));
+        let with = |old: &str, new: &str| {
+            let mut sample = sample.clone();
+            for (_, body) in &mut sample.pages {
+                *body = body.replace(old, new);
+            }
+            sample
+        };
+        let (starting, stopped) = if query.value("service") == Some("ecs") {
+            let status = |state| format!(r#""lastStatus": "{state}""#);
+            let pending = with(&status("RUNNING"), &status("PENDING"));
+            (vec![pending], with("RUNNING", "STOPPED"))
+        } else if states.is_empty() {
+            // A hypervisor calls a machine running at once, but knows no address of it yet.
+            (vec![with("10.0.0.1", "169.254.0.1")], with(running, off))
+        } else {
+            let all = states.iter().map(|state| with(running, state));
+            (all.collect(), with(running, off))
+        };
+        let (kept, already) = kept_and_starting(&sample).await;
+        assert!(!kept.is_subset(&already), "{query}");
+        for sample in &starting {
+            let (_, found) = kept_and_starting(sample).await;
+            // The recorded pods include one that is not ready, and so is not kept.
+            let more = usize::from(provider == "k8s");
+            let wanted = &kept | &already;
+            assert!(found.is_superset(&wanted), "{query}: {found:?} {wanted:?}");
+            assert!(found.len() <= wanted.len() + more, "{query}: {found:?}");
+        }
+        let (_, found) = kept_and_starting(&stopped).await;
+        assert!(found.is_subset(&already), "{query}: {found:?}");
     }
 }
 

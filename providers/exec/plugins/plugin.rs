@@ -62,6 +62,9 @@ struct List {
     /// The ids of stopped machines. In `instances`, version 0.6 would take them for running.
     #[serde(default, deserialize_with = "or_empty")]
     stopped: Vec<String>,
+    /// The ids of machines that are being created or started.
+    #[serde(default, deserialize_with = "or_empty")]
+    starting: Vec<String>,
 }
 
 /// What the answers to all calls have in common.
@@ -360,11 +363,13 @@ impl Plugin {
     ) -> Result<(), ResolveError> {
         let reply = self.reply(output, input, |list: List| {
             let mut instances = list::instances(list.instances.ok_or("lacks `instances`")?, RUN)?;
-            instances.extend(list.stopped.into_iter().map(|id| Instance {
-                state: Some("stopped".to_owned()),
-                dropped: (!lookup.io.keeps_stopped).then(|| "is stopped".to_owned()),
-                ..Instance::from_call(RUN).with_id(id)
-            }));
+            for (state, ids) in [("stopped", list.stopped), ("starting", list.starting)] {
+                instances.extend(ids.into_iter().map(|id| Instance {
+                    state: Some(state.to_owned()),
+                    dropped: (!lookup.io.keeps_stopped).then(|| format!("is {state}")),
+                    ..Instance::from_call(RUN).with_id(id)
+                }));
+            }
             Ok(instances)
         })?;
         let scrubber = input.scrubber();

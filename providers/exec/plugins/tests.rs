@@ -143,6 +143,18 @@ async fn stopped_machines_are_dropped_unless_they_are_asked_for() {
     }
 }
 
+#[tokio::test]
+async fn plugin_can_list_starting_machines() {
+    let rack =
+        Rack::complete(r#"say complete '"instances": [], "stopped": ["8"], "starting": ["9"]'"#);
+    let answer = resolve::run(&rack.plugin, rack.lookup()).await.unwrap();
+    let [starting] = answer
+        .starting(&crate::Notes::default())
+        .try_into()
+        .unwrap();
+    assert_eq!(starting.instance.label(), "9");
+}
+
 #[test]
 fn only_a_plugin_with_calls_knows_about_machines() {
     assert!(Rack::new("").plugin.machines().is_none());

@@ -43,6 +43,29 @@ async fn pending_and_deleted_pods_are_dropped() {
     assert_eq!(fate(&answer, "consul-3"), dropped("is being deleted"));
 }
 
+#[test]
+fn pod_is_starting_until_it_is_ready_or_has_ended() {
+    let deleted = |kind| json!({"deletionTimestamp": "now", "ownerReferences": [{"kind": kind, "name": "a"}]});
+    let left_out = json!({"annotations": {"quorate/auto-join": "false"}});
+    for (mut metadata, phase, ready, is_starting) in [
+        (json!({}), "Pending", "False", true),
+        (json!({}), "Running", "False", true),
+        (json!({}), "Unknown", "False", true),
+        (json!({}), "Running", "True", false),
+        (json!({}), "Failed", "False", false),
+        (json!({}), "Succeeded", "False", false),
+        (deleted("StatefulSet"), "Running", "True", true),
+        (deleted("ReplicaSet"), "Running", "False", false),
+        (left_out, "Pending", "False", false),
+    ] {
+        metadata["name"] = "a-0".into();
+        let status = json!({"phase": phase, "conditions": [{"type": "Ready", "status": ready}]});
+        let text = json!({"metadata": metadata, "status": status});
+        let pod: Pod = serde_json::from_value(text.clone()).unwrap();
+        assert_eq!(pod.why_starting().is_some(), is_starting, "{text}");
+    }
+}
+
 #[tokio::test]
 async fn policy_chooses_the_other_family_and_the_port() {
     let answer = two_pages("addr=private_v6 port_name=serflan").await;
