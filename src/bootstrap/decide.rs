@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use crate::types::{ClusterId, NodeName};
 
 use super::{
-    Contact, Expectation, Ledger, Proposal, Raft, Safety, Seat, Server, Standing, View, Waiting,
+    Contact, Expectation, Ledger, Proposal, Raft, Seat, Server, Standing, Unseen, View, Waiting,
     bound,
 };
 
@@ -112,30 +112,9 @@ pub fn decide(view: &View) -> Decision {
         .unwrap_or_else(|| propose(view))
 }
 
-/// Like [`decide`], but proposes no cluster while a provider has listed only some of its machines. The
-/// unread part, such as a zone, may hold any number of servers, so no majority can be counted (rule 5
-/// of `src/docs/internals/one-cluster.md`). `partial` names those sources.
-pub(crate) fn decide_with_partial(view: &View, partial: &BTreeSet<String>) -> Decision {
-    let sources: Vec<String> = view.open_sources.intersection(partial).cloned().collect();
-    let needs_majority =
-        view.own.safety != Safety::Open && view.own.expectation != Expectation::Alone;
-    match decide(view) {
-        Decision::Propose(_) | Decision::Wait(Waiting::StandBy { .. })
-            if needs_majority && !sources.is_empty() =>
-        {
-            Decision::Wait(Waiting::UnknownPeers {
-                silent: Vec::new(),
-                unreached: Vec::new(),
-                sources,
-            })
-        }
-        decision => decision,
-    }
-}
-
 /// What would keep this server and all peers in `view` from bootstrapping, once none of them has a
 /// cluster. A server gives up its data for a successor only if nothing would.
-pub(crate) fn obstacle_once_blank(mut view: View) -> Option<Waiting> {
+pub(crate) fn obstacle_once_blank(mut view: View, unseen: &Unseen) -> Option<Waiting> {
     for peer in view.peers.values_mut() {
         peer.announced = None;
         peer.contact = Contact::Answered;
@@ -146,9 +125,9 @@ pub(crate) fn obstacle_once_blank(mut view: View) -> Option<Waiting> {
         }
     }
     let rules: [Rule; 4] = [not_asked, mismatch, too_few, too_few_blank];
-    match rules.iter().find_map(|rule| rule(&view))? {
-        Decision::Wait(waiting) => Some(waiting),
-        _ => None,
+    match rules.iter().find_map(|rule| rule(&view)) {
+        Some(Decision::Wait(waiting)) => Some(waiting),
+        _ => unseen.obstacle(&view),
     }
 }
 
@@ -285,7 +264,7 @@ fn too_few(view: &View) -> Option<Decision> {
 
 /// Waits until a majority of servers report that they are [in no cluster or bootstrap
 /// attempt](Standing::Blank). By default, each unreached `retry_join` address counts towards the
-/// total, because it may be a server. [`Safety::Strict`] requires all
+/// total, because it may be a server. [`Safety::Strict`](super::Safety::Strict) requires all
 /// servers instead of a majority. See rule 5 of `src/docs/internals/one-cluster.md`.
 fn too_few_blank(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {

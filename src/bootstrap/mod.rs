@@ -114,17 +114,19 @@ mod tally;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod unseen;
 mod view;
 mod waiting;
 
 pub use admission::{Admission, Shut, Speech, admit};
 pub use answer::{Step, answer};
+pub(crate) use decide::obstacle_once_blank;
 pub use decide::{Change, Decision, Draft, Question, decide};
-pub(crate) use decide::{decide_with_partial, obstacle_once_blank};
 pub use ledger::{Ledger, Seat};
 pub use message::{Answer, Fate, Message, No, Says, Standing};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};
 pub(crate) use succession::{Follower, Offer, Predecessors, Succession, consider};
 pub use tally::{Aborted, Tally, Verdict};
+pub(crate) use unseen::{Unseen, is_ignored_by_restore};
 pub use view::{Contact, Expectation, Own, Peer, Raft, Safety, View};
 pub use waiting::Waiting;

@@ -82,6 +82,8 @@ pub(crate) struct LookupNotes {
     pub(crate) remedy: Option<String>,
     /// The query that `provider=auto` ran.
     pub(crate) auto_query: Option<String>,
+    /// The machines that were seen starting, each with a command that leaves it out, if there is one.
+    pub(crate) starting: BTreeMap<String, Option<String>>,
 }
 
 /// A cluster that has no live server, and the clients that still belong to it.

@@ -32,7 +32,7 @@ use tracing::{error, warn};
 
 use crate::agent::common::{End, publish};
 use crate::agent::membership::cluster_id::Membership;
-use crate::agent::membership::evidence::Evidence;
+use crate::agent::membership::evidence::{Evidence, Instances};
 use crate::agent::peers::ServerReason;
 use crate::bootstrap::machines::Addresses;
 use crate::config::{AgentConfig, Config};
@@ -107,6 +107,8 @@ struct Detail {
     is_partial: bool,
     /// The machines that the source described.
     machines: Option<BTreeSet<Addresses>>,
+    /// The machines of that lookup that run or are starting.
+    instances: Instances,
     /// Addresses that accepted no connection.
     silent: Option<Vec<SocketAddr>>,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
@@ -300,6 +302,7 @@ impl JoinDriver {
         let evidence = Evidence {
             machines: self.tracker.machines(),
             partial_sources: self.tracker.partial_sources(&self.sources),
+            starting: self.tracker.starting(),
             ..self.sources.evidence(&self.engine)
         };
         publish(&self.evidence, evidence);

@@ -12,6 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Entry, Sources, lookup};
+use crate::agent::membership::evidence::{Instances, note_starting};
 use crate::bootstrap::machines::Addresses;
 use crate::join::{Activity, Engine, Event, Notice, SourceId};
 use crate::types::Reason;
@@ -137,6 +138,7 @@ struct History {
     refused: Vec<Refused>,
     machines: BTreeSet<Addresses>,
     is_partial: bool,
+    starting: Instances,
     silent: Vec<SocketAddr>,
     foreign: Vec<SocketAddr>,
     timed_out: Vec<SocketAddr>,
@@ -183,6 +185,7 @@ impl StatusTracker {
         if let Some(machines) = detail.machines {
             history.machines = machines;
             history.is_partial = detail.is_partial;
+            note_starting(&mut history.starting, detail.instances, detail.is_partial);
         }
         if let Some(silent) = detail.silent {
             history.silent = silent;
@@ -233,6 +236,14 @@ impl StatusTracker {
             .collect()
     }
 
+    /// The machines that a source has shown as starting, and still lists.
+    pub(super) fn starting(&self) -> Instances {
+        self.0
+            .values()
+            .flat_map(|history| history.starting.clone())
+            .collect()
+    }
+
     /// The names of the providers whose last answer lacked a part.
     pub(super) fn partial_sources(&self, sources: &Sources) -> BTreeSet<String> {
         let partial = self.0.iter().filter(|(_, history)| history.is_partial);
@@ -271,6 +282,8 @@ impl StatusTracker {
                 );
             let unloaded =
                 is_unloaded.then(|| "its plug-in failed at the start; the log says why".to_owned());
+            let starting = history.starting.iter();
+            let commands = starting.map(|(label, one)| (label.clone(), one.command.clone()));
             SourceStatus {
                 source: Source {
                     name: sources.name(id),
@@ -284,7 +297,10 @@ impl StatusTracker {
                     next_in: None,
                 },
                 listing: history.listing.clone(),
-                notes: history.notes.clone(),
+                notes: LookupNotes {
+                    starting: commands.collect(),
+                    ..history.notes.clone()
+                },
                 foreign: history.foreign.clone(),
                 timed_out: history.timed_out.clone(),
                 lookup_error: history.lookup_error.clone().or(unloaded),

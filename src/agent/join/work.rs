@@ -70,9 +70,11 @@ pub(super) async fn resolve(
                 hosts: Some(listed.hosts),
                 machines: Some(listed.machines),
                 is_partial: listed.is_partial,
+                instances: listed.instances,
                 notes: Some(LookupNotes {
                     remedy: listed.remedy,
                     auto_query: listed.auto_query,
+                    ..LookupNotes::default()
                 }),
                 was_throttled: listed.was_throttled,
                 ..Detail::default()
@@ -84,7 +86,7 @@ pub(super) async fn resolve(
                 error: Some(unresolved.reason.clone()),
                 notes: Some(LookupNotes {
                     remedy: unresolved.remedy.clone(),
-                    auto_query: None,
+                    ..LookupNotes::default()
                 }),
                 refused: Some(Vec::new()),
                 silent: Some(Vec::new()),

@@ -24,19 +24,79 @@ pub(crate) struct Evidence {
     pub(crate) open_sources: BTreeSet<String>,
     /// The names of the providers whose last answer lacked a part, such as a zone.
     pub(crate) partial_sources: BTreeSet<String>,
+    /// The machines that a provider has shown as starting, and still lists.
+    pub(crate) starting: Instances,
     /// Whether this agent has looked up every join source and tried to join the resulting addresses
     /// at least once.
     pub(crate) is_first_round_over: bool,
 }
 
+/// Machines by their names in messages.
+pub(crate) type Instances = BTreeMap<String, Instance>;
+
+/// A machine that a provider lists.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Instance {
+    /// Its name, unless another machine of the answer has the same.
+    pub(crate) name: Option<String>,
+    pub(crate) addresses: Addresses,
+    /// Why the provider takes it for starting, such as `is Pending`; `None` if it runs.
+    pub(crate) why_starting: Option<String>,
+    /// A command after which the provider leaves it out.
+    pub(crate) command: Option<String>,
+}
+
+/// Updates the `starting` machines of a source with those that it has `listed` now. A machine stays
+/// for as long as it is listed, because a cloud calls it running well before its agent answers.
+pub(crate) fn note_starting(starting: &mut Instances, listed: Instances, is_partial: bool) {
+    starting.retain(|label, _| is_partial || listed.contains_key(label));
+    for (label, mut instance) in listed {
+        let before = starting.remove(&label);
+        if before.is_some() || instance.why_starting.is_some() {
+            instance.command = instance
+                .command
+                .or(before.and_then(|before| before.command));
+            starting.insert(label, instance);
+        }
+    }
+}
+
 impl Evidence {
     /// Takes from `later` only what can hold a bootstrap back. Returns whether any of it was new.
     pub(crate) fn add_doubts(&mut self, later: &Self) -> bool {
-        let before = self.listed.len() + self.partial_sources.len();
+        let size = |all: &Self| all.listed.len() + all.partial_sources.len() + all.starting.len();
+        let before = size(self);
         self.listed.extend(&later.listed);
         self.partial_sources
             .extend(later.partial_sources.iter().cloned());
-        self.listed.len() + self.partial_sources.len() > before
+        self.starting.extend(later.starting.clone());
+        size(self) > before
+    }
+
+    /// The starting machines whose agents are unknown, each with what its provider says about it.
+    ///
+    /// The last lookup may be older than a machine's address. So a live member with the machine's
+    /// name counts as its agent too, and the bootstrap need not wait for the next lookup.
+    pub(crate) fn still_starting(&self, members: &[Member]) -> BTreeMap<String, String> {
+        let has_answered = |instance: &Instance| {
+            let has_address =
+                |member: &Member| instance.addresses.contains(&member.says.gossip_addr);
+            let has_name =
+                |member: &Member| instance.name.as_deref() == Some(member.says.name.as_str());
+            !instance.addresses.is_disjoint(&self.reached)
+                || alive(members).any(|member| has_address(member) || has_name(member))
+        };
+        let silent = self
+            .starting
+            .iter()
+            .filter(|(_, instance)| !has_answered(instance));
+        silent
+            .map(|(label, instance)| {
+                let why = instance.why_starting.as_deref();
+                let why = why.unwrap_or("has started, but its agent has not answered");
+                (label.clone(), why.to_owned())
+            })
+            .collect()
     }
 
     /// The listed addresses at which no agent has answered, and that no member advertises.
@@ -103,6 +163,50 @@ mod tests {
         assert_eq!(evidence.failed_but_listed(&members).len(), 1);
         std::sync::Arc::make_mut(&mut members[1].says).gossip_addr = address;
         assert!(evidence.failed_but_listed(&members).is_empty());
+    }
+
+    fn listing(why_starting: Option<&str>) -> Instances {
+        let instance = Instance {
+            name: Some("old".to_owned()),
+            addresses: [SocketAddr::from(([198, 51, 100, 7], 8301))].into(),
+            why_starting: why_starting.map(str::to_owned),
+            command: None,
+        };
+        [("i-1".to_owned(), instance)].into()
+    }
+
+    #[test]
+    fn starting_machine_is_remembered_while_it_may_be_listed() {
+        let mut starting = Instances::new();
+        note_starting(&mut starting, listing(None), false);
+        assert!(starting.is_empty());
+        note_starting(&mut starting, listing(Some("is pending")), false);
+        note_starting(&mut starting, listing(None), false);
+        note_starting(&mut starting, Instances::new(), true);
+        assert_eq!(starting, listing(None));
+        note_starting(&mut starting, Instances::new(), false);
+        assert!(starting.is_empty());
+    }
+
+    #[test]
+    fn starting_machine_is_awaited_until_its_agent_is_known() {
+        let mut evidence = Evidence {
+            starting: listing(Some("is pending")),
+            ..Evidence::default()
+        };
+        let address = *evidence.starting["i-1"].addresses.first().unwrap();
+        let mut at_address = server(1, "other", MemberStatus::Alive);
+        std::sync::Arc::make_mut(&mut at_address.says).gossip_addr = address;
+        for (member, awaited) in [
+            (server(1, "other", MemberStatus::Alive), 1),
+            (server(1, "old", MemberStatus::Failed), 1),
+            (server(1, "old", MemberStatus::Alive), 0),
+            (at_address, 0),
+        ] {
+            assert_eq!(evidence.still_starting(&[member]).len(), awaited);
+        }
+        evidence.reached.insert(address);
+        assert!(evidence.still_starting(&[]).is_empty());
     }
 
     #[test]

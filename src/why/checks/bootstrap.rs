@@ -29,7 +29,10 @@ pub(in crate::why) fn progress(facts: &Facts, observed: &Observations) -> Outcom
     };
     Outcome::Failed(match state.reason {
         Reason::WaitingForServers => too_few_servers(state, facts, observed),
-        Reason::WaitingUnknownPeers => silent_peers(state, observed),
+        Reason::WaitingUnknownPeers => match remedy_for_starting(&state, observed) {
+            Some(remedy) => Problem::with_remedy(state, remedy),
+            None => silent_peers(state, observed),
+        },
         Reason::Joining => not_added(state, observed),
         _ => Problem::new(state),
     })
@@ -55,6 +58,21 @@ fn too_few_servers(state: Said, facts: &Facts, observed: &Observations) -> Probl
              Otherwise start the missing servers."
         ),
     )
+}
+
+/// What to do if the bootstrap waits for a machine that is still starting; `None` if it does not.
+pub(super) fn remedy_for_starting(state: &Said, observed: &Observations) -> Option<String> {
+    let mut machines = observed.lookups.values().flat_map(|notes| &notes.starting);
+    let (name, command) = machines.find(|(name, _)| state.missing.contains(name))?;
+    let way_out = match command {
+        Some(command) => format!("run `{command}`"),
+        None => "delete it, or take off the tag by which `retry_join` finds it".to_owned(),
+    };
+    Some(format!(
+        "Wait for {name}, or repair what keeps its agent from starting or answering. Going on \
+         without it creates a second cluster if its disk has one. If it has no data, or is lost for \
+         good, {way_out}."
+    ))
 }
 
 fn silent_peers(state: Said, observed: &Observations) -> Problem {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::bootstrap::remedy_for_starting;
 use crate::types::Reason;
 use crate::why::finding::Outcome;
 use crate::why::{Facts, Observations, Problem, Said, Source, WarningCode, words};
@@ -74,7 +75,10 @@ pub(in crate::why) fn lookups(facts: &Facts, observed: &Observations) -> Outcome
 
 /// Another agent answers at one of the addresses.
 pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
-    if !depends_on_entries(facts) {
+    let awaits_start = facts
+        .waiting_bootstrap()
+        .is_some_and(|state| remedy_for_starting(state, observed).is_some());
+    if awaits_start || !depends_on_entries(facts) {
         return Outcome::Passed;
     }
     let said = if facts.sources.is_empty() {

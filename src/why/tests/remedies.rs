@@ -69,7 +69,7 @@ fn failed_lookup_shows_the_providers_error_and_remedy() {
     );
     let notes = LookupNotes {
         remedy: Some("The remedy.".to_owned()),
-        auto_query: None,
+        ..LookupNotes::default()
     };
     let observed = Observations {
         lookups: [("a".to_owned(), notes)].into(),

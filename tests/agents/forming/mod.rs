@@ -17,3 +17,4 @@ pub(super) mod pair;
 mod plain_sources;
 pub(super) mod refresh;
 mod sources;
+mod starting;

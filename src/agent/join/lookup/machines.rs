@@ -1,10 +1,11 @@
 //! Which addresses in the answer of a join source belong to one machine.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_providers::{Answer, Fate, Host};
+use quorate_providers::{Answer, Fate, Host, Notes};
 
+use crate::agent::membership::evidence::{Instance, Instances};
 use crate::bootstrap::machines::Addresses;
 
 /// The instances of a provider's answer, each with all its addresses.
@@ -35,6 +36,55 @@ pub(super) fn of_instances(answer: &Answer, default_port: u16) -> BTreeSet<Addre
         }
     }
     machines
+}
+
+/// The instances of a provider's answer that run or are starting. `resolved` has the addresses of
+/// the answer's host names.
+pub(super) fn by_label(
+    answer: &Answer,
+    notes: &Notes,
+    resolved: &BTreeMap<String, Vec<IpAddr>>,
+    default_port: u16,
+) -> Instances {
+    let starting = answer.starting(notes).into_iter();
+    let mut starting: BTreeMap<_, _> = starting.map(|one| (one.instance.label(), one)).collect();
+    let mut uses = BTreeMap::<&String, usize>::new();
+    for name in answer
+        .seen
+        .iter()
+        .filter_map(|(instance, _)| instance.name.as_ref())
+    {
+        *uses.entry(name).or_default() += 1;
+    }
+    let mut instances = Instances::new();
+    for (instance, fate) in &answer.seen {
+        let label = instance.label();
+        let starting = starting.remove(&label);
+        let port = match fate {
+            Fate::Kept(contacts) => contacts.first().and_then(|contact| contact.port),
+            _ if starting.is_some() => instance.port,
+            _ => continue,
+        };
+        let ips = instance
+            .addresses
+            .iter()
+            .flat_map(|address| match &address.host {
+                Host::Ip(ip) => std::slice::from_ref(ip),
+                Host::Name(name) => resolved.get(name).map_or(&[][..], Vec::as_slice),
+            });
+        let port = port.unwrap_or(default_port);
+        let described = Instance {
+            name: instance
+                .name
+                .clone()
+                .filter(|name| uses.get(name) == Some(&1)),
+            addresses: ips.map(|ip| SocketAddr::new(*ip, port)).collect(),
+            why_starting: starting.as_ref().map(|one| one.why.clone()),
+            command: starting.and_then(|one| one.command),
+        };
+        instances.insert(label, described);
+    }
+    instances
 }
 
 /// A name with one address of each family is the name of one machine. Any other name may list several.

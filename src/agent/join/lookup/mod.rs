@@ -20,6 +20,7 @@ use quorate_providers::{
 };
 use tokio::time::timeout;
 
+use crate::agent::membership::evidence::Instances;
 use crate::bootstrap::machines::Addresses;
 use crate::config::DnsConfig;
 use crate::join::Cost;
@@ -80,6 +81,8 @@ pub(crate) struct Listed {
     pub(crate) addresses: Vec<SocketAddr>,
     /// The machines that the source describes, each with all its addresses, listed or not.
     pub(crate) machines: BTreeSet<Addresses>,
+    /// The machines of a provider that run or are starting.
+    pub(crate) instances: Instances,
     /// Whether every part of the lookup succeeded.
     pub(crate) is_complete: bool,
     /// Whether a provider could not read a part of its list. A name that does not resolve is no such part.
@@ -300,13 +303,13 @@ impl Lookup {
         Ok(listed)
     }
 
-    /// Resolves one host name that a provider returned. `port` is passed through.
-    async fn name(&self, name: String, port: u16) -> (u16, Result<Answer, Gap>) {
+    /// Resolves one host name that a provider returned. `name` and `port` are passed through.
+    async fn name(&self, name: String, port: u16) -> (String, u16, Result<Answer, Gap>) {
         let lookup = timeout(NAME_DEADLINE, self.look_up(&name));
         let found = match lookup.await {
             Ok(found) => found.map_err(|error| missing(&name, &error)),
             Err(_) => Err(Gap {
-                part: name,
+                part: name.clone(),
                 kind: Kind::Timeout.as_str().to_owned(),
                 error: format!(
                     "no name server answered within {} s",
@@ -314,7 +317,7 @@ impl Lookup {
                 ),
             }),
         };
-        (port, found)
+        (name, port, found)
     }
 
     /// Resolves the host names in a provider's result. Names that fail to resolve are recorded in
@@ -334,17 +337,18 @@ impl Lookup {
         let mut addresses = BTreeSet::new();
         let mut machines = machines::of_instances(&answer, self.default_port);
         let mut names = Vec::new();
-        for contact in answer.contacts {
+        let mut resolved = BTreeMap::new();
+        for contact in &answer.contacts {
             let port = contact.port.unwrap_or(self.default_port);
-            match contact.host {
+            match &contact.host {
                 Host::Ip(ip) => {
-                    addresses.insert(SocketAddr::new(ip, port));
+                    addresses.insert(SocketAddr::new(*ip, port));
                 }
-                Host::Name(name) => names.push(self.name(name, port)),
+                Host::Name(name) => names.push(self.name(name.clone(), port)),
             }
         }
         let mut found = stream::iter(names).buffer_unordered(NAMES_AT_ONCE);
-        while let Some((port, found)) = found.next().await {
+        while let Some((name, port, found)) = found.next().await {
             let found = match found {
                 Ok(found) => found,
                 Err(gap) => {
@@ -355,6 +359,7 @@ impl Lookup {
             };
             is_complete &= found.is_complete();
             fresh_for = fresh_for.into_iter().chain(found.fresh_for).min();
+            resolved.insert(name, ips(&found).collect());
             let found: Vec<_> = ips(&found).map(|ip| SocketAddr::new(ip, port)).collect();
             machines.extend(machines::of_name(&found));
             addresses.extend(found);
@@ -362,6 +367,7 @@ impl Lookup {
         Listed {
             addresses: addresses.into_iter().collect(),
             machines,
+            instances: machines::by_label(&answer, notes, &resolved, self.default_port),
             is_partial: false,
             is_complete,
             gaps,

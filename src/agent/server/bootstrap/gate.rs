@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::{ASK_DEADLINE, BootstrapDriver};
+use super::{ASK_DEADLINE, BootstrapDriver, messages};
 use crate::backup::{Machine, Name, Server, SuccessorRecord};
-use crate::bootstrap::{self, Expectation, Ledger, Peer, Proposal, Seat, Standing, Tally};
+use crate::bootstrap::{self, Expectation, Ledger, Peer, Proposal, Seat, Tally};
 use crate::bucket::Bucket;
 use crate::protocol::call;
-use crate::types::{ClusterId, MemberStatus, RaftId};
+use crate::types::{ClusterId, RaftId};
 
 /// Whether this server may propose a cluster, or agree to one. It may always join one.
 #[derive(Debug, Clone)]
@@ -87,18 +87,9 @@ impl Gate {
         peer
     }
 
-    /// Whether the bootstrap may ignore a peer. A server that has failed before it had a cluster
-    /// usually counts, because it may form one behind a partition. Here the claim prevents that, and
-    /// an earlier group of new servers must not block the next one.
-    pub(super) fn ignores(&self, peer: &Peer) -> bool {
-        let is_in_cluster = matches!(
-            peer.last_said,
-            Some(Standing::InCluster(_) | Standing::Heard(_))
-        );
+    /// Whether the cluster will be a successor, and the store lets only one claim succeed.
+    pub(super) fn is_exclusive(&self) -> bool {
         matches!(self, Self::Restores(plan) if plan.is_exclusive)
-            && peer.status == MemberStatus::Failed
-            && peer.announced.is_none()
-            && !is_in_cluster
     }
 }
 
@@ -119,7 +110,8 @@ impl BootstrapDriver {
         let mut view = self.view_of(Ledger::default(), Duration::ZERO);
         view.peers
             .retain(|_, peer| others.contains(&peer.server.raft_id));
-        bootstrap::obstacle_once_blank(view).map(|waiting| waiting.to_string())
+        let obstacle = bootstrap::obstacle_once_blank(view, &self.unseen())?;
+        Some(messages::waiting(&obstacle, &self.starting_machines()).line)
     }
 
     /// Records the proposed cluster as the successor. Its members have promised by now, so none of

@@ -67,4 +67,7 @@ pub(crate) enum BootstrapError {
     /// This server does not agree to a cluster yet.
     #[error("this server has not settled whether a backup is to be restored")]
     RestoreUndecided,
+    /// This server waits for a machine that may have a cluster on its disk.
+    #[error("this server waits for a machine that is still starting")]
+    MachineStarting,
 }

@@ -1,18 +1,30 @@
 //! Status messages that describe the state of the bootstrap to an operator.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::autopilot::QuorumLost;
 use crate::bootstrap::{Aborted, Waiting};
-use crate::types::{ClusterId, Member, MemberStatus, Reason};
+use crate::types::{ClusterId, Member, MemberStatus, Reason, short_list};
 use crate::why::Said;
 
-/// Builds the status message that tells an operator what the bootstrap is waiting for.
-pub(super) fn waiting(waiting: &Waiting) -> Said {
+/// Builds the status message that tells an operator what the bootstrap is waiting for. `starting`
+/// has the machines that are still starting, each with what its provider says about it.
+pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) -> Said {
+    let missing = waiting.missing();
+    let machines = short_list(starting.iter().map(|(name, why)| format!("{name} {why}")));
+    let machines =
+        format!("a machine that is still starting may have a cluster's data: {machines}");
+    let line = match waiting {
+        _ if starting.is_empty() => waiting.to_string(),
+        Waiting::UnknownPeers { .. } if missing.iter().eq(starting.keys()) => machines,
+        Waiting::UnknownPeers { .. } | Waiting::Servers { .. } => format!("{waiting}; {machines}"),
+        _ => waiting.to_string(),
+    };
     Said {
         reason: waiting.reason(),
-        line: waiting.to_string(),
-        missing: waiting.missing(),
+        line,
+        missing,
     }
 }
 

@@ -131,11 +131,15 @@ impl BootstrapDriver {
             }
         }
         let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
-        let step = bootstrap::answer(&self.view(&ledger_store), message);
-        if let (Message::Prepare(proposal), Says::Yes { .. }) = (message, &step.answer.says)
-            && !self.gate().admits(proposal)
-        {
-            return Err(BootstrapError::RestoreUndecided);
+        let view = self.view(&ledger_store);
+        let step = bootstrap::answer(&view, message);
+        if let (Message::Prepare(proposal), Says::Yes { .. }) = (message, &step.answer.says) {
+            if !self.gate().admits(proposal) {
+                return Err(BootstrapError::RestoreUndecided);
+            }
+            if !self.unseen().allows_promise(&view) {
+                return Err(BootstrapError::MachineStarting);
+            }
         }
         if let Some(next) = step.write {
             self.log_acceptance(from, &next);
@@ -190,8 +194,7 @@ impl BootstrapDriver {
             events.mark();
             let decision = {
                 let view = self.view(&*self.ledger_store.lock().await);
-                let partial = self.deps.evidence.borrow().partial_sources.clone();
-                let decision = bootstrap::decide_with_partial(&view, &partial);
+                let decision = self.unseen().decide(&view);
                 self.publish_progress(&view, &decision);
                 decision
             };
@@ -261,7 +264,10 @@ impl BootstrapDriver {
                 self.deps.membership.enter(cluster).await?;
                 self.publish_status(messages::formed(cluster));
             }
-            Decision::Wait(waiting) => self.wait(messages::waiting(&waiting), events).await,
+            Decision::Wait(waiting) => {
+                let said = messages::waiting(&waiting, &self.starting_machines());
+                self.wait(said, events).await;
+            }
         }
         Ok(())
     }

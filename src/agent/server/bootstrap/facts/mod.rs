@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 use super::{BootstrapDriver, LedgerStore};
 use crate::bootstrap::{
-    Answer, Expectation, Fate, Ledger, Own, Peer, Raft, Safety, Says, Server, Standing, View,
+    Answer, Expectation, Fate, Ledger, Own, Peer, Raft, Says, Server, Standing, Unseen, View,
+    is_ignored_by_restore,
 };
 use crate::host::{SyncTimes, lock};
 use crate::peers::FRESH;
@@ -80,9 +81,7 @@ impl BootstrapDriver {
         let members = self.deps.gossip.members();
         let (bound, gate) = (ledger.bound(), self.gate());
         let is_needed = |peer: &Peer| {
-            !gate.ignores(peer)
-                || self.settings.safety == Safety::Strict
-                || bound.is_some_and(|it| it.has(peer.server.raft_id))
+            !(gate.is_exclusive() && is_ignored_by_restore(peer, self.settings.safety, &ledger))
         };
         let others = members.iter().filter_map(|member| self.peer(member));
         let others = others.filter(is_needed).map(|peer| gate.adjusted(peer));
@@ -112,6 +111,22 @@ impl BootstrapDriver {
         };
         view.count_listed(evidence.failed_but_listed(&members));
         view
+    }
+
+    /// Collects what the join sources say beyond the view. Call it after [`Self::view`]: a source that
+    /// the view counts as resolved must not lack its starting machines.
+    pub(super) fn unseen(&self) -> Unseen {
+        let partial_sources = self.deps.evidence.borrow().partial_sources.clone();
+        Unseen {
+            partial_sources,
+            starting: self.starting_machines().into_keys().collect(),
+        }
+    }
+
+    /// The machines that this server waits for, each with what its provider says about it.
+    pub(super) fn starting_machines(&self) -> BTreeMap<String, String> {
+        let members = self.deps.gossip.members();
+        self.deps.evidence.borrow().still_starting(&members)
     }
 
     /// Whether the local raft node is empty, has started, or has committed an entry.
