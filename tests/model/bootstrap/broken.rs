@@ -7,7 +7,19 @@ use quorate::bootstrap::{
 };
 use quorate::types::MemberStatus;
 
+use super::terms::{Seen, Sight};
 use super::world::Lie;
+
+/// Alters what a server has learnt from gossip and from its join source.
+pub(super) fn sight(lie: Lie, sight: Sight) -> Sight {
+    sight.map(|seen| match (lie, seen) {
+        (Lie::PartialListCounted, Seen::Unlisted) => Seen::Unresolved,
+        (Lie::RestoreIgnoresCluster, Seen::Down(_)) => Seen::Down(None),
+        (Lie::StartingLeftOut, Seen::Starting) => Seen::Not,
+        (Lie::StartingOutvoted, Seen::Starting) => Seen::Address,
+        _ => seen,
+    })
+}
 
 /// Alters the view passed to `decide`.
 pub(super) fn view(lie: Lie, mut view: View) -> View {
@@ -23,6 +35,10 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
     let asked = view.own.expectation;
     for peer in view.peers.values_mut() {
         let is_alive = peer.status == MemberStatus::Alive;
+        let is_in_attempt = matches!(
+            peer.last_said,
+            Some(Standing::Proposing(_) | Standing::Promised(_) | Standing::Founding(_))
+        );
         match lie {
             Lie::TooFewFound => peer.expectation = asked,
             Lie::MismatchIgnored if peer.expectation != own => {
@@ -33,6 +49,7 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
                 peer.status = MemberStatus::Failed;
                 peer.last_said = None;
             }
+            Lie::AttemptIgnored if is_in_attempt => peer.status = MemberStatus::Failed,
             Lie::BlankByHearsay if is_alive && peer.contact == Contact::Unasked => {
                 peer.contact = Contact::Answered;
                 peer.last_said = Some(Standing::Blank);

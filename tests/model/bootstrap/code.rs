@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate::bootstrap::{
     Admission, Answer, Contact, Decision, Draft, Expectation, Ledger, Message, Own, Peer, Proposal,
-    Raft, Safety, Server, Speech, Standing, Tally, Verdict, View, admit, answer, decide,
+    Raft, Safety, Server, Speech, Standing, Tally, Verdict, View, admit, answer,
 };
 use quorate::types::{Address, ClusterId, MemberStatus};
 
@@ -15,8 +15,12 @@ use super::terms::{
     Act, Begun, Count, Door, Fates, Map, NOBODY, Numbers, SERVERS, Seen, Sight, UNTOLD, index,
     raft_id, server,
 };
+use super::unseen::{Unseen, is_ignored_by_restore};
 use super::world::{Lie, Setup};
 use super::{broken, seen};
+
+/// The only join source.
+const SOURCE: &str = "provider";
 
 type DecideKey = (usize, u16, Raft, Sight, Fates);
 type AnswerKey = (usize, u16, Raft, u8, u16);
@@ -83,7 +87,7 @@ impl Code {
         }
         let lie = self.setup.lie;
         let view = broken::view(lie, self.view(key));
-        let decision = broken::decision(lie, &view, decide(&view));
+        let decision = broken::decision(lie, &view, self.unseen(&key.3).decide(&view));
         let code = seen::decision(&view, &decision);
         self.seen.insert(code);
         let act = match decision {
@@ -100,6 +104,14 @@ impl Code {
         };
         self.decided.insert(*key, (act, code));
         (act, code)
+    }
+
+    /// Whether server `own` may promise while it sees that the machine of `starting` starts.
+    pub(super) fn allows_promise_beside(&self, own: usize, starting: usize) -> bool {
+        let mut sight = NOBODY;
+        sight[starting] = Seen::Starting;
+        let view = self.view(&(own, 0, Raft::Pristine, sight, UNTOLD));
+        self.setup.lie == Lie::PromiseWhileStarting || self.unseen(&sight).allows_promise(&view)
     }
 
     pub(super) fn begin(&mut self, own: usize, ledger: u16, draft: u16, minted: u128) -> Begun {
@@ -226,9 +238,19 @@ impl Code {
         self.view(&(own, ledger, raft, sight, UNTOLD))
     }
 
+    fn unseen(&self, sight: &Sight) -> Unseen {
+        let sight = broken::sight(self.setup.lie, *sight);
+        let name_if = |seen, name: &str| sight.contains(&seen).then(|| name.to_owned());
+        Unseen {
+            partial_sources: name_if(Seen::Unlisted, SOURCE).into_iter().collect(),
+            starting: name_if(Seen::Starting, "machine").into_iter().collect(),
+        }
+    }
+
     fn view(&self, key: &DecideKey) -> View {
         let (own, ledger, raft, sight, fates) = *key;
         let setup = &self.setup;
+        let sight = broken::sight(setup.lie, sight);
         let mut view = View {
             own: Own {
                 server: server(own, setup.twin(own)),
@@ -254,8 +276,11 @@ impl Code {
             let twin = server(other, setup.twin(other));
             if sight[other] == Seen::Address {
                 view.unreached.insert(Address::from(twin.rpc_addr));
+            } else if matches!(sight[other], Seen::Unlisted | Seen::Unresolved) {
+                view.open_sources.insert(SOURCE.to_owned());
             } else if setup.twin(other) != setup.twin(own)
                 && let Some(peer) = peer(twin, sight[other], setup.expects[other])
+                && !(setup.restores && is_ignored_by_restore(&peer, setup.safety, &view.ledger))
             {
                 view.peers.insert(peer.server.node_id, peer);
             }
@@ -266,7 +291,9 @@ impl Code {
 
 fn peer(server: Server, seen: Seen, expectation: Expectation) -> Option<Peer> {
     let (status, contact, last_said) = match seen {
-        Seen::Address | Seen::Not => return None,
+        Seen::Address | Seen::Unlisted | Seen::Unresolved | Seen::Starting | Seen::Not => {
+            return None;
+        }
         Seen::Unasked => (MemberStatus::Alive, Contact::Unasked, None),
         Seen::Silent => (MemberStatus::Alive, Contact::Silent, None),
         Seen::Says(standing) => (MemberStatus::Alive, Contact::Answered, Some(standing)),

@@ -5,7 +5,7 @@ use quorate::types::ClusterId;
 
 use super::steps::Steps;
 use super::terms::{Fates, NOBODY, UNTOLD};
-use super::world::{OLD_CLUSTER, OTHER_CLUSTER, PROPOSALS, has, place_of, raft_number};
+use super::world::{Knowledge, OLD_CLUSTER, OTHER_CLUSTER, PROPOSALS, has, place_of, raft_number};
 use super::world::{OLD_RAFT, OTHER_RAFT};
 
 impl Steps<'_> {
@@ -25,6 +25,25 @@ impl Steps<'_> {
                 }
             }
             self.check_one_cluster(own)?;
+        }
+        self.check_proposals()
+    }
+
+    /// Checks P1 and P2, which hold if all servers know each other from the start and none is lost.
+    fn check_proposals(&self) -> Result<(), String> {
+        let setup = self.setup;
+        if setup.knowledge != Knowledge::Full || setup.latecomers != 0 || setup.losses != 0 {
+            return Ok(());
+        }
+        let expects = setup.expects[..setup.servers].iter();
+        let sizes: Vec<_> = expects
+            .filter(|expect| matches!(expect, Expectation::Servers(_)))
+            .collect();
+        if self.world.begun[0] != 0 && sizes.iter().any(|size| *size != sizes[0]) {
+            return Err("P1: a proposal among servers that disagree".to_owned());
+        }
+        if self.world.begun[1] != 0 && setup.is_calm {
+            return Err("P2: a second proposal without any failure".to_owned());
         }
         Ok(())
     }

@@ -91,7 +91,7 @@ impl Steps<'_> {
             let Some(word) = key.words[other] else {
                 continue;
             };
-            let seen = self.ways(other, word, is_bound);
+            let seen = self.ways(key.own, other, word, is_bound);
             all = all
                 .iter()
                 .flat_map(|sight| {
@@ -107,7 +107,7 @@ impl Steps<'_> {
     }
 
     /// The possible views of one server, including stale views such as its initial blank state.
-    fn ways(&self, other: usize, now: Standing, is_bound: bool) -> Vec<Seen> {
+    fn ways(&self, own: usize, other: usize, now: Standing, is_bound: bool) -> Vec<Seen> {
         let is_lost = has(self.world.lost, other);
         let down = |said| Seen::Down(Some(said));
         if is_bound {
@@ -119,7 +119,10 @@ impl Steps<'_> {
             };
         }
         let mut said = vec![now];
-        if now != Standing::Blank && !self.is_old(other) && !self.setup.has_heard {
+        let was_seen_blank = !self.is_old(other)
+            && !self.setup.has_heard
+            && (has(self.setup.latecomers, other) || !has(self.setup.latecomers, own));
+        if now != Standing::Blank && was_seen_blank {
             said.push(Standing::Blank);
         }
         let mut ways: Vec<Seen> = Vec::new();
@@ -138,11 +141,30 @@ impl Steps<'_> {
             Knowledge::Full | Knowledge::Cut => {}
             Knowledge::Addresses => ways.push(Seen::Address),
             Knowledge::Blind => ways.extend([Seen::Address, Seen::Not]),
+            Knowledge::Failed | Knowledge::Partial | Knowledge::Starting => {
+                ways.push(self.least_known(own, other, now));
+                ways.extend(self.is_starting(other).then_some(Seen::Starting));
+            }
         }
         if self.setup.lie == Lie::PartOfTheList {
             ways.push(Seen::Not);
         }
         ways
+    }
+
+    fn is_starting(&self, other: usize) -> bool {
+        self.setup.knowledge == Knowledge::Starting && other == self.setup.servers - 1
+    }
+
+    /// The least that `own` may know of a server if its provider or gossip does not show it running.
+    fn least_known(&self, own: usize, other: usize, now: Standing) -> Seen {
+        match self.setup.knowledge {
+            Knowledge::Failed => Seen::Down(self.is_old(other).then_some(now)),
+            Knowledge::Partial => Seen::Unlisted,
+            _ if !self.is_starting(other) => Seen::Silent,
+            _ if own == 0 && self.is_old(other) => Seen::Unresolved,
+            _ => Seen::Starting,
+        }
     }
 
     /// Three views for counting the possible servers: the highest count, the lowest, and with every
@@ -163,6 +185,9 @@ impl Steps<'_> {
                 Knowledge::Addresses => Seen::Address,
                 Knowledge::Blind => Seen::Not,
                 Knowledge::Cut => blank,
+                Knowledge::Failed | Knowledge::Partial | Knowledge::Starting => {
+                    self.least_known(own, other, now)
+                }
             };
             sights[2][other] = match bare(now, true) {
                 Standing::Blank => Seen::Silent,

@@ -3,9 +3,10 @@
 use quorate::bootstrap::Safety;
 
 use super::runs::{
-    BESIDE_ONE, BLIND, BOOTSTRAP, CUT_IN_TWO, DISAGREE, EACH_ALONE, HEARD, PROPOSER_LOST,
+    ALL_KNOWN, BESIDE_ONE, BESIDE_STARTING, BLIND, BOOTSTRAP, CUT_IN_TWO, DISAGREE_KNOWN,
+    EACH_ALONE, HEARD, LATECOMERS, PARTIAL, PROPOSER_LOST, RESTORING, RESTORING_BESIDE_ONE, THREE,
+    TWO_OF_THREE,
 };
-use super::runs::{THREE, TWO_OF_THREE};
 use super::world::{Knowledge, Lie, Setup};
 
 /// One broken rule.
@@ -16,8 +17,7 @@ pub(super) struct Broken {
     pub(super) instead: &'static str,
     pub(super) lie: Lie,
     pub(super) setup: Setup,
-    /// The expected failure: a violated invariant or stuck servers. Empty if breaking the rule is
-    /// safe.
+    /// The property that must fail.
     pub(super) wanted: &'static str,
 }
 
@@ -38,7 +38,7 @@ const fn row(
 }
 
 /// The table of the page "Why there is only one cluster".
-pub(super) const TABLE: [Broken; 26] = [
+pub(super) const TABLE: [Broken; 33] = [
     row(
         "0",
         "a part of the member list is taken for the whole",
@@ -61,6 +61,13 @@ pub(super) const TABLE: [Broken; 26] = [
         "I1",
     ),
     row(
+        "1",
+        "a restore ignores a failed server of a cluster",
+        Lie::RestoreIgnoresCluster,
+        RESTORING_BESIDE_ONE,
+        "I1",
+    ),
+    row(
         "2",
         "the servers that are present bootstrap",
         Lie::TooFewFound,
@@ -71,8 +78,8 @@ pub(super) const TABLE: [Broken; 26] = [
         "3",
         "a different `bootstrap_expect` is ignored",
         Lie::MismatchIgnored,
-        DISAGREE,
-        "",
+        DISAGREE_KNOWN,
+        "P1",
     ),
     row(
         "4",
@@ -95,7 +102,27 @@ pub(super) const TABLE: [Broken; 26] = [
         EACH_ALONE,
         "I1",
     ),
-    row("6", "any server proposes", Lie::AnyProposes, ALL_KNOWN, ""),
+    row(
+        "5",
+        "a partial list counts as one more server",
+        Lie::PartialListCounted,
+        PARTIAL,
+        "I1",
+    ),
+    row(
+        "5",
+        "a restore ignores failed servers, but the store accepts two successors",
+        Lie::ClaimNotExclusive,
+        RESTORING,
+        "I1",
+    ),
+    row(
+        "6",
+        "any server proposes",
+        Lie::AnyProposes,
+        ALL_KNOWN,
+        "P2",
+    ),
     row(
         "6",
         "a start forgets what was being prepared",
@@ -150,7 +177,7 @@ pub(super) const TABLE: [Broken; 26] = [
         "no member refuses",
         Lie::NobodyRefuses,
         PROPOSER_LOST,
-        "stuck",
+        "I6",
     ),
     row(
         "9a",
@@ -171,7 +198,7 @@ pub(super) const TABLE: [Broken; 26] = [
         "a refusal is never lifted",
         Lie::NeverLifted,
         PROPOSER_LOST,
-        "stuck",
+        "I6",
     ),
     row(
         "9c",
@@ -192,20 +219,48 @@ pub(super) const TABLE: [Broken; 26] = [
         "a proposer that comes back keeps its ended proposal",
         Lie::ProposerHoldsOn,
         THREE,
-        "stuck",
+        "I6",
     ),
     row(
         "9d",
         "an ended proposal leaves its raft state",
         Lie::NotWiped,
         THREE,
-        "stuck",
+        "I6",
     ),
     row(
         "10",
         "`-bootstrap` ignores the other servers",
         Lie::BootstrapLooksNot,
         BOOTSTRAP,
+        "I1",
+    ),
+    row(
+        "11",
+        "a blank majority does not wait for an attempt",
+        Lie::AttemptIgnored,
+        LATECOMERS,
+        "I1",
+    ),
+    row(
+        "12",
+        "a starting machine is left out",
+        Lie::StartingLeftOut,
+        BESIDE_STARTING,
+        "I1",
+    ),
+    row(
+        "12",
+        "a starting machine only counts as a possible server",
+        Lie::StartingOutvoted,
+        BESIDE_STARTING,
+        "I1",
+    ),
+    row(
+        "12",
+        "a server that waits for a starting machine promises",
+        Lie::PromiseWhileStarting,
+        BESIDE_STARTING,
         "I1",
     ),
     row(
@@ -216,12 +271,6 @@ pub(super) const TABLE: [Broken; 26] = [
         "I1",
     ),
 ];
-
-/// Three servers that expect two, without crashes or timeouts.
-const ALL_KNOWN: Setup = Setup {
-    is_calm: true,
-    ..TWO_OF_THREE
-};
 
 /// Three servers that each expect one. Two proposers both rely on the third server's consent.
 const THREE_ALONE: Setup = Setup {

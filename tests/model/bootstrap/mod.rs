@@ -1,7 +1,7 @@
 //! Model checker for the bootstrap: explores every interleaving of the real decisions with lost,
 //! duplicated and late messages, stale views, partitions, crashes and lost disks.
 //!
-//! Rules and invariants (I1 to I8) are numbered as in `src/docs/internals/one-cluster.md`. Each run
+//! Rules and invariants (I1 to I8, P1 and P2) are numbered as in `src/docs/internals/one-cluster.md`. Each run
 //! bounds the number of servers and proposals, and is searched exhaustively. That page explains the
 //! limits of the model, and the tests check its tables against their results.
 
@@ -16,13 +16,18 @@ mod search;
 mod seen;
 mod steps;
 mod terms;
+#[path = "../../../src/bootstrap/unseen.rs"]
+mod unseen;
 mod wire;
 mod world;
 
 use std::collections::BTreeSet;
 
 use lies::Broken;
-use quorate::bootstrap::Safety;
+// Most of these are for the product's code in `unseen`.
+use quorate::bootstrap::{
+    Decision, Expectation, Ledger, Peer, Safety, Standing, View, Waiting, decide,
+};
 use results::holds;
 use runs::{LARGE, SMALL};
 use search::search;
@@ -38,25 +43,27 @@ fn notices(broken: &Broken) -> Option<(String, Vec<String>)> {
     };
     let searched = search(&setup);
     println!("{:>9} states: {:?}", searched.states, broken.lie);
-    let stuck = searched.stuck.map(|steps| ("stuck".to_owned(), steps));
+    let stuck = searched.stuck.map(|steps| ("I6".to_owned(), steps));
     searched.broken.or(stuck)
 }
 
 /// Asserts that a broken rule is detected as expected, and returns its row for the docs page.
 fn row_of(broken: &Broken) -> String {
     let Broken { rule, instead, .. } = broken;
-    let found = notices(broken);
-    match (&found, broken.wanted) {
-        (None, "") => format!("| {rule} | {instead} | holds | |"),
-        (Some((how, steps)), wanted) if !wanted.is_empty() && how.starts_with(wanted) => {
-            println!("{:?}: {how}: {steps:?}", broken.lie);
-            format!("| {rule} | {instead} | {wanted} | {} |", steps.len())
-        }
-        _ => panic!(
-            "{:?} should be noticed as {:?}: {found:#?}",
-            broken.lie, broken.wanted
-        ),
-    }
+    let (lie, wanted) = (broken.lie, broken.wanted);
+    let (how, steps) = notices(broken).unwrap_or_else(|| panic!("{lie:?} is not noticed"));
+    println!("{lie:?}: {how}: {steps:?}");
+    assert!(how.starts_with(wanted), "{lie:?} should violate {wanted}");
+    format!("| {rule} | {instead} | {wanted} | {} |", steps.len())
+}
+
+/// The cells of each row of the first table below a heading of the docs page.
+fn table_below(heading: &str) -> Vec<Vec<&'static str>> {
+    let lines = PAGE.lines().skip_while(|line| *line != heading);
+    let lines = lines.skip_while(|line| !line.starts_with('|'));
+    let rows = lines.take_while(|line| line.starts_with('|')).skip(2);
+    rows.map(|row| row.split('|').skip(1).map(str::trim).collect())
+        .collect()
 }
 
 /// The docs page's rows for runs without a violation.
@@ -129,6 +136,34 @@ fn every_safety_level_forms_one_cluster() {
 #[test]
 fn mismatched_expect_never_forms_two_clusters() {
     holds("three that disagree");
+    holds("three that disagree, all known");
+}
+
+#[test]
+fn servers_that_know_each_other_make_one_proposal() {
+    holds("three that expect two, all known");
+}
+
+#[test]
+fn late_majority_waits_for_an_earlier_attempt() {
+    holds("three that each expect one, two come late");
+}
+
+#[test]
+fn partial_lists_form_one_cluster() {
+    holds("four that expect two, partial lists");
+}
+
+#[test]
+fn no_bootstrap_beside_a_starting_server() {
+    holds("two that each expect one, beside a starting cluster");
+    holds("three that expect two, one starts slowly");
+}
+
+#[test]
+fn restore_that_ignores_failed_servers_forms_one_cluster() {
+    holds("three that each expect one, restoring");
+    holds("two that restore beside a failed cluster of one");
 }
 
 #[test]
@@ -165,6 +200,24 @@ fn documented_counterexamples_are_up_to_date() {
     let mut rows: Vec<String> = lies::TABLE.iter().map(row_of).collect();
     rows.push(row_of(&lies::PROMISE_OF_A_MEMBER));
     are_on_the_page(&rows);
+}
+
+#[test]
+fn every_documented_rule_names_the_properties_that_fail_without_it() {
+    let properties = table_below("## The invariants");
+    let rules = table_below("## The rules");
+    assert!(!rules.is_empty());
+    for rule in rules {
+        let is_of_rule = |broken: &&Broken| broken.rule.split(", ").any(|number| number == rule[0]);
+        let broken = lies::TABLE.iter().filter(is_of_rule);
+        let failing: BTreeSet<&str> = broken.map(|broken| broken.wanted).collect();
+        let named: BTreeSet<&str> = rule[2].split(", ").collect();
+        assert_eq!(named, failing, "rule {}", rule[0]);
+        for name in named {
+            let is_defined = properties.iter().any(|property| property[0] == name);
+            assert!(is_defined, "{name} is not defined");
+        }
+    }
 }
 
 #[test]

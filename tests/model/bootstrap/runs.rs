@@ -20,6 +20,8 @@ pub(super) const TWO_OF_THREE: Setup = Setup {
     living: 0,
     is_other: false,
     has_heard: false,
+    latecomers: 0,
+    restores: false,
     losses: 0,
     most_lost: 0,
     heir: Heir::Nobody,
@@ -138,8 +140,57 @@ pub(super) const SIX: Setup = Setup {
     ..TWO_OF_THREE
 };
 
+/// Three servers that expect two and know each other, without crashes or timeouts.
+pub(super) const ALL_KNOWN: Setup = Setup {
+    knowledge: Knowledge::Full,
+    is_calm: true,
+    ..TWO_OF_THREE
+};
+
+/// Servers that disagree, and know each other.
+pub(super) const DISAGREE_KNOWN: Setup = Setup {
+    knowledge: Knowledge::Full,
+    ..DISAGREE
+};
+
+/// One server begins alone, and two that are a majority start later.
+pub(super) const LATECOMERS: Setup = Setup {
+    expects: each(1),
+    latecomers: 0b110,
+    ..ALL_KNOWN
+};
+
+/// Four servers that expect two, whose provider may list only some of them.
+pub(super) const PARTIAL: Setup = Setup {
+    servers: 4,
+    knowledge: Knowledge::Partial,
+    ..ALL_KNOWN
+};
+
+/// A set of one server has grown to three while the machine of the first is starting.
+pub(super) const BESIDE_STARTING: Setup = Setup {
+    expects: each(1),
+    knowledge: Knowledge::Starting,
+    ..BESIDE_ONE
+};
+
+/// Three servers that each expect one restore a backup. Each may take the others for dead.
+pub(super) const RESTORING: Setup = Setup {
+    expects: each(1),
+    knowledge: Knowledge::Failed,
+    restores: true,
+    ..TWO_OF_THREE
+};
+
+/// Two servers restore a backup, and gossip may show a failed server of the old cluster.
+pub(super) const RESTORING_BESIDE_ONE: Setup = Setup {
+    knowledge: Knowledge::Failed,
+    restores: true,
+    ..BESIDE_ONE
+};
+
 /// The runs that are part of `cargo test`.
-pub(super) const SMALL: [(&str, Setup); 27] = [
+pub(super) const SMALL: [(&str, Setup); 35] = [
     ("three that expect two", TWO_OF_THREE),
     ("three that expect three", THREE),
     ("two that each expect one", EACH_ALONE),
@@ -257,6 +308,26 @@ pub(super) const SMALL: [(&str, Setup); 27] = [
         },
     ),
     ("three that disagree", DISAGREE),
+    ("three that disagree, all known", DISAGREE_KNOWN),
+    ("three that expect two, all known", ALL_KNOWN),
+    ("three that each expect one, two come late", LATECOMERS),
+    ("four that expect two, partial lists", PARTIAL),
+    (
+        "two that each expect one, beside a starting cluster",
+        BESIDE_STARTING,
+    ),
+    (
+        "three that expect two, one starts slowly",
+        Setup {
+            knowledge: Knowledge::Starting,
+            ..ALL_KNOWN
+        },
+    ),
+    ("three that each expect one, restoring", RESTORING),
+    (
+        "two that restore beside a failed cluster of one",
+        RESTORING_BESIDE_ONE,
+    ),
     (
         "three of which one expects three",
         Setup {

@@ -66,12 +66,13 @@ impl Steps<'_> {
         }
     }
 
-    /// Replaces a lost server with a server that has an empty disk.
+    /// Starts a server with an empty disk: the replacement of a lost one, or a latecomer.
     fn inherit(&mut self, own: usize) {
-        let Some(before) = own.checked_sub(self.setup.servers) else {
-            return;
+        let is_due = match own.checked_sub(self.setup.servers) {
+            Some(before) => has(self.world.lost, before),
+            None => self.world.begun[0] != 0,
         };
-        if has(self.world.lost, before) && !has(self.world.here, own) {
+        if is_due && !has(self.world.here, own) {
             let mut next = self.world;
             next.here |= bit(own);
             self.push(own, "comes with an empty disk", next);
@@ -264,6 +265,10 @@ impl Steps<'_> {
         let (name, ledger) = match count {
             Count::Pending => return,
             Count::Gone => ("drops its tally", next.nodes[own].ledger),
+            // It gives up in the same way as at a restart.
+            Count::Found(_) if self.is_successor_recorded() => {
+                ("loses the claim", self.code.restart(next.nodes[own].ledger))
+            }
             Count::Found(ledger) => ("founds", ledger),
             Count::Abort(ledger) => ("aborts", ledger),
         };
@@ -281,6 +286,12 @@ impl Steps<'_> {
                 self.push(own, name, next);
             }
         }
+    }
+
+    /// Whether the store refuses a proposer's claim, because it has accepted an earlier one.
+    fn is_successor_recorded(&self) -> bool {
+        let is_exclusive = self.setup.restores && self.setup.lie != Lie::ClaimNotExclusive;
+        is_exclusive && self.world.founding.iter().any(|servers| *servers != 0)
     }
 
     fn restart(&mut self, own: usize) {

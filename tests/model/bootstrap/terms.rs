@@ -15,6 +15,12 @@ pub(super) const SERVERS: usize = 6;
 pub(super) enum Seen {
     /// Known only as an address that was not reached.
     Address,
+    /// In the part of a provider's list that could not be read.
+    Unlisted,
+    /// Not known yet, because no lookup has succeeded.
+    Unresolved,
+    /// Its machine is starting, according to a provider.
+    Starting,
     /// Unknown.
     Not,
     /// Gossip sees it; it has not been asked.

@@ -74,6 +74,13 @@ impl Steps<'_> {
     fn prepare(&mut self, own: usize, place: usize, proposer: usize) {
         let (mut next, said) = self.ask(own, 1, place);
         if is_yes(&said) {
+            // A server that knew more of the starting one would know of its cluster, and decline.
+            let last = self.setup.servers - 1;
+            let awaits =
+                self.setup.knowledge == Knowledge::Starting && own != 0 && self.is_old(last);
+            if awaits && !self.code.allows_promise_beside(own, last) {
+                return;
+            }
             next.yes[place] |= bit(own);
             self.push_about(own, "promises", place, next);
         } else if let Some(tally) = self.world.nodes[proposer].tally.checked_sub(1) {

@@ -60,6 +60,10 @@ pub(super) struct Setup {
     pub(super) is_other: bool,
     /// Whether the new servers have already heard of the pre-existing cluster.
     pub(super) has_heard: bool,
+    /// The servers that start only after the first proposal has begun.
+    pub(super) latecomers: Set,
+    /// Whether the new servers restore a backup from a store that accepts only one successor.
+    pub(super) restores: bool,
     /// Which servers may lose their disk or be gone for ever.
     pub(super) losses: Set,
     /// The maximum number of lost servers.
@@ -116,6 +120,13 @@ pub(super) enum Knowledge {
     Blind,
     /// Some live servers appear dead, as in a lasting partition.
     Cut,
+    /// Any server may appear dead: a new one before it has answered, an old one with its cluster.
+    Failed,
+    /// A provider may have listed only some servers.
+    Partial,
+    /// The last server's machine may be starting. If that server is in a cluster, the first one may
+    /// also have no list yet, and know only those that have joined it.
+    Starting,
 }
 
 /// A deliberately broken rule, used to verify that the search detects the violation.
@@ -138,6 +149,12 @@ pub(super) enum Lie {
     ElectorateUntold,
     /// Rule 5: the members' consent is enough.
     MembersAlone,
+    /// Rule 5: a partial list counts as one more server.
+    PartialListCounted,
+    /// Rule 5: a restore ignores failed servers, although the store accepts any successor.
+    ClaimNotExclusive,
+    /// Rule 1: a restore also ignores a failed server that is in a cluster.
+    RestoreIgnoresCluster,
     /// Rule 6: any server proposes.
     AnyProposes,
     /// Rule 6: after a restart, a proposer forgets its pending proposal and round.
@@ -172,6 +189,14 @@ pub(super) enum Lie {
     NotWiped,
     /// Rule 10: `-bootstrap` ignores other servers.
     BootstrapLooksNot,
+    /// Rule 11: blank servers that are a majority do not wait for an attempt of others.
+    AttemptIgnored,
+    /// Rule 12: a machine that is starting is left out.
+    StartingLeftOut,
+    /// Rule 12: a machine that is starting only counts as a possible server.
+    StartingOutvoted,
+    /// Rule 12: a server that waits for a starting machine still promises.
+    PromiseWhileStarting,
     /// I3: a cluster member accepts a bootstrap proposal.
     MemberPromises,
     /// I4: a server is assumed to have no cluster because gossip has not said otherwise.
@@ -278,7 +303,7 @@ pub(super) fn start(setup: &Setup, code: &mut Code) -> World {
     let told = code.ledgers.of(&told);
     for server in 0..setup.places() {
         world.nodes[server].ledger = blank;
-        if server >= setup.servers {
+        if server >= setup.servers || has(setup.latecomers, server) {
             continue;
         }
         world.here |= bit(server);
