@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::head::{Fork, Head, Order, Phase};
 use super::observed::{Answer, CloudReport, Leader, Member, Observed, Role, Stored};
-use super::records::{Name, Server, SuccessorRecord};
+use super::records::{Backup, Name, Server, SuccessorRecord};
 use crate::types::ClusterId;
 
 /// How many earlier moves of disks the head remembers.
@@ -93,14 +93,27 @@ fn write(head: Head) -> Stage {
     Stage::Write(Box::new(head))
 }
 
+fn write_if_changed(head: &Head, next: Head) -> Step<()> {
+    if next == *head {
+        Ok(())
+    } else {
+        Err(write(next))
+    }
+}
+
 fn require(condition: bool, cause: Cause) -> Step<()> {
     condition.then_some(()).ok_or(Stage::Blocked(cause))
 }
 
-/// The servers in `listed` that are not `present` on the same machine.
+/// The servers in `listed` whose machines do not take part. A machine takes part if one of the `present`
+/// servers runs on it, also with a new disk, as after a reimage.
 fn missing(listed: &[Server], present: &[Server]) -> Vec<Server> {
-    let is_missing = |listed: &&Server| !present.iter().any(|server| server.is(listed));
-    listed.iter().filter(is_missing).cloned().collect()
+    let takes_part = |listed: &Server| {
+        let is_there = |server: &Server| server.is(listed) || server.has_machine_of(listed);
+        present.iter().any(is_there)
+    };
+    let missing = listed.iter().filter(|listed| !takes_part(listed));
+    missing.cloned().collect()
 }
 
 fn several_clusters(head: &Head) -> Cause {
@@ -120,7 +133,7 @@ impl Observed {
             self.await_silence(head)?;
             return self.declare_lost(head, Some(order), Vec::new());
         }
-        let latest = head.with_newest(self.stored()?.newest);
+        let latest = head.with_newest(self.stored(head)?.newest);
         let is_released = self.released.contains(&head.cluster);
         let Some(backup) = latest.backup else {
             require(head.rivals.is_empty(), several_clusters(head))?;
@@ -130,9 +143,8 @@ impl Observed {
         require(!is_released, Cause::Released)?;
         let blank = self.present_in(None);
         let missing = match &head.phase {
-            Phase::Serving => head.servers.clone(),
-            // Its servers are blank again if the proposal has failed.
-            Phase::Proposed => missing(&head.servers, &blank),
+            // The servers of a proposal that has failed are blank again.
+            Phase::Serving | Phase::Proposed => missing(&head.servers, &blank),
             // A server records a predecessor only once one of its group has come this far.
             Phase::Lost { .. } if self.held.contains(&head.cluster) => Vec::new(),
             // Whoever has declared the loss counts too, so that no standby gets ahead of that group.
@@ -179,6 +191,11 @@ impl Observed {
         }
         if head.awaits_survivor(member.cluster, &self.own) && member.restores {
             return self.hand_over(member, head);
+        }
+        if is_own && !is_replaced {
+            let mut running = head.clone();
+            running.stops.retain(|stop| stop.server != self.own.raft_id);
+            write_if_changed(head, running)?;
         }
         match member.role {
             Role::Leader(leader) if !is_own => self.as_rival(member, head, leader, is_replaced),
@@ -235,12 +252,16 @@ impl Observed {
     fn led(&self, head: &Head, member: &Member, leader: Leader) -> Head {
         let servers = self.configuration(member, head);
         let has_new_machine = servers.iter().any(|server| !head.servers.contains(server));
+        let mut stops = head.stops.clone();
+        stops.retain(|stop| servers.iter().any(|server| server.raft_id == stop.server));
         Head {
             phase: Phase::Serving,
             servers,
+            stops,
             has_old_machines: !has_new_machine
                 && (head.has_old_machines || leader.has_old_machines),
             sources: self.sources.clone(),
+            addresses: Some(self.addresses.clone()),
             leader: Some(leader.id),
             day: leader.day,
             challenge: None,
@@ -274,25 +295,30 @@ impl Observed {
             next.inherited.retain(|name| name.cluster != member.cluster);
         } else {
             require(!is_replaced, Cause::Replaced)?;
-            let report = match self.ask_cloud(head, self.former_machines(member, head))? {
-                // Version 0.6 has not recorded a pod's Kubernetes cluster, and its upgrade moves every disk.
-                CloudReport::Unknown(_) if head.leader.is_none() => CloudReport::Gone,
-                CloudReport::Exists(why) | CloudReport::Unknown(why) => {
-                    return Err(Stage::Blocked(Cause::Doubt(why)));
-                }
-                report => report,
-            };
-            if let Some(newest) = self.stored()?.newest {
-                let is_behind = member.position.is_behind(newest.position, leader.elected);
-                require(!is_behind, Cause::Behind(newest.name))?;
-            }
-            self.check_origin(head)?;
-            self.confirm(head, report)?;
+            self.prove_own_data(member, head, leader)?;
         }
-        next.moved_from = missing(&head.servers, &next.servers);
+        next.moved_from.clone_from(&head.servers);
+        next.moved_from
+            .retain(|old| !next.servers.iter().any(|server| server.is(old)));
         next.moved_from
             .extend(head.moved_from.iter().take(MOVES_MAX).cloned());
         Ok(write(next))
+    }
+
+    /// Passes once this leader's data may take the place of the head's cluster without an operator.
+    fn prove_own_data(&self, member: &Member, head: &Head, leader: Leader) -> Step<()> {
+        let report = self.ask_cloud(head, self.former_machines(member, head))?;
+        if let CloudReport::Exists(why) | CloudReport::Unknown(why) = report {
+            return Err(Stage::Blocked(Cause::Doubt(why)));
+        }
+        if let Some(newest) = self.stored(head)?.newest {
+            let is_behind = member
+                .position
+                .is_behind(newest.committed(), leader.elected);
+            require(!is_behind, Cause::Behind(newest.name))?;
+        }
+        self.check_origin(head)?;
+        self.confirm(head, report)
     }
 
     /// The machines that must be gone, so that the original of these disks cannot have a quorum.
@@ -308,7 +334,7 @@ impl Observed {
         missing(if is_majority { &here } else { &head.servers }, &present)
     }
 
-    /// Leads a cluster that the head does not name. Only an operator can give it the head.
+    /// Leads a cluster that the head does not name. It gets the head only after an operator's command or recovery.
     fn as_rival(&self, member: &Member, head: &Head, leader: Leader, is_replaced: bool) -> Step {
         if let Phase::Lost { declared_by, .. } = &head.phase
             && declared_by.is(&self.own)
@@ -332,13 +358,14 @@ impl Observed {
         {
             next.challenge = None;
         }
-        if next != *head {
-            return Ok(write(next));
-        }
-        // A recovery by hand has named this cluster as the successor without asking the store.
-        let is_named = !is_replaced && self.released.contains(&head.cluster);
-        if is_named || self.order(head).is_some() {
+        write_if_changed(head, next)?;
+        if self.order(head).is_some() {
             self.await_silence(head)?;
+            return self.declare_lost(head, None, Vec::new());
+        }
+        // A recovery by hand names the predecessor without asking the store, and may have run on a copy.
+        if !is_replaced && self.released.contains(&head.cluster) {
+            self.prove_own_data(member, head, leader)?;
             return self.declare_lost(head, None, Vec::new());
         }
         require(
@@ -354,26 +381,23 @@ impl Observed {
         let survivors = self.present_in(Some(member.cluster));
         let mut listed = head.clone();
         listed.add_servers(self.configuration(member, head));
-        let missing = missing(
-            &listed.servers,
-            &self.present().cloned().collect::<Vec<_>>(),
-        );
+        let present: Vec<_> = self.present().cloned().collect();
         // The leader had only begun to add this server, and the others may still elect one.
-        if member.servers.is_empty() && missing.len() * 2 < listed.servers.len() {
+        let answers = |old: &&Server| present.iter().any(|server| server.is(old));
+        let answering = listed.servers.iter().filter(answers).count();
+        if member.servers.is_empty() && answering * 2 > listed.servers.len() {
             return Ok(Stage::Idle);
         }
-        self.prove_loss(head, missing)?;
+        self.prove_loss(head, missing(&listed.servers, &present))?;
         self.declare_lost(head, None, survivors)
     }
 
     /// Survivors may have entries that were never committed, so raft's order decides between them.
     fn hand_over(&self, member: &Member, head: &Head) -> Step {
-        let stored = self.stored()?;
+        let stored = self.stored(head)?;
         let mut next = head.with_newest(stored.newest);
         next.inherit(&stored.backups);
-        if next != *head {
-            return Ok(write(next));
-        }
+        write_if_changed(head, next)?;
         require(!stored.has_other_key, Cause::OtherKey)?;
         let own = member.position;
         let is_stale = matches!(head.phase, Phase::Lost { committed, .. } if own.lacks(committed));
@@ -388,8 +412,12 @@ impl Observed {
 
 /// The steps that every takeover has in common.
 impl Observed {
-    fn stored(&self) -> Step<&Stored> {
-        self.stored.as_ref().ok_or(Stage::ListBackups)
+    /// The backups, once the head has every conflict that they show.
+    fn stored(&self, head: &Head) -> Step<&Stored> {
+        let stored = self.stored.as_ref().ok_or(Stage::ListBackups)?;
+        let mut next = head.clone();
+        next.note_backup_of_predecessor(stored.newest_of_predecessor);
+        write_if_changed(head, next).map(|()| stored)
     }
 
     /// The operator's order, if it was given to this group of servers.
@@ -403,7 +431,7 @@ impl Observed {
     fn prove_loss(&self, head: &Head, missing: Vec<Server>) -> Step<()> {
         // The cloud is asked in any case, so that `replace-cluster` knows whether the machines exist.
         let report = self.ask_cloud(head, missing)?;
-        let stored = self.stored()?;
+        let stored = self.stored(head)?;
         require(!stored.has_other_key, Cause::OtherKey)?;
         require(head.rivals.is_empty(), several_clusters(head))?;
         self.check_origin(head)?;
@@ -422,8 +450,6 @@ impl Observed {
             Ok(CloudReport::Unknown(
                 "its servers are not recorded".to_owned(),
             ))
-        } else if missing.is_empty() {
-            Ok(CloudReport::Gone)
         } else {
             self.cloud.clone().ok_or(Stage::AskCloud(missing))
         }
@@ -432,11 +458,18 @@ impl Observed {
     /// Fails if the backups may come from servers other than those that this one replaces.
     fn check_origin(&self, head: &Head) -> Step<()> {
         require(!head.is_disputed(), Cause::Copied)?;
-        let is_shared = head
-            .sources
-            .iter()
-            .any(|source| self.sources.contains(source));
-        require(head.sources.is_empty() || is_shared, Cause::OtherSources)
+        let shares = |own: &[String], listed: &[String]| {
+            own == listed || own.iter().any(|entry| listed.contains(entry))
+        };
+        let has_same_sources = match &head.addresses {
+            _ if !head.sources.is_empty() => shares(&self.sources, &head.sources),
+            Some(addresses) => self.sources.is_empty() && shares(&self.addresses, addresses),
+            // An earlier version has left nothing to compare, and its deployments must go on restoring.
+            None => true,
+        };
+        // Each server may have its own list, and the head has only the leader's.
+        let is_listed = self.own.machine.is_some() && head.servers.contains(&self.own);
+        require(has_same_sources || is_listed, Cause::OtherSources)
     }
 
     fn check_settings(&self) -> Step<()> {
@@ -479,7 +512,7 @@ impl Observed {
     }
 
     fn declare_lost(&self, head: &Head, order: Option<&Order>, survivors: Vec<Server>) -> Step {
-        let stored = self.stored()?;
+        let stored = self.stored(head)?;
         let mut next = head.with_newest(stored.newest);
         if let Some(&Order {
             cluster,
@@ -504,14 +537,12 @@ impl Observed {
         }
         next.phase = Phase::Lost {
             declared_by: self.own.clone(),
-            committed: next
-                .backup
-                .map(|backup| backup.position)
-                .unwrap_or_default(),
+            committed: next.backup.map(Backup::committed).unwrap_or_default(),
         };
         next.servers = survivors;
         next.has_old_machines = false;
         next.sources.clone_from(&self.sources);
+        next.addresses = Some(self.addresses.clone());
         next.challenge = None;
         Ok(write(next))
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::records::{Backup, Name, Position, Server, SuccessorRecord, as_text, as_texts};
+use super::stop::{self, Stop};
 use crate::types::ClusterId;
 
 /// How far a successor's indexes start above all that the bucket shows. The lost cluster has issued
@@ -37,6 +38,9 @@ pub(crate) struct Head {
     pub(crate) has_old_machines: bool,
     /// The provider strings of the servers' `retry_join`, without secrets.
     pub(crate) sources: Vec<String>,
+    /// Its other entries. Versions before 0.8 have not recorded them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) addresses: Option<Vec<String>>,
     /// Random for each term of a leader, because a copied disk has all other ids of its original.
     pub(crate) leader: Option<u64>,
     /// The leader renews the record each day, because a bucket's rules may expire old objects.
@@ -56,6 +60,12 @@ pub(crate) struct Head {
     pub(crate) moved_from: Vec<Server>,
     /// The backups of restored predecessors, which count towards `backup.retain`. The oldest first.
     pub(crate) inherited: Vec<Name>,
+    /// The servers that have stopped in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stops: Vec<Stop>,
+    /// The backup that has every write of the predecessor, if one is known to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) complete_backup: Option<Name>,
 }
 
 /// Where the head's cluster is in its life.
@@ -110,8 +120,12 @@ pub(crate) enum Fork {
 pub(crate) struct Predecessor {
     #[serde(with = "as_text")]
     pub(crate) cluster: ClusterId,
-    /// Servers before 0.7 replace a cluster without a challenge, which must not stop that cluster.
+    /// Only a cluster that could object in this store stops serving. Servers before 0.7 replace a
+    /// cluster without a challenge, and records may have been copied from another store.
     pub(crate) was_challenged: bool,
+    /// The highest index in the names of its backups that is accounted for. Version 0.7 records none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_index: Option<u64>,
 }
 
 impl Head {
@@ -123,6 +137,7 @@ impl Head {
             servers: Vec::new(),
             has_old_machines: false,
             sources: Vec::new(),
+            addresses: None,
             leader: None,
             day: 0,
             backup: None,
@@ -133,6 +148,8 @@ impl Head {
             predecessors: Vec::new(),
             moved_from: Vec::new(),
             inherited: Vec::new(),
+            stops: Vec::new(),
+            complete_backup: None,
         }
     }
 
@@ -219,6 +236,41 @@ impl Head {
         }
     }
 
+    /// Records a stop of one of `cluster`'s servers.
+    pub(crate) fn note_stop(&mut self, cluster: ClusterId, stop: &Stop) {
+        if self.cluster == cluster && !self.stops.contains(stop) {
+            self.stops.retain(|known| known.server != stop.server);
+            self.stops.push(stop.clone());
+        }
+    }
+
+    /// Makes the predecessor a rival if `newest` shows that it went on after it was replaced. That also
+    /// happens if a copy of the store is refreshed after a drill in it.
+    pub(crate) fn note_backup_of_predecessor(&mut self, newest: Option<Name>) {
+        if let Some((old, newest)) = self.predecessors.first_mut().zip(newest)
+            && old.cluster == newest.cluster
+            && old.last_index.is_some_and(|last| newest.index > last)
+        {
+            old.last_index = Some(newest.index);
+            self.rivals.insert(old.cluster);
+        }
+    }
+
+    /// For a record that was copied from another store: keeps its history, and drops what it has
+    /// concluded about servers, which could not object there.
+    pub(crate) fn forget_verdicts(&mut self) {
+        if self.is_lost() {
+            self.phase = Phase::Serving;
+            self.servers.clear();
+        }
+        for old in &mut self.predecessors {
+            old.was_challenged = false;
+        }
+        self.challenge = None;
+        self.moved_from.clear();
+        self.stops.clear();
+    }
+
     /// Records an operator's word that the running `cluster` has the right data.
     pub(crate) fn confirm(&mut self, cluster: ClusterId) {
         match self.fork.filter(|_| self.cluster == cluster) {
@@ -255,7 +307,15 @@ impl Head {
         let old = Predecessor {
             cluster: self.cluster,
             was_challenged: self.is_lost(),
+            last_index: Some(self.index.max(claim.index.saturating_sub(INDEX_GAP))),
         };
+        // Nobody has challenged this leader, so the claim is no proof that its cluster has ended.
+        if self.leader.is_some() && !self.is_lost() {
+            self.rivals.insert(self.cluster);
+        }
+        let complete = self
+            .backup
+            .filter(|last| self.fork.is_none() && stop::is_complete(last.position, &self.stops));
         self.predecessors.insert(0, old);
         self.predecessors
             .retain(|old| old.cluster != claim.successor);
@@ -265,6 +325,8 @@ impl Head {
             number: self.number,
             servers: claim.servers,
             sources: self.sources,
+            addresses: self.addresses,
+            complete_backup: complete.map(|last| last.name),
             index: self.index.max(claim.index),
             rivals: self.rivals,
             predecessors: self.predecessors,
@@ -272,9 +334,8 @@ impl Head {
             ..Self::new(claim.successor)
         };
         if let Some(name) = claim.restores {
-            let position = Position::at(claim.index);
             next.phase = Phase::Proposed;
-            next.backup = Some(Backup { name, position });
+            next.backup = Some(Backup::at(name, Position::at(claim.index)));
             next.inherited = self.inherited;
         }
         next

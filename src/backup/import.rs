@@ -112,6 +112,7 @@ impl History {
         let predecessor = |cluster| Predecessor {
             cluster,
             was_challenged: false,
+            last_index: None,
         };
         found
             .into_iter()
@@ -140,7 +141,7 @@ impl History {
         };
         if let Some(origin) = self.origin(cluster) {
             let position = Position::at(origin.index);
-            head.backup = origin.restores.map(|name| Backup { name, position });
+            head.backup = origin.restores.map(|name| Backup::at(name, position));
             head.index = origin.index;
             head.servers.clone_from(&origin.servers);
         }

@@ -68,6 +68,15 @@ impl Service {
 }
 
 impl Location {
+    /// Tells this place from a copy of it. The other parameters are left out, because they may differ
+    /// between servers that reach the same place.
+    pub(crate) fn place(&self) -> String {
+        let account = self.account.iter();
+        let parts = account.chain([&self.bucket]).chain(&self.path);
+        let parts: Vec<&str> = parts.map(String::as_str).collect();
+        format!("{}://{}", self.service.scheme(), parts.join("/"))
+    }
+
     /// The place with this name below this one.
     pub(crate) fn below(&self, name: &str) -> Self {
         let mut below = self.clone();

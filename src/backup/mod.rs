@@ -10,6 +10,7 @@ mod import;
 mod location;
 pub(crate) mod observed;
 mod records;
+pub(crate) mod stop;
 
 pub(crate) use head::{Fork, Head, Order, Phase};
 pub(crate) use import::History;

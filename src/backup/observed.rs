@@ -16,6 +16,8 @@ pub(crate) struct Observed {
     pub(crate) peers: Vec<Peer>,
     /// This server's provider strings.
     pub(crate) sources: Vec<String>,
+    /// The other entries of its `retry_join`.
+    pub(crate) addresses: Vec<String>,
     /// The clusters that this server has recorded as replaced, and whose clients still wait.
     pub(crate) held: BTreeSet<ClusterId>,
     /// Those whose clients may follow.
@@ -110,6 +112,8 @@ pub(crate) struct Stored {
     /// The oldest first.
     pub(crate) backups: Vec<Name>,
     pub(crate) newest: Option<Backup>,
+    /// The newest backup of the cluster before it.
+    pub(crate) newest_of_predecessor: Option<Name>,
     pub(crate) has_other_key: bool,
     /// Whether the store refuses to create an object that exists.
     pub(crate) is_exclusive: bool,

@@ -113,15 +113,29 @@ impl Position {
 pub(crate) struct Backup {
     pub(crate) name: Name,
     pub(crate) position: Position,
+    /// Set if the backup ends with log entries that its server did not know to be committed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) committed: Option<Position>,
 }
 
 impl Backup {
     /// A backup whose header gives no position.
     pub(crate) const fn named(name: Name) -> Self {
+        Self::at(name, Position::at(name.index))
+    }
+
+    /// A backup of committed entries.
+    pub(crate) const fn at(name: Name, position: Position) -> Self {
         Self {
             name,
-            position: Position::at(name.index),
+            position,
+            committed: None,
         }
+    }
+
+    /// The position that every later leader must have reached.
+    pub(crate) fn committed(self) -> Position {
+        self.committed.unwrap_or(self.position)
     }
 }
 
@@ -147,6 +161,11 @@ impl Server {
     pub(crate) fn is(&self, other: &Self) -> bool {
         let machines = self.machine.as_ref().zip(other.machine.as_ref());
         self.raft_id == other.raft_id && machines.is_none_or(|(own, theirs)| own == theirs)
+    }
+
+    /// Whether a cloud has named the same machine for both.
+    pub(crate) fn has_machine_of(&self, other: &Self) -> bool {
+        self.machine.is_some() && self.machine == other.machine
     }
 
     /// Whether both run on one machine. Without a cloud, only the name can tell.
@@ -213,24 +232,26 @@ pub(super) mod as_text {
     }
 }
 
-/// Like [`as_text`], for a set of clusters.
+/// Like [`as_text`], for a set of ids.
 pub(super) mod as_texts {
     use std::collections::BTreeSet;
+    use std::fmt::Display;
+    use std::str::FromStr;
 
     use serde::{Deserialize as _, Deserializer, Serializer};
 
-    use super::ClusterId;
-
     pub(crate) fn serialize<S: Serializer>(
-        all: &BTreeSet<ClusterId>,
+        all: &BTreeSet<impl Display>,
         to: S,
     ) -> Result<S::Ok, S::Error> {
-        to.collect_seq(all.iter().map(ClusterId::to_string))
+        to.collect_seq(all.iter().map(ToString::to_string))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<BTreeSet<ClusterId>, D::Error> {
+    pub(crate) fn deserialize<'de, D, T>(from: D) -> Result<BTreeSet<T>, D::Error>
+    where
+        D: Deserializer<'de>,
+        T: Ord + FromStr<Err: Display>,
+    {
         let texts = Vec::<String>::deserialize(from)?;
         texts
             .iter()

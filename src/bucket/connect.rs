@@ -11,7 +11,9 @@ use object_store::azure::{AzureCredential, MicrosoftAzureBuilder};
 use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider};
+use object_store::{
+    BackoffConfig, CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider,
+};
 use quorate_providers::{AwsSource, Io, Query, ResolveError, StorageAccess};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -118,10 +120,15 @@ async fn folder(location: &Location) -> Result<Store, StoreError> {
     Ok(Arc::new(opened?.with_fsync(true)))
 }
 
-/// The callers try again by themselves, and show the error meanwhile.
+/// The retries take over a second, because Google and Cloudflare allow one change of an object a
+/// second. After that the callers try again by themselves, and show the error meanwhile.
 fn retries() -> RetryConfig {
     RetryConfig {
         max_retries: 2,
+        backoff: BackoffConfig {
+            init_backoff: Duration::from_millis(550),
+            ..BackoffConfig::default()
+        },
         ..RetryConfig::default()
     }
 }

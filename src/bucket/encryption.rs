@@ -39,6 +39,9 @@ pub(crate) struct Header {
     pub(crate) fingerprint: String,
     /// Versions before 0.7 record none.
     pub(crate) position: Option<Position>,
+    /// See [`Backup::committed`](crate::backup::Backup).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) committed: Option<Position>,
     key_id: String,
     salt: String,
 }
@@ -49,6 +52,7 @@ pub(crate) struct Label {
     pub(crate) taken_ms: u64,
     pub(crate) fingerprint: String,
     pub(crate) position: Position,
+    pub(crate) committed: Option<Position>,
 }
 
 impl Header {
@@ -96,6 +100,7 @@ impl Keys {
             taken_ms: label.taken_ms,
             fingerprint: label.fingerprint,
             position: Some(label.position),
+            committed: label.committed,
             key_id: key_id(&self.first),
             salt: HEXLOWER.encode(&rand::random::<[u8; 32]>()),
         }

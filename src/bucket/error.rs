@@ -4,8 +4,12 @@ use std::error::Error;
 use std::io;
 
 use quorate_providers::ResolveError;
+use rustix::io::Errno;
 
 use crate::backup::{Location, Service};
+
+/// Linux defines this error only inside the kernel.
+const ENOTSUPP: i32 = 524;
 
 /// Why the store, or something in it, cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -121,11 +125,36 @@ pub(super) struct Refusal {
     pub(super) text: String,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("the store does not support conditional writes (If-None-Match)")]
+pub(super) struct NoConditions;
+
+/// The first of an error's causes that has this type.
+fn find<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+    std::iter::successors(Some(error), |&cause| cause.source()).find_map(<dyn Error>::downcast_ref)
+}
+
 /// Whether the store has answered that the credentials are invalid, or lack a permission.
 pub(super) fn refuses_credentials(error: &(dyn Error + 'static)) -> bool {
-    std::iter::successors(Some(error), |&cause| cause.source())
-        .filter_map(|cause| cause.downcast_ref::<Refusal>())
-        .any(|refusal| matches!(refusal.cause, Cause::Permission | Cause::Credentials))
+    find::<Refusal>(error)
+        .is_some_and(|refusal| matches!(refusal.cause, Cause::Permission | Cause::Credentials))
+}
+
+/// Whether the store has answered that the object exists, and that a retention rule protects it.
+pub(super) fn is_retained(error: &(dyn Error + 'static)) -> bool {
+    find::<Refusal>(error).is_some_and(|refusal| matches!(refusal.cause, Cause::Retention))
+}
+
+/// Whether a create has failed because the store cannot check that the name is free. A folder needs
+/// hard links for that, and file systems without them answer with one of several errors.
+pub(super) fn lacks_conditions(error: &(dyn Error + 'static), place: &Location) -> bool {
+    let errno = find(error).and_then(Errno::from_io_error);
+    let no_links = [Errno::PERM, Errno::NOSYS, Errno::NOTSUP, Errno::MLINK];
+    let lacks_links = errno.is_some_and(|errno| {
+        // NFS passes the kernel's own code for an unsupported operation on.
+        no_links.contains(&errno) || errno.raw_os_error() == ENOTSUPP
+    });
+    find::<NoConditions>(error).is_some() || place.service == Service::Folder && lacks_links
 }
 
 #[derive(Debug)]
@@ -135,6 +164,8 @@ pub(super) enum Cause {
     Clock,
     Firewall,
     NoBucket,
+    /// A retention rule forbids overwriting or deleting the object.
+    Retention,
     /// The bucket is in this region.
     Region(String),
 }
@@ -157,6 +188,13 @@ impl Cause {
                 Some(Self::Credentials)
             }
             (404, "NoSuchBucket" | "ContainerNotFound") => Some(Self::NoBucket),
+            (
+                403 | 409,
+                "RetentionPolicyNotMet"
+                | "ObjectLockedByBucketPolicy"
+                | "BlobImmutableDueToPolicy"
+                | "BlobImmutableDueToLegalHold",
+            ) => Some(Self::Retention),
             _ => None,
         }
     }
@@ -181,6 +219,9 @@ impl Refusal {
             ),
             Cause::NoBucket => format!(
                 "Correct the name {bucket} in the backups' URL, or create it if there are no backups yet."
+            ),
+            Cause::Retention => format!(
+                "Shorten the retention rule of {bucket}, or raise backup.retain so that it covers that time."
             ),
             Cause::Region(region) => {
                 format!(

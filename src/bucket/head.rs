@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use object_store::PutMode;
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use super::{Bucket, BucketError, Object, RECORD_TIMEOUT};
 use crate::backup::{Head, History, Name, Phase, Server, SuccessorRecord};
@@ -26,7 +26,13 @@ const ATTEMPTS: usize = 5;
 #[serde(tag = "format")]
 enum Record {
     #[serde(rename = "1")]
-    First(Head),
+    First {
+        #[serde(flatten)]
+        head: Head,
+        /// The place for which the record was written. Version 0.7 records none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        place: Option<String>,
+    },
 }
 
 fn name(number: u64) -> String {
@@ -51,26 +57,34 @@ impl Bucket {
         {
             head = head.succeeded_by(claim);
         }
-        if !head.is_lost() {
+        // A leader before 0.7 keeps this list instead of the head.
+        if head.leader.is_none() && !head.is_lost() {
             match self.read(&format!("{}/{SERVERS}", head.cluster)).await {
                 Ok(Some(listed)) => {
                     head.phase = Phase::Serving;
-                    if head.leader.is_none() {
-                        head.servers.clear();
-                    }
+                    head.servers.clear();
                     head.add_servers(listed);
                 }
                 Ok(None) => {}
-                // The leader then writes the list again, and new servers wait for an operator.
+                // Such a leader does not renew the list, so it may have been archived. New servers
+                // then wait for an operator.
+                Err(_) if head.phase == Phase::Serving => head.servers.clear(),
                 Err(BucketError::Damaged(_)) => head.servers.clear(),
-                // Earlier versions do not renew the list, so it may have been archived.
-                Err(_) if head.leader.is_none() && head.phase == Phase::Serving => {
-                    head.servers.clear();
-                }
                 Err(error) => return Err(error),
             }
         }
         Ok(Some(head))
+    }
+
+    /// The newest backup of the cluster that the head's has replaced.
+    pub(crate) async fn newest_of_predecessor(
+        &self,
+        head: &Head,
+    ) -> Result<Option<Name>, BucketError> {
+        match head.predecessors.first() {
+            Some(old) => Ok(self.backups(old.cluster).await?.pop()),
+            None => Ok(None),
+        }
     }
 
     async fn stored_head(&self) -> Result<Option<Head>, BucketError> {
@@ -91,18 +105,30 @@ impl Bucket {
             }
             error => error,
         });
-        let Record::First(head) = read?.ok_or_else(unlisted)?;
-        Ok(Some(Head { number, ..head }))
+        let Record::First { mut head, place } = read?.ok_or_else(unlisted)?;
+        head.number = number;
+        if place.is_some_and(|place| place != self.location.place()) {
+            head.forget_verdicts();
+        }
+        Ok(Some(head))
     }
 
     async fn import_head(&self) -> Result<Option<Head>, BucketError> {
-        let Some(mut head) = self.history().await?.head() else {
+        let history = self.history().await?;
+        let Some(mut head) = history.head() else {
             return Ok(None);
         };
-        // Sources that cannot be read must match those of no new server. A leader replaces them.
+        // Since 0.7, whose backups have a term, only the lost head had the sources.
+        let source = history.source(head.cluster);
+        let newest = self.describe_last(source.as_slice()).await;
+        let had_head = newest.is_some_and(|newest| newest.position.term.is_some());
         let sources = self.read(&format!("{}/{SOURCES}", head.cluster)).await;
-        head.sources =
-            sources.map_or_else(|_| vec!["unknown".to_owned()], Option::unwrap_or_default);
+        head.sources = match sources {
+            Ok(Some(sources)) => sources,
+            Ok(None) if !had_head => Vec::new(),
+            // These match the sources of no new server. A leader replaces them.
+            Ok(None) | Err(_) => vec!["unknown".to_owned()],
+        };
         Ok(Some(head))
     }
 
@@ -158,14 +184,20 @@ impl Bucket {
         let is_listed = old.is_some_and(|old| {
             old.servers == next.servers && old.day == next.day && !old.is_lost()
         });
-        if next.leader.is_some() && next.phase == Phase::Serving && !is_listed {
-            self.set_servers(next.cluster, &next.servers).await?;
-        }
+        let list = (next.leader.is_some() && next.phase == Phase::Serving && !is_listed)
+            .then(|| (next.cluster, next.servers.clone()));
         let number = next.number + 1;
-        let is_created = self
-            .write(&name(number), &Record::First(next), PutMode::Create)
-            .await?;
-        if is_created && number > KEPT {
+        let record = Record::First {
+            head: next,
+            place: Some(self.location.place()),
+        };
+        if !self.create(&name(number), &record).await? {
+            return Ok(());
+        }
+        if let Some((cluster, servers)) = list {
+            self.list_servers(cluster, &servers).await;
+        }
+        if number > KEPT {
             // The servers need not have the right to delete.
             drop(self.delete_object(&name(number - KEPT)).await);
         }
@@ -197,9 +229,11 @@ impl Bucket {
         ))
     }
 
-    async fn set_servers(&self, cluster: ClusterId, all: &[Server]) -> Result<(), BucketError> {
-        let name = format!("{cluster}/{SERVERS}");
-        self.write(&name, &all, PutMode::Overwrite).await.map(drop)
+    /// Keeps the list for servers before 0.7 current, unless the store forbids overwrites.
+    async fn list_servers(&self, cluster: ClusterId, all: &[Server]) {
+        if let Err(error) = self.overwrite(&format!("{cluster}/{SERVERS}"), &all).await {
+            debug!(target: "agent.backup", %error, "cannot update the list of servers for earlier versions");
+        }
     }
 
     async fn successor(&self, cluster: ClusterId) -> Result<Option<SuccessorRecord>, BucketError> {
@@ -214,8 +248,7 @@ impl Bucket {
     ) -> Result<(), BucketError> {
         // A store that ignores the condition should at least not overwrite an earlier claim.
         if self.successor(old).await?.is_none() {
-            self.write(&format!("{old}/{SUCCESSOR}"), claim, PutMode::Create)
-                .await?;
+            self.create(&format!("{old}/{SUCCESSOR}"), claim).await?;
         }
         Ok(())
     }
@@ -226,7 +259,7 @@ impl Bucket {
         old: ClusterId,
         claim: &SuccessorRecord,
     ) -> Result<(), BucketError> {
-        self.set_servers(claim.successor, &claim.servers).await?;
+        self.list_servers(claim.successor, &claim.servers).await;
         self.delete_claim(claim.successor).await?;
         self.claim(old, claim).await
     }
@@ -243,7 +276,7 @@ impl Bucket {
     /// that object, because some other server may answer every request with success.
     pub(crate) async fn refuses_second_create(&self) -> Result<bool, BucketError> {
         let folder = self.below(HEAD);
-        let create = || folder.write(PROBE, &"This object may be deleted.", PutMode::Create);
+        let create = || folder.create(PROBE, &"This object may be deleted.");
         let refuses = !create().await? || !create().await?;
         let listed = folder.objects_within(RECORD_TIMEOUT).await?;
         if listed.iter().any(|object| object.path == PROBE) {

@@ -4,11 +4,14 @@
 //! DATACENTER/head/NUMBER.json              the head record; only the highest number counts
 //! DATACENTER/head/probe                    shows whether the store refuses a second create
 //! DATACENTER/CLUSTER/INDEX-RANDOM.backup   an encrypted snapshot
-//! DATACENTER/CLUSTER/restored.json         when the cluster has begun from a backup
+//! DATACENTER/CLUSTER/restored.json         when the cluster has begun from a backup that may lack writes
 //! DATACENTER/CLUSTER/successor.json        the cluster that has replaced it
 //! DATACENTER/CLUSTER/servers.json          the cluster's servers, for versions before 0.7
-//! DATACENTER/preflight-RANDOM              exists while `quorate preflight` runs
+//! DATACENTER/preflight-RANDOM-*            exist while `quorate preflight` runs
 //! ```
+//!
+//! Only `servers.json` is ever overwritten, and the servers go on if that is refused. So a store may
+//! have a retention rule.
 
 mod connect;
 mod encryption;
@@ -25,7 +28,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutMode};
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use quorate_providers::{Io, Query};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -37,6 +40,7 @@ use crate::types::ClusterId;
 pub(crate) use encryption::{Header, Keys, Label, MAGIC};
 pub(crate) use error::BucketError;
 use error::{Action, StoreError};
+pub(crate) use trial::Trial;
 
 const RESTORED: &str = "restored.json";
 
@@ -176,6 +180,14 @@ impl Bucket {
         Ok(backups.into_iter().map(|(.., name)| name).collect())
     }
 
+    /// Whether the store still has this backup.
+    pub(crate) async fn has(&self, backup: Name) -> Result<bool, BucketError> {
+        let name = backup.to_string();
+        let found = async { if_present(self.store.head(&self.path(&name)).await) };
+        let found = self.call((Action::Read, &name, RECORD_TIMEOUT), found);
+        Ok(found.await?.is_some())
+    }
+
     pub(crate) async fn restored(
         &self,
         cluster: ClusterId,
@@ -188,10 +200,9 @@ impl Bucket {
         cluster: ClusterId,
         restored: &Restored,
     ) -> Result<(), BucketError> {
+        // A repeated restore keeps the first record, because a retention rule may forbid overwrites.
         let name = format!("{cluster}/{RESTORED}");
-        self.write(&name, restored, PutMode::Overwrite)
-            .await
-            .map(drop)
+        self.create(&name, restored).await.map(drop)
     }
 
     pub(crate) async fn delete(&self, name: Name) -> Result<(), BucketError> {
@@ -222,31 +233,35 @@ impl Bucket {
     }
 
     /// Returns `false` if the store has refused because the object exists.
-    async fn write(
-        &self,
-        name: &str,
-        it: &impl Serialize,
-        mode: PutMode,
-    ) -> Result<bool, BucketError> {
-        let json = serde_json::to_vec_pretty(it).unwrap_or_default();
-        let writing = async {
-            let path = self.path(name);
-            match self
-                .store
-                .put_opts(&path, json.clone().into(), mode.into())
-                .await
-            {
+    async fn create(&self, name: &str, record: &impl Serialize) -> Result<bool, BucketError> {
+        let (path, json) = (self.path(name), json(record));
+        let creating = async {
+            let mode = PutMode::Create.into();
+            match self.store.put_opts(&path, json.clone(), mode).await {
                 Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+                Err(error) if error::is_retained(&error) => Ok(false),
                 // Such a store then counts as one that ignores the condition.
-                Err(error) if transport::lacks_conditions(&error) => {
-                    self.store.put(&path, json.into()).await.map(|_| true)
+                Err(error) if error::lacks_conditions(&error, &self.location) => {
+                    self.store.put(&path, json).await.map(|_| true)
                 }
-                written => written.map(|_| true),
+                created => created.map(|_| true),
             }
         };
-        self.call((Action::Write, name, RECORD_TIMEOUT), writing)
+        self.call((Action::Write, name, RECORD_TIMEOUT), creating)
             .await
     }
+
+    async fn overwrite(&self, name: &str, record: &impl Serialize) -> Result<(), BucketError> {
+        let path = self.path(name);
+        let writing = self.store.put(&path, json(record));
+        self.call((Action::Write, name, RECORD_TIMEOUT), writing)
+            .await
+            .map(drop)
+    }
+}
+
+fn json(record: &impl Serialize) -> PutPayload {
+    serde_json::to_vec_pretty(record).unwrap_or_default().into()
 }
 
 fn if_present<T>(result: object_store::Result<T>) -> object_store::Result<Option<T>> {

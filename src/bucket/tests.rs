@@ -9,8 +9,9 @@ use std::sync::Mutex;
 use quorate_providers::{BoxFuture, Environment, FakeDns, Http, HttpError, Reply, Request};
 
 use super::*;
-use crate::backup::{Head, SuccessorRecord};
+use crate::backup::{Head, Server, SuccessorRecord};
 use crate::tls::{ClusterSecret, Rotation};
+use crate::types::RaftId;
 
 const CLUSTER: ClusterId = ClusterId::new(1);
 /// The size of a segment, and of one with its tag.
@@ -266,7 +267,100 @@ async fn head_of_the_first_format_is_written_as_it_was_read() {
         .await
         .unwrap();
     let written = fake.0.lock().unwrap().0[&path(8)].clone();
+    let (fields, _) = stored.rsplit_once("\n}").unwrap();
+    let with_place = format!("{fields},\n  \"place\": \"s3://backups/dc1\"\n}}");
+    assert_eq!(String::from_utf8(written).unwrap(), with_place);
+}
+
+/// Pins the fields that version 0.8 has added.
+#[tokio::test]
+async fn head_with_stops_and_addresses_is_written_as_it_was_read() {
+    let (fake, bucket) = Fake::s3().await;
+    let stored = include_str!("../../tests/formats/head-with-stops.json");
+    let path = |number: u64| format!("dc1/head/{number:020}.json");
+    fake.0.lock().unwrap().0.insert(path(7), stored.into());
+    let head = bucket.head().await.unwrap().unwrap();
+    bucket.propose_head(None, head).await.unwrap();
+    let written = fake.0.lock().unwrap().0[&path(8)].clone();
     assert_eq!(String::from_utf8(written).unwrap(), stored.trim());
+}
+
+#[tokio::test]
+async fn head_follows_the_servers_although_the_store_refuses_overwrites() {
+    let refusals: [Tamper; 3] = [
+        |request, reply| refuse_change(request, reply, 403, "RetentionPolicyNotMet"),
+        |request, reply| refuse_change(request, reply, 403, "AccessDenied"),
+        |request, reply| refuse_change(request, reply, 409, "BlobImmutableDueToPolicy"),
+    ];
+    let servers = |ids: [u128; 2]| {
+        Vec::from(ids.map(|id| Server {
+            raft_id: RaftId::new(id),
+            name: format!("s{id}"),
+            machine: None,
+        }))
+    };
+    for refusal in refusals {
+        let (fake, bucket) = Fake::s3().await;
+        let lead =
+            |ids| move |head: &mut Head| (head.leader, head.servers) = (Some(1), servers(ids));
+        bucket.change_head(CLUSTER, lead([1, 2])).await.unwrap();
+        let list = format!("dc1/{CLUSTER}/servers.json");
+        let first = fake.0.lock().unwrap().0[&list].clone();
+        fake.tamper(refusal);
+        bucket.change_head(CLUSTER, lead([1, 3])).await.unwrap();
+        // The fake has refused only in its answer.
+        fake.0.lock().unwrap().0.insert(list, first);
+        let head = bucket.head().await.unwrap().unwrap();
+        assert_eq!((head.number, head.servers), (2, servers([1, 3])));
+        assert!(bucket.overwrite("other", &1).await.is_err());
+    }
+}
+
+/// Refuses every write that could overwrite an object, and every delete of one.
+fn refuse_change(request: &Request, reply: Reply, status: u16, code: &str) -> Reply {
+    let may_overwrite = request.method == "PUT" && !request.headers.contains_key("if-none-match");
+    if may_overwrite || reply.status == 204 {
+        return store::refusal(status, code);
+    }
+    reply
+}
+
+#[tokio::test]
+async fn trial_under_a_retention_rule_finds_that_only_pruning_fails() {
+    let (fake, bucket) = Fake::s3().await;
+    fake.tamper(|request, reply| match reply.status {
+        412 => store::refusal(403, "RetentionPolicyNotMet"),
+        _ if request.url.query().is_some() => reply,
+        _ => refuse_change(request, reply, 403, "RetentionPolicyNotMet"),
+    });
+    let trial = bucket.try_requests().await.unwrap();
+    let Trial::KeepsObjects(error) = trial else {
+        panic!("{trial:?}")
+    };
+    assert!(error.remedy().unwrap().contains("retention rule"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_outlast_a_limit_of_one_change_a_second() {
+    let (fake, bucket) = Fake::s3().await;
+    fake.tamper(|_, _| store::refusal(429, "SlowDown"));
+    let began = tokio::time::Instant::now();
+    bucket.delete(name(1)).await.unwrap_err();
+    assert!(began.elapsed() > Duration::from_secs(1));
+}
+
+#[tokio::test]
+async fn rebuilt_head_matches_no_retry_join() {
+    let (_fake, bucket) = Fake::s3().await;
+    let mut label = Label::default();
+    label.position.term = Some(1);
+    let empty = |_: &mut dyn Write| Ok(());
+    let (keys, progress) = (key(1), &mut |_, _| {});
+    bucket
+        .store(name(1), label, &keys, empty, progress)
+        .await
+        .unwrap();
+    assert_eq!(bucket.head().await.unwrap().unwrap().sources, ["unknown"]);
 }
 
 #[tokio::test]

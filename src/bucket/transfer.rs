@@ -129,10 +129,15 @@ impl Bucket {
             Ok((
                 Header {
                     position: Some(position),
+                    committed,
                     ..
                 },
                 ..,
-            )) => Ok(Backup { name, position }),
+            )) => Ok(Backup {
+                name,
+                position,
+                committed,
+            }),
             Ok(_) | Err(BucketError::Damaged(_)) => Ok(Backup::named(name)),
             Err(error) => Err(error),
         }

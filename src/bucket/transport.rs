@@ -11,7 +11,7 @@ use object_store::client::{
 use quorate_providers::{Io, Reply, Request, Route};
 use reqwest::StatusCode;
 
-use super::error::{Cause, Refusal};
+use super::error::{Cause, NoConditions, Refusal};
 use super::transfer::PART_BYTES;
 
 /// How much of a store's error is shown. AWS names the policy that refuses last, after three ARNs.
@@ -21,16 +21,6 @@ const MESSAGE_CHARS_MAX: usize = 1_500;
 pub(super) struct Transport {
     pub(super) io: Io,
     pub(super) route: Arc<Route>,
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("the store does not support conditional writes (If-None-Match)")]
-struct NoConditions;
-
-/// Whether the store has answered that it does not implement conditional writes.
-pub(super) fn lacks_conditions(error: &(dyn std::error::Error + 'static)) -> bool {
-    let mut causes = std::iter::successors(Some(error), |cause| cause.source());
-    causes.any(<dyn std::error::Error>::is::<NoConditions>)
 }
 
 impl HttpConnector for Transport {

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use super::secret::Secrets;
 use super::{Check, CheckResult, Outcome, Subject};
 use crate::backup::Location;
-use crate::bucket::{Bucket, BucketError, Keys};
+use crate::bucket::{Bucket, BucketError, Keys, Trial};
 use crate::serve::backups::Stores;
 
 pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<CheckResult> {
@@ -47,7 +47,12 @@ async fn try_place(
     let restores = subject.config.backup.restores;
     let store = match bucket.try_requests().await {
         Err(error) => return vec![failed(Check::Store, &error)],
-        Ok(false) if restores => Check::Store.warning(format!(
+        Ok(Trial::KeepsObjects(error)) => Check::Store
+            .warning(format!(
+                "backups work, but new ones cannot be pruned: {error}"
+            ))
+            .advising(error.remedy()),
+        Ok(Trial::IgnoresConditions) if restores => Check::Store.warning(format!(
             "{url} ignores conditional writes, so a restore needs an operator"
         )),
         Ok(_) => Check::Store.passed(format!("wrote, read and deleted 9 MiB in {url}")),

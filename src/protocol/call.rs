@@ -221,6 +221,9 @@ calls! {
     backup_view() -> crate::api::backups::BackupView {
         Request::BackupView, Response::BackupView(view) => *view
     }
+    check_store() -> () {
+        Request::CheckStore, Response::Changed => ()
+    }
     hello(hello: Hello) -> Greeting {
         Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(greeting) => *greeting
     }

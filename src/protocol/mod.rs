@@ -146,6 +146,8 @@ pub(crate) enum Request {
     Fleet(Option<String>),
     /// Asks the leader for a new epoch for the sender's catalog sync, which ends the former one.
     SyncEpoch,
+    /// Asks a server to try its store for backups.
+    CheckStore,
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -259,6 +261,7 @@ impl Request {
             | Self::Warnings
             | Self::Fleet(_)
             | Self::BackupView
+            | Self::CheckStore
             | Self::OwnAddresses(_)
             | Self::Stopping(_)
             | Self::Report(_)
@@ -352,6 +355,7 @@ impl Request {
             | Self::Why
             | Self::Predecessors
             | Self::BackupView
+            | Self::CheckStore
             | Self::OwnAddresses(_)
             | Self::Stopping(_)
             | Self::Report(_)

@@ -30,7 +30,7 @@ pub(crate) const V0_5: Version = Version::new(0, 5);
 pub(crate) const V0_6: Version = Version::new(0, 6);
 /// Adds the reports of all agents' warnings.
 pub(crate) const V0_7: Version = Version::new(0, 7);
-/// Adds the epochs of the catalog sync.
+/// Adds the epochs of the catalog sync, and the question whether a server reaches its store.
 pub(crate) const V0_8: Version = Version::new(0, 8);
 
 /// The first version that understands a request. What it carries may need a later one.
@@ -44,7 +44,7 @@ pub(crate) fn request_since(request: &Request) -> Version {
             let query = select.selection.plain_query();
             query.map_or(V0_3, query_since).max(V0_3)
         }
-        Request::SyncEpoch => V0_8,
+        Request::SyncEpoch | Request::CheckStore => V0_8,
         Request::Report(_) | Request::Fleet(_) => V0_7,
         Request::OwnAddresses(_) | Request::Stopping(_) | Request::Warnings | Request::Audit(_) => {
             V0_6

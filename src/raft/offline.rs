@@ -189,6 +189,12 @@ pub(crate) fn last_state(dir: &Location, own: RaftId) -> Result<State, OfflineEr
     Ok(data.replay(dir, data.last())?.state)
 }
 
+/// The index and term of the log's last entry. Blocks.
+pub(crate) fn last_entry(dir: &Location) -> Result<Option<(u64, u64)>, OfflineError> {
+    let scan = Scan::read(&log_dir(dir))?;
+    Ok(scan.last().as_ref().map(index_and_term))
+}
+
 /// Purges the log entries that the newest snapshot covers, and keeps the vote. Blocks.
 ///
 /// # Errors

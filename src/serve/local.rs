@@ -355,6 +355,7 @@ impl Local {
             | Request::Predecessors
             | Request::Time
             | Request::BackupView
+            | Request::CheckStore
             | Request::OwnAddresses(_)
             | Request::Stopping(_)
             | Request::Report(_)

@@ -8,6 +8,8 @@ use super::{World, preload};
 /// The system's error for a failed call.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Errno {
+    /// EPERM.
+    NotPermitted,
     /// EIO.
     Io,
     /// ENOSPC.
@@ -20,6 +22,7 @@ impl Errno {
     /// The number of the error on Linux.
     const fn number(self) -> u8 {
         match self {
+            Self::NotPermitted => 1,
             Self::Io => 5,
             Self::Full => 28,
             Self::ReadOnly => 30,
@@ -52,7 +55,7 @@ impl FaultyDisk {
         ]
     }
 
-    /// From now on, calls of a class (`write`, `short`, `sync`, `remove`, `open`) fail on files
+    /// From now on, calls of a class (`write`, `short`, `sync`, `remove`, `open`, `link`) fail on files
     /// whose path contains `part`. Replaces the previous error.
     pub(crate) fn fail(&self, class: &str, errno: Errno, part: &str) {
         self.set(&format!("{class} {} {part}\n", errno.number()));

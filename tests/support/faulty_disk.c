@@ -2,8 +2,8 @@
  * Makes disk operations fail on demand, as a library for LD_PRELOAD.
  *
  * QUORATE_FAULTS names a file with lines of the form `CALLS ERRNO PART`. Calls of the class CALLS on
- * files whose path contains PART then fail with ERRNO. The classes are `write`, `sync`, `remove` and
- * `open` (to create or write a file); with `short`, a write stores half of its bytes and then fails.
+ * files whose path contains PART then fail with ERRNO. The classes are `write`, `sync`, `remove`,
+ * `link` and `open` (to create or write a file); with `short`, a write stores half of its bytes and then fails.
  * With the class `slow`, a sync waits for ERRNO milliseconds, or until the line is removed.
  * The file is read at every call, so a test can change the faults at any time. Without the file there
  * are no faults.
@@ -136,3 +136,9 @@ int unlink(const char *path) {
 
 OPEN(open)
 OPEN(open64)
+
+int linkat(int from_dir, const char *from, int to_dir, const char *to, int flags) {
+    REAL(linkat);
+    FAIL("link", to);
+    return real(from_dir, from, to_dir, to, flags);
+}

@@ -132,6 +132,15 @@ impl Sources {
         })
     }
 
+    /// The configured addresses and DNS names.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        let address = |source: &Source| match source {
+            Source::Address(address) => Some(address.to_string()),
+            Source::Query(_) | Source::Undescribed(..) => None,
+        };
+        self.configured().filter_map(address).collect()
+    }
+
     /// The configured sources that read local files.
     pub(super) fn of_files(&self) -> impl Iterator<Item = (SourceId, Query)> {
         let numbered = (0..=u16::MAX).map(SourceId).zip(&self.entries);

@@ -185,26 +185,27 @@ impl Agent {
 
     /// Stops without leaving the cluster: hands leadership over, then closes everything. The other
     /// agents see this one as failed until it is back. A server gives up its vote until then, if
-    /// `bootstrap_expect` others vote, and at least three. The last servers to stop take a backup, for
-    /// up to 20 s.
+    /// `bootstrap_expect` others vote, and at least three. A server takes a last backup, for up to
+    /// 20 s, unless a leader goes on and reaches the store.
     ///
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
         self.parts.why.leave();
-        let confirmed_term = if self.comes_back {
+        if self.comes_back {
             self.parts.step_down().await;
-            None
         } else {
-            self.parts.announce_stop().boxed().await
-        };
+            self.parts.announce_stop().boxed().await;
+        }
         self.tasks.stop().await;
+        let mut before = None;
         if let Some(raft) = &self.parts.raft {
             rejoin_age::note(&self.parts.dir, self.parts.clock.latest_ms()).await;
+            before = Some((raft.status(), self.parts.clock.now_ms()));
             raft.shutdown().await;
         }
         self.parts.gossip.stop().await;
-        if !self.comes_back {
-            self.parts.take_last_backup(confirmed_term).boxed().await;
+        if let Some((status, at_ms)) = before.filter(|_| !self.comes_back) {
+            self.parts.take_last_backup(&status, at_ms).boxed().await;
         }
         if let Some(path) = &self.parts.config.pid_file {
             // Best effort: the file may already be gone.

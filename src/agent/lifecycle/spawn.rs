@@ -217,6 +217,7 @@ pub(super) fn server(
         why: parts.why.clone(),
         tls: parts.tls.clone(),
         datacenter: parts.config.datacenter.clone(),
+        stores: parts.stores.clone(),
     });
     let (stopping, listener) = (
         tasks.stopping(),

@@ -253,7 +253,8 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         registered: services.listed(),
         services,
         machine,
-        stores: Stores::new(&config, &io, &queries),
+        stores: Stores::new(&config, &io, &queries)
+            .map(|stores| stores.with_addresses(sources.addresses())),
         backups,
         end,
         settings: Arc::new(settings),

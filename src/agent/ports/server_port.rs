@@ -29,6 +29,7 @@ use crate::protocol::wan::{Target, WanRequest};
 use crate::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
 use crate::raft::{Freshness, Raft};
 use crate::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
+use crate::serve::backups::Stores;
 use crate::serve::local::Local;
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
@@ -49,6 +50,7 @@ pub(crate) struct ServerPort {
     pub(crate) why: Why,
     pub(crate) tls: Tls,
     pub(crate) datacenter: Datacenter,
+    pub(crate) stores: Option<Stores>,
 }
 
 impl ServerPort {
@@ -105,6 +107,10 @@ impl ServerPort {
             Request::BackupView => {
                 self.admit_server(caller)?;
                 reply(ready(Ok(self.backup_view()?)))
+            }
+            Request::CheckStore => {
+                self.admit_server(caller)?;
+                reply(async move { self.check_store().await })
             }
             Request::OwnAddresses(asked) => {
                 self.admit_server(caller)?;
@@ -280,6 +286,14 @@ impl ServerPort {
         let local = local.ok_or_else(|| Refusal::new("this agent is no server"))?;
         let view = local.backups.view(self.raft.status().id);
         Ok(Response::BackupView(Box::new(view)))
+    }
+
+    async fn check_store(&self) -> Result<Response, Refusal> {
+        let stores = self.stores.as_ref();
+        let stores = stores.ok_or_else(|| Refusal::new("this server takes no backups"))?;
+        let checked = Box::pin(stores.check()).await;
+        checked.map_err(|error| Refusal::new(error.to_string()))?;
+        Ok(Response::Changed)
     }
 
     /// A server that may have been replaced must keep no client from following its successor.

@@ -285,7 +285,9 @@ impl Router {
             Response::NotLeader => {}
             response => return classify(response),
         }
-        match local.leader() {
+        // The leader of a replaced cluster may not know that yet, and would acknowledge writes.
+        let may_forward = !(local.backups.is_fenced() && request.needs_data());
+        match local.leader().filter(|_| may_forward) {
             Some(leader) => {
                 Box::pin(self.ask_leader(local, leader, caller, request, deadline)).await
             }

@@ -148,8 +148,8 @@ pub(super) async fn upload(
     );
     let label = Label {
         taken_ms: crate::host::Host::now_ms(&crate::host::Real),
-        fingerprint: String::new(),
         position: Position::at(index),
+        ..Label::default()
     };
     let fill = move |to: &mut dyn io::Write| io::copy(&mut snapshot, to).map(drop);
     bucket
@@ -234,23 +234,31 @@ struct Newest {
     replaced: Vec<String>,
 }
 
+/// The place of a folder that [`split`] has returned.
+fn below(bucket: &Bucket, folder: &str) -> Bucket {
+    let name = folder.strip_suffix('/');
+    name.map_or_else(|| bucket.clone(), |name| bucket.below(name))
+}
+
+/// The head as new servers would see it. The commands also work if it cannot be read.
+async fn head_with_rivals(datacenter: &Bucket) -> Option<Head> {
+    let mut head = datacenter.head().await.ok()??;
+    let newest = datacenter.newest_of_predecessor(&head).await;
+    head.note_backup_of_predecessor(newest.unwrap_or_default());
+    Some(head)
+}
+
 async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure> {
     let objects = bucket.objects().await.map_err(failed)?;
     let folders = objects.iter().filter_map(|it| Some(split(&it.path)?.0));
     let mut found = Newest::default();
     for folder in folders.collect::<BTreeSet<_>>() {
-        let datacenter = folder.strip_suffix('/');
-        if datacenter
-            .zip(wanted)
-            .is_some_and(|(it, wanted)| it != wanted)
-        {
+        if (folder.strip_suffix('/').zip(wanted)).is_some_and(|(name, wanted)| name != wanted) {
             continue;
         }
-        let datacenter = datacenter.map(|it| bucket.below(it));
-        let datacenter = datacenter.as_ref().unwrap_or(bucket);
-        if let Ok(Some(head)) = datacenter.head().await
-            && head.is_disputed()
-        {
+        let datacenter = below(bucket, folder);
+        let head = head_with_rivals(&datacenter).await;
+        if let Some(head) = head.as_ref().filter(|head| head.is_disputed()) {
             return Err(Failure::new(format!(
                 "Error: cluster {} and a copy of it have both stored backups in {}; give the URL of one",
                 head.cluster, datacenter.location
@@ -258,7 +266,8 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure
         }
         let history = datacenter.history().await.map_err(failed)?;
         let path_of = |cluster| Some(format!("{folder}{}", history.source(cluster)?));
-        for latest in history.latest() {
+        let rivals = head.map(|head| head.rivals).unwrap_or_default();
+        for latest in &history.latest() | &rivals {
             found.latest.extend(path_of(latest));
             for (old, claim) in history.claims_of(latest) {
                 if wanted.is_some() && claim.restores.is_none() {
@@ -317,13 +326,19 @@ impl List {
                 .map(str::to_owned)
                 .to_vec(),
         ];
+        let folders = paths.iter().filter_map(|path| Some(split(path)?.0));
+        let mut rivals = BTreeSet::new();
+        for folder in folders.collect::<BTreeSet<_>>() {
+            let head = head_with_rivals(&below(&bucket, folder)).await;
+            rivals.extend(head.into_iter().flat_map(|head| head.rivals));
+        }
         let mut all = Vec::new();
         for object in &objects {
             let Some((folder, name)) = split(&object.path) else {
                 continue;
             };
             let successor = format!("{folder}{}/successor.json", name.cluster);
-            let is_replaced = paths.contains(successor.as_str());
+            let is_replaced = paths.contains(successor.as_str()) && !rivals.contains(&name.cluster);
             let (url, stored) = (
                 location.below(&object.path).to_string(),
                 rfc3339(object.stored_ms),

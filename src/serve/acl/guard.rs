@@ -553,6 +553,7 @@ impl Guard {
             | Request::Predecessors
             | Request::Time
             | Request::BackupView
+            | Request::CheckStore
             | Request::OwnAddresses(_)
             | Request::Stopping(_)
             | Request::Report(_)

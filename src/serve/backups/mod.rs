@@ -36,6 +36,8 @@ pub(crate) struct Stores {
     pub(crate) io: Io,
     /// The provider strings of `retry_join`.
     pub(crate) queries: Vec<Query>,
+    /// Its other entries.
+    pub(crate) addresses: Vec<String>,
     datacenter: String,
 }
 
@@ -50,8 +52,18 @@ impl Stores {
             config: backup.clone(),
             io: io.clone(),
             queries: queries.to_vec(),
+            addresses: Vec::new(),
             datacenter: config.datacenter.to_string(),
         })
+    }
+
+    pub(crate) fn with_addresses(self, addresses: Vec<String>) -> Self {
+        Self { addresses, ..self }
+    }
+
+    /// Fails unless this server can write and list at the first place right now.
+    pub(crate) async fn check(&self) -> Result<(), BucketError> {
+        self.first().await?.refuses_second_create().await.map(drop)
     }
 
     /// The provider strings without their secrets.

@@ -8,7 +8,7 @@ use tracing::warn;
 
 use super::Backups;
 use super::prune::Pruner;
-use super::upload::{Upload, position};
+use super::upload::{Upload, note_revert, position};
 use crate::api::backups::Verified;
 use crate::backup::{Backup, Fork, Head, Location, Name, Position};
 use crate::bucket::{Bucket, BucketError};
@@ -22,6 +22,8 @@ const RETRY_MIN: Duration = Duration::from_secs(2);
 const RETRY_MAX: Duration = Duration::from_mins(1);
 /// How often the leader looks whether a backup is needed before its time.
 const TICK: Duration = Duration::from_millis(500);
+/// How often the leader looks whether its backup is still there. That takes one small request.
+const PRESENCE_INTERVAL: Duration = Duration::from_secs(30);
 /// An unchanged state is stored again after this time, because a bucket's rules may expire objects.
 const RENEWAL: Duration = Duration::from_hours(24);
 /// A cluster is young while it has fewer backups than this, and than it may keep.
@@ -87,10 +89,11 @@ impl Schedule<'_> {
             {
                 self.elected = Some(position(&backups.raft.shared_state(), &backups.raft));
             }
-            // The empty state of a successor that waits for its restore must not become the newest.
-            let is_held = predecessors.borrow_and_update().held().is_some();
-            let has_quorum = backups.raft.contact().leader.is_some();
-            if is_held || !has_quorum || backups.status.may_be_replaced() {
+            let may_back_up = backups.status.may_back_up(
+                &backups.raft.shared_state(),
+                &predecessors.borrow_and_update(),
+            );
+            if !may_back_up || backups.raft.contact().leader.is_none() {
                 sleep(TICK / 5).await;
                 continue;
             }
@@ -98,16 +101,18 @@ impl Schedule<'_> {
             backups
                 .status
                 .note(&backups.warnings, Some(self.at), done.as_ref().err());
-            is_due = matches!(done, Ok(Some(_)));
-            let pause = if let Ok(Some(age)) = done {
+            let saved = done.ok().flatten();
+            is_due = saved.is_some();
+            let pause = if let Some(saved) = &saved {
                 retries.reset();
-                interval.saturating_sub(age)
+                interval.saturating_sub(saved.age.unwrap_or_default())
             } else {
                 retries.next_pause().min(interval)
             };
             tokio::select! {
                 () = sleep(pause) => {}
                 () = self.needed_early(), if is_due => {}
+                Some(()) = Box::pin(self.has_vanished(saved)) => {}
                 Ok(()) = predecessors.changed() => {}
                 _ = view.wait_for(|view| !view.is_leader) => break,
             }
@@ -135,12 +140,26 @@ impl Schedule<'_> {
         }
     }
 
-    /// Returns the age of the verified backup; `None` without a quorum, which is no fault of the store.
+    /// Returns once the store no longer has the backup, as after somebody has emptied the bucket.
+    async fn has_vanished(&self, saved: Option<Saved>) -> Option<()> {
+        let name = saved?.name;
+        loop {
+            sleep(PRESENCE_INTERVAL).await;
+            if let Ok(bucket) = self.backups.stores.open(self.location).await
+                && bucket.has(name).await == Ok(false)
+            {
+                self.backups.status.set_verified(self.at, None);
+                return Some(());
+            }
+        }
+    }
+
+    /// Returns the verified backup; `None` without a quorum, which is no fault of the store.
     async fn round(
         &mut self,
         cluster: ClusterId,
         is_due: bool,
-    ) -> Result<Option<Duration>, BucketError> {
+    ) -> Result<Option<Saved>, BucketError> {
         let Backups {
             raft,
             stores,
@@ -190,12 +209,12 @@ impl Schedule<'_> {
             self.saved_index = upload.position.index;
             self.draining = draining;
         }
-        let age = age.unwrap_or_default();
         let verified = Verified {
             url: bucket.location.below(&name.to_string()).to_string(),
             bytes,
-            age_seconds: age.as_secs(),
+            age_seconds: age.unwrap_or_default().as_secs(),
         };
+        status.note(warnings, Some(self.at), None);
         status.set_verified(self.at, Some((name, verified)));
         let count = backups.len();
         let retain = stores.config.retain;
@@ -209,7 +228,7 @@ impl Schedule<'_> {
         };
         let pruned = pruned.await;
         self.pruner.warn(warnings, pruned.err().as_ref());
-        Ok(Some(age))
+        Ok(Some(Saved { name, bytes, age }))
     }
 
     /// Returns whether the cluster's data has gone back behind `newest`. The head says so before an
@@ -221,18 +240,11 @@ impl Schedule<'_> {
         own: Position,
     ) -> Result<bool, BucketError> {
         let is_ahead =
-            |newest: &Backup| own.is_behind(newest.position, self.elected.unwrap_or(own));
+            |newest: &Backup| own.is_behind(newest.committed(), self.elected.unwrap_or(own));
         let Some(Backup { name, .. }) = newest.filter(is_ahead) else {
             return Ok(false);
         };
-        let url = bucket.location.below(&name.to_string()).to_string();
-        warn!(target: "agent.backup", url, "the newest backup has writes that this cluster lacks; taking another");
-        if self.at == 0 {
-            bucket
-                .change_head(name.cluster, |head| head.note_revert(name.cluster, name))
-                .await?;
-        }
-        Ok(true)
+        note_revert(bucket, name, self.at == 0).await.map(|()| true)
     }
 
     /// The head, if this destination has one that names `cluster`. A fork that an operator had confirmed
@@ -253,7 +265,17 @@ impl Schedule<'_> {
             };
             bucket.change_head(cluster, end_fork).await?;
         }
-        Ok(bucket.head().await?.filter(|head| head.cluster == cluster))
+        let Some(head) = bucket.head().await?.filter(|head| head.cluster == cluster) else {
+            return Ok(None);
+        };
+        // New servers would notice this conflict too, and then wait.
+        let newest = bucket.newest_of_predecessor(&head).await?;
+        let mut next = head.clone();
+        next.note_backup_of_predecessor(newest);
+        if next != head {
+            bucket.propose_head(Some(&head), next).await?;
+        }
+        Ok(Some(head))
     }
 
     /// Verifies the newest backup, unless a new one is needed. A new leader and a retry keep one that

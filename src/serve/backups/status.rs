@@ -8,10 +8,12 @@ use tokio::time::Instant;
 
 use crate::api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
 use crate::backup::{Head, Machine, Name};
+use crate::bootstrap::Predecessors;
 use crate::bucket::BucketError;
 use crate::config::BackupConfig;
 use crate::host::lock;
 use crate::raft::Raft;
+use crate::state::State;
 use crate::types::RaftId;
 use crate::warnings::Warnings;
 use crate::why::{Warning, WarningCode};
@@ -31,6 +33,8 @@ pub(crate) struct BackupStatus {
     errors: Mutex<BTreeMap<Option<usize>, Warning>>,
     /// The old cluster's machines that still existed when the cloud was last asked.
     pub(crate) existing_machines: Mutex<Vec<String>>,
+    /// The machines or members that would block a restore, as the leader has last seen them.
+    pub(crate) leftovers: Mutex<Option<Warning>>,
     /// This server's machine, once its cloud has named it.
     pub(crate) machine: Mutex<Option<Machine>>,
     pub(crate) restores: bool,
@@ -61,6 +65,7 @@ impl BackupStatus {
             head: Mutex::default(),
             errors: Mutex::default(),
             existing_machines: Mutex::default(),
+            leftovers: Mutex::default(),
             machine: Mutex::default(),
             finding: Mutex::default(),
             verified: Mutex::default(),
@@ -113,6 +118,19 @@ impl BackupStatus {
     /// Whether the state is still the empty one that a backup is about to replace.
     pub(crate) fn awaits_restore(&self, raft: &Raft) -> bool {
         self.is_successor() && raft.shared_state().restore_index() == 0
+    }
+
+    /// Whether this server may store `state`. The empty state of a successor that waits for its restore
+    /// must not become the newest.
+    pub(crate) fn may_back_up(&self, state: &State, predecessors: &Predecessors) -> bool {
+        let is_successor = self.is_successor() || predecessors.held().is_some();
+        !self.may_be_replaced() && (!is_successor || state.restore_index() > 0)
+    }
+
+    /// Whether this leader's last attempt at the first destination has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        let errors = lock(&self.errors);
+        errors.contains_key(&None) || errors.contains_key(&Some(0))
     }
 
     /// Notes a verified backup at a destination; `None` when this server stops leading.
@@ -188,8 +206,7 @@ fn failure(error: &BucketError) -> Warning {
     Warning::new(
         error.to_string(),
         format!(
-            "{remedy} If only this server is affected, run `quorate operator raft transfer-leader`. \
-             The leader keeps trying."
+            "{remedy} The leader keeps trying, and hands over if only other servers reach the store."
         ),
     )
 }

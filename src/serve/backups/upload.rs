@@ -3,10 +3,11 @@
 use std::io;
 
 use tokio::task::spawn_blocking;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::api::archive::Archive;
-use crate::backup::{Name, Position};
+use crate::backup::stop::{LastBackup, last_backup};
+use crate::backup::{Backup, Name, Position};
 use crate::bucket::{Bucket, BucketError, Keys, Label};
 use crate::host::{Hashed, propagate_panic};
 use crate::raft::Raft;
@@ -17,6 +18,8 @@ use crate::types::ClusterId;
 pub(crate) struct Upload<'a> {
     state: State,
     pub(crate) position: Position,
+    /// See [`Backup::committed`].
+    pub(crate) committed: Option<Position>,
     keys: &'a Keys,
     pub(super) now_ms: u64,
     pub(super) fingerprint: String,
@@ -34,6 +37,7 @@ impl<'a> Upload<'a> {
         Ok(Self {
             state,
             position,
+            committed: None,
             keys,
             now_ms,
             fingerprint,
@@ -52,6 +56,7 @@ impl<'a> Upload<'a> {
             taken_ms: now_ms,
             fingerprint: self.fingerprint.clone(),
             position,
+            committed: self.committed,
         };
         let bytes = bucket
             .store(name, label, self.keys, pack, &mut |_, _| {})
@@ -61,43 +66,68 @@ impl<'a> Upload<'a> {
         Ok(bytes)
     }
 
-    /// For a server that may lag, because no quorum confirms its state. On success, the store has an
-    /// intact backup that is at least as new.
-    pub(crate) async fn store_if_newer(
+    /// For a server that has stopped, and may lag. `led_until_ms` is when a quorum last confirmed it, if
+    /// it has stopped as the leader. Returns the position of an intact backup that covers this state.
+    pub(crate) async fn store_last(
         &self,
         bucket: &Bucket,
         cluster: ClusterId,
-    ) -> Result<(), BucketError> {
+        led_until_ms: Option<u64>,
+        has_head: bool,
+    ) -> Result<Position, BucketError> {
         let newest = bucket.describe_last(&bucket.backups(cluster).await?).await;
         if let Some(newest) = newest {
-            let is_older = self.position.lacks(newest.position);
-            let is_as_new = is_older || self.position.index == newest.position.index;
-            match self.is_covered(bucket, newest.name, is_as_new).await {
-                Ok(true) => return Ok(()),
+            match self.compare(bucket, newest, led_until_ms).await {
+                Ok(LastBackup::Covered) => return Ok(newest.position),
+                Ok(LastBackup::StoreAfterRevert) => {
+                    note_revert(bucket, newest.name, has_head).await?;
+                }
                 // This server's key may be the wrong one, and would then make the newest backup useless.
                 Err(error @ BucketError::OtherKey(_)) => return Err(error),
-                Err(error) if is_older => return Err(error),
-                Ok(false) | Err(_) => {}
+                Err(error) if self.position.lacks(newest.committed()) => return Err(error),
+                Ok(LastBackup::Store) | Err(_) => {}
             }
         }
         let name = Name::after(newest, cluster, self.position.index, rand::random());
-        self.store(bucket, name).await.map(drop)
+        self.store(bucket, name).await.map(|_| self.position)
     }
 
-    /// Whether a backup makes this one needless. Fails if it would, but is not intact.
-    async fn is_covered(
+    /// Fails if the newest backup would cover this state, but is not intact.
+    async fn compare(
         &self,
         bucket: &Bucket,
-        backup: Name,
-        is_as_new: bool,
-    ) -> Result<bool, BucketError> {
-        let object = backup.to_string();
+        newest: Backup,
+        led_until_ms: Option<u64>,
+    ) -> Result<LastBackup, BucketError> {
+        let object = newest.name.to_string();
         let (header, ..) = bucket.header(&object).await?;
-        if is_as_new || header.fingerprint == self.fingerprint {
-            return bucket.verify(backup, self.keys).await.map(|_| true);
+        let has_led_since = led_until_ms.is_some_and(|until| until > header.taken_ms);
+        let decision = last_backup(self.position, newest, has_led_since);
+        if decision == LastBackup::Covered || header.fingerprint == self.fingerprint {
+            let verified = bucket.verify(newest.name, self.keys).await;
+            return verified.map(|_| LastBackup::Covered);
         }
-        bucket.check_start(&object, self.keys).await.map(|()| false)
+        let opened = bucket.check_start(&object, self.keys).await;
+        opened.map(|()| decision)
     }
+}
+
+/// Reports that the cluster's data went back behind `undone`. Call this before an upload displaces that
+/// backup. Only the first destination has a head.
+pub(super) async fn note_revert(
+    bucket: &Bucket,
+    undone: Name,
+    has_head: bool,
+) -> Result<(), BucketError> {
+    let url = bucket.location.below(&undone.to_string()).to_string();
+    warn!(target: "agent.backup", url, "the newest backup has writes that this cluster lacks; taking another");
+    if !has_head {
+        return Ok(());
+    }
+    let cluster = undone.cluster;
+    bucket
+        .change_head(cluster, |head| head.note_revert(cluster, undone))
+        .await
 }
 
 /// The position of a state that was taken from `raft`.

@@ -73,6 +73,7 @@ fn class_of(request: &Request, state: Option<&State>) -> Class {
         | Request::Limits(_)
         | Request::Backups
         | Request::BackupView
+        | Request::CheckStore
         | Request::OwnAddresses(_)
         | Request::Stopping(_)
         | Request::Warnings

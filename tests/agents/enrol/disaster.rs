@@ -267,3 +267,19 @@ async fn nothing_is_restored_while_a_stopped_server_is_missing_from_the_list() {
     region.launch([4, 5, 6]).await;
     region.waits("do not answer, running or stopped: i-9").await;
 }
+
+#[tokio::test]
+#[ignore = "waits for longer than a machine needs to boot"]
+async fn healthy_leader_warns_of_a_stopped_machine_that_would_block_a_restore() {
+    let mut region = Region::start().await;
+    region.instances.push(Instance {
+        state: "stopped".to_owned(),
+        ..Instance::running("i-9", region.world.addr(9)).tag("role", "server")
+    });
+    region.ec2.set_instances(region.instances.clone());
+    within(Duration::from_mins(5), "the leader warns", || async {
+        let logs: String = region.servers.iter().map(Agent::log_text).collect();
+        (logs.contains("restore-needs-operator") && logs.contains("stopped: i-9")).then_some(())
+    })
+    .await;
+}

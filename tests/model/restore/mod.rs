@@ -11,6 +11,9 @@ mod observed;
 #[path = "../../../src/backup/records.rs"]
 mod records;
 mod rules;
+#[path = "../../../src/backup/stop.rs"]
+mod stop;
+mod stops;
 mod survivors;
 mod takeovers;
 
@@ -22,6 +25,29 @@ use quorate::types::{ClusterId, RaftId};
 use records::{Backup, Machine, Name, Position, Server};
 
 const FIRST: ClusterId = ClusterId::new(1);
+/// The first cluster's `retry_join`.
+const PRODUCTION: &str = "servers.example";
+
+/// What the searches check. The manual names these beside its rules.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Property {
+    /// Of the clusters that reach one store, only one goes on serving.
+    OneClusterServes,
+    /// A cluster that always reaches its store is never replaced.
+    LivingClusterIsKept,
+    /// Without a command, servers with another `retry_join` never get the store.
+    StrangerNeedsACommand,
+    /// Without a command, disks with older data than the newest backup never get the store.
+    OlderDiskNeedsACommand,
+    /// Older data displaces newer data only with a warning.
+    LossIsReported,
+    /// A successor begins with the best log of the survivors, or with the backup if that is newer.
+    BestLogSurvives,
+    /// Once all servers have stopped in order, the store has every acknowledged write.
+    OrderlyStopLosesNothing,
+    /// A backup counts as complete only if it has every acknowledged write.
+    CompleteBackupLacksNothing,
+}
 
 fn server(raft_id: usize, machine: usize) -> Server {
     let machine = Machine {
@@ -45,10 +71,7 @@ const fn position(term: u64, index: u64) -> Position {
 }
 
 fn backup(position: Position) -> Backup {
-    Backup {
-        name: Name::after(None, FIRST, position.index, 0),
-        position,
-    }
+    Backup::at(Name::after(None, FIRST, position.index, 0), position)
 }
 
 const fn leader(id: u64, elected: Position) -> Leader {
@@ -79,6 +102,7 @@ fn first_head() -> Head {
         number: 1,
         servers: vec![server(0, 0)],
         leader: Some(0),
+        addresses: Some(vec![PRODUCTION.to_owned()]),
         ..Head::new(FIRST)
     }
 }
@@ -91,6 +115,7 @@ fn observed(own: Server, head: Head, newest: Option<Backup>) -> Observed {
         member: None,
         peers: Vec::new(),
         sources: Vec::new(),
+        addresses: vec![PRODUCTION.to_owned()],
         held: BTreeSet::new(),
         released: BTreeSet::new(),
         knew_of_backup: false,
@@ -100,6 +125,7 @@ fn observed(own: Server, head: Head, newest: Option<Backup>) -> Observed {
         stored: Some(Stored {
             backups,
             newest,
+            newest_of_predecessor: None,
             has_other_key: false,
             is_exclusive: true,
         }),
@@ -111,8 +137,8 @@ fn observed(own: Server, head: Head, newest: Option<Backup>) -> Observed {
 fn search<W: Clone + Ord>(
     first: W,
     steps: impl Fn(&W) -> Vec<W>,
-    violation: impl Fn(&W) -> Option<&'static str>,
-) -> Result<BTreeSet<W>, &'static str> {
+    violation: impl Fn(&W) -> Option<Property>,
+) -> Result<BTreeSet<W>, Property> {
     let mut open = VecDeque::from([first]);
     let mut seen = BTreeSet::new();
     while let Some(world) = open.pop_front() {

@@ -5,6 +5,8 @@ use quorate::types::ClusterId;
 use super::decide::{Cause, Stage, decide};
 use super::head::{Fork, Head};
 use super::observed::{Answer, CloudReport, Observed, Peer, Role};
+use super::records::{Name, SuccessorRecord};
+use super::stop::Stop;
 use super::{FIRST, after, backup, first_head, leader, member, observed, position, server};
 
 /// A blank server on machine 1 that has all it needs to declare the first cluster lost.
@@ -31,7 +33,8 @@ fn written(seen: &Observed) -> Head {
 #[test]
 fn neither_a_blank_server_nor_a_survivor_gives_a_cluster_up_in_doubt() {
     type Change = fn(&mut Observed);
-    let doubts: [(Change, Cause); 5] = [
+    let doubts: [(Change, Cause); 6] = [
+        (|seen| seen.addresses.clear(), Cause::OtherSources),
         (
             |seen| {
                 seen.head
@@ -137,6 +140,12 @@ fn cluster_that_was_recovered_by_hand_on_a_new_machine_needs_no_second_command()
     recovered.has_moved = true;
     assert!(matches!(decide(&seen), Stage::Blocked(_)));
     seen.released.insert(FIRST);
+    let stopped = Some(CloudReport::Exists(String::new()));
+    let beside_stopped_machines = after(&seen, |seen| seen.cloud = stopped);
+    assert_eq!(
+        decide(&beside_stopped_machines),
+        Stage::Blocked(Cause::Doubt(String::new()))
+    );
     seen.head = Some(written(&seen));
     assert!(matches!(decide(&seen), Stage::Succeed(_)));
 }
@@ -150,4 +159,98 @@ fn objection_is_named_even_without_a_cloud() {
         ..about_to_take_over()
     };
     assert_eq!(decide(&seen), Stage::Blocked(Cause::Objection));
+}
+
+#[test]
+fn store_of_an_earlier_version_restores_although_it_has_no_addresses() {
+    let mut seen = about_to_take_over();
+    seen.head.as_mut().unwrap().addresses = None;
+    assert!(written(&seen).is_lost());
+}
+
+#[test]
+fn survivor_needs_no_entry_of_the_leaders_retry_join() {
+    let mut seen = about_to_take_over();
+    seen.head.as_mut().unwrap().servers.push(seen.own.clone());
+    seen.member = Some(member(Role::Survivor, &seen.own, position(1, 5)));
+    seen.addresses.clear();
+    assert!(written(&seen).is_lost());
+}
+
+#[test]
+fn cloud_is_not_asked_about_a_reimaged_machine() {
+    let mut seen = about_to_take_over();
+    seen.cloud = None;
+    let listed = vec![server(0, 0), server(7, 1), server(8, 2)];
+    seen.head.as_mut().unwrap().servers = listed;
+    let others = vec![server(0, 0), server(8, 2)];
+    assert_eq!(decide(&seen), Stage::AskCloud(others));
+
+    seen.own = server(0, 0);
+    seen.member = Some(member(Role::Survivor, &seen.own, position(1, 5)));
+    seen.peers.push(Peer {
+        server: server(1, 1),
+        cluster: None,
+        restores: true,
+        knows_of_backup: true,
+    });
+    assert_eq!(decide(&seen), Stage::AskCloud(vec![server(8, 2)]));
+}
+
+/// The head after the blank server has restored the first cluster's backup with the index 5.
+fn head_of_successor() -> Head {
+    let lost = written(&about_to_take_over());
+    let claim = SuccessorRecord {
+        successor: ClusterId::new(2),
+        servers: vec![server(1, 1)],
+        restores: lost.backup.map(|backup| backup.name),
+        index: lost.next_index(),
+    };
+    lost.succeeded_by(claim)
+}
+
+#[test]
+fn backup_of_a_replaced_cluster_is_a_conflict_until_an_operator_ends_it() {
+    let with_backup_at = |head: &Head, index| {
+        let mut seen = observed(server(2, 2), head.clone(), None);
+        seen.cloud = Some(CloudReport::Gone);
+        seen.stored.as_mut().unwrap().newest_of_predecessor =
+            Some(Name::after(None, FIRST, index, 0));
+        seen
+    };
+    let head = head_of_successor();
+    assert!(written(&with_backup_at(&head, 5)).challenge.is_some());
+    let mut head = written(&with_backup_at(&head, 6));
+    let both = Cause::SeveralClusters([FIRST, head.cluster].into());
+    assert_eq!(decide(&with_backup_at(&head, 6)), Stage::Blocked(both));
+    head.rivals.clear();
+    assert!(written(&with_backup_at(&head, 6)).challenge.is_some());
+}
+
+#[test]
+fn record_from_another_store_stops_nobody() {
+    for mut head in [written(&about_to_take_over()), head_of_successor()] {
+        assert!(head.has_replaced(FIRST, &server(0, 0)));
+        head.forget_verdicts();
+        assert!(!head.has_replaced(FIRST, &server(0, 0)));
+    }
+}
+
+#[test]
+fn server_that_runs_again_takes_back_its_stop() {
+    let own = server(0, 0);
+    let stop = Stop {
+        server: own.raft_id,
+        term: 1,
+        index: 5,
+        voters: [own.raft_id].into(),
+        backup: None,
+    };
+    let mut head = first_head();
+    head.note_stop(FIRST, &stop);
+    let seen = Observed {
+        member: Some(member(Role::Follower, &own, position(1, 5))),
+        ..observed(own, head, None)
+    };
+    assert_eq!(written(&seen), first_head());
 }

@@ -7,7 +7,7 @@ use super::decide::{Stage, decide};
 use super::head::{Head, Phase};
 use super::observed::{Answer, CloudReport, Peer, Role};
 use super::records::{Backup, Position};
-use super::{after, backup, first_head, member, observed, position, search, server};
+use super::{Property, after, backup, first_head, member, observed, position, search, server};
 
 const COMMITTED: Position = position(2, 20);
 /// From the worst to the best: an old disk that has held many elections, a former leader whose last
@@ -105,18 +105,18 @@ impl World {
         all
     }
 
-    fn violation(&self) -> Option<&'static str> {
+    fn violation(&self) -> Option<Property> {
         let restored = self.restored?;
         let mut kept = self
             .those(Survivor::Blank)
             .chain(self.those(Survivor::Running));
         let is_older = restored == LOGS[0] || kept.any(|at| at > 0 && LOGS[at] > restored);
-        is_older.then_some("the successor lacks a survivor's or the backup's data")
+        is_older.then_some(Property::BestLogSurvives)
     }
 }
 
 /// The positions that a successor has begun with, if the head knows this one as committed.
-fn restored(committed: Position) -> Result<BTreeSet<Position>, &'static str> {
+fn restored(committed: Position) -> Result<BTreeSet<Position>, Property> {
     let head = Head {
         phase: Phase::Lost {
             declared_by: server(0, 0),

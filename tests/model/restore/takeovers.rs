@@ -12,14 +12,14 @@ use super::decide::{Stage, decide};
 use super::head::{Head, Order};
 use super::observed::{Answer, CloudReport, Member, Role};
 use super::records::{Backup, Name, Position, Server, SuccessorRecord};
-use super::{FIRST, after, backup, first_head, leader, member, observed, position, search, server};
+use super::{
+    FIRST, Property, after, backup, first_head, leader, member, observed, position, search, server,
+};
 
 /// Bounds the search. It allows for two takeovers in a row, or for one after an objection.
 const RECORDS_MAX: u64 = 6;
 const SNAPSHOT: Position = position(1, 1);
-const LIVING_REPLACED: &str = "a cluster was replaced although it always reached its store";
-const TWO_CLUSTERS: &str = "two clusters serve although both reach the store";
-const SILENT_LOSS: &str = "older data has displaced newer data without a sign";
+const RECOVERED: ClusterId = ClusterId::new(2);
 
 /// A rule to leave out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +29,10 @@ enum Without {
     Fence,
     Condition,
     RevertCheck,
+    /// The head records only provider strings.
+    Addresses,
+    /// A recorded predecessor counts as an operator's command.
+    TestsAfterRecovery,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +42,22 @@ enum Kind {
     Blank,
     /// It claims the succession without a challenge, and knows no head.
     BlankOf06,
+    /// A blank server with another `retry_join`.
+    Stranger,
+    /// A copy of the disk, on which an operator has run `raft recover`.
+    RecoveredCopy,
+    /// A cluster with another `retry_join`, which has once restored a copy of the store.
+    FormerDrill,
+}
+
+impl Kind {
+    const fn is_stranger(self) -> bool {
+        matches!(self, Self::Stranger | Self::FormerDrill)
+    }
+
+    const fn names_first_as_predecessor(self) -> bool {
+        matches!(self, Self::RecoveredCopy | Self::FormerDrill)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,22 +106,26 @@ struct World {
     /// The challenge that has stood for long enough.
     unanswered: Option<u64>,
     may_order: bool,
+    has_ordered: bool,
     has_lost_data: bool,
+    /// Whether older data than the newest backup's has taken the store over.
+    has_taken_with_old_data: bool,
 }
 
 impl World {
     fn new(without: Without, others: &[Kind], may_order: bool) -> Self {
         let group = |(at, &kind)| {
-            let has_disk = matches!(kind, Kind::Original | Kind::Copy);
+            let has_disk = matches!(kind, Kind::Original | Kind::Copy | Kind::RecoveredCopy);
+            let own_cluster = kind.names_first_as_predecessor().then_some(RECOVERED);
             Group {
                 kind,
                 server: server(if has_disk { 0 } else { at }, at),
-                cluster: has_disk.then_some(FIRST),
+                cluster: own_cluster.or_else(|| has_disk.then_some(FIRST)),
                 position: SNAPSHOT,
                 recorded_in: (at == 0).then_some(1),
-                has_moved: kind == Kind::Copy,
+                has_moved: has_disk && kind != Kind::Original,
                 is_fenced: false,
-                awaits_restore: !has_disk,
+                awaits_restore: !has_disk && own_cluster.is_none(),
                 sent: None,
             }
         };
@@ -119,13 +143,17 @@ impl World {
             newest: backup(SNAPSHOT),
             unanswered: None,
             may_order,
+            has_ordered: false,
             has_lost_data: false,
+            has_taken_with_old_data: false,
         }
     }
 
     /// As `Bucket::head` reads it.
     fn head(&self) -> Head {
         let mut head = self.stored.clone();
+        head.addresses
+            .take_if(|_| self.without == Without::Addresses);
         let mut seen = BTreeSet::new();
         while let Some(claim) = self
             .claims
@@ -149,6 +177,17 @@ impl World {
             (head.cluster == FIRST).then_some(self.newest),
         );
         seen.cloud = Some(CloudReport::Gone);
+        if group.kind.is_stranger() {
+            seen.addresses = vec!["staging.example".to_owned()];
+        }
+        if group.kind.names_first_as_predecessor() {
+            seen.released.insert(FIRST);
+            let is_named = self.without == Without::TestsAfterRecovery && head.cluster == FIRST;
+            if is_named && head.challenge.is_none() && !head.is_lost() {
+                let order = order_for(&group.server, head);
+                return Stage::Write(Box::new(head.challenged(Some(order))));
+            }
+        }
         if head
             .challenge
             .as_ref()
@@ -188,7 +227,13 @@ impl World {
         let stage = self.decide(at, &head);
         let group = &mut self.groups[at];
         match stage {
-            Stage::Write(next) => group.sent = Some(Sent::Head(next)),
+            Stage::Write(next) => {
+                let takes_over = next.is_lost() && !head.is_lost() || next.leader != head.leader;
+                let is_older =
+                    head.cluster == FIRST && group.position.index < self.newest.position.index;
+                self.has_taken_with_old_data |= group.has_moved && takes_over && is_older;
+                group.sent = Some(Sent::Head(next));
+            }
             Stage::Fence(is_fenced) => group.is_fenced = is_fenced,
             Stage::Succeed(claim) => {
                 self.claims.remove(&claim.successor);
@@ -276,22 +321,15 @@ impl World {
         );
         self.has_lost_data |=
             own.index < self.newest.position.index && head.cluster == FIRST && head.fork.is_none();
-        self.newest = Backup {
-            name,
-            position: own,
-        };
+        self.newest = Backup::at(name, own);
     }
 
     /// An operator runs `replace-cluster -force` on a group that waits.
     fn order(&mut self, at: usize) {
         let head = self.head();
-        let order = Order {
-            given_to: self.groups[at].server.clone(),
-            cluster: head.cluster,
-            backup: None,
-        };
+        let order = order_for(&self.groups[at].server, &head);
         self.create(head.challenged(Some(order)));
-        self.may_order = false;
+        (self.may_order, self.has_ordered) = (false, true);
     }
 
     fn steps(&self) -> Vec<Self> {
@@ -317,7 +355,7 @@ impl World {
                 .then(|| after(self, |world| world.step(0))),
         );
         // The original takes one write, and is then reverted. Only runs with a copy draw that.
-        if original.serves() && self.groups[1].kind == Kind::Copy {
+        if original.serves() && matches!(self.groups[1].kind, Kind::Copy | Kind::RecoveredCopy) {
             let next = if original.position == SNAPSHOT {
                 position(1, 2)
             } else {
@@ -335,29 +373,44 @@ impl World {
         all
     }
 
-    fn violation(&self) -> Option<&'static str> {
+    fn violation(&self) -> Option<Property> {
         if self.link == Link::Unbroken && self.head().has_replaced(FIRST, &self.groups[0].server) {
-            return Some(LIVING_REPLACED);
+            return Some(Property::LivingClusterIsKept);
+        }
+        let head = self.head();
+        let has_store =
+            |group: &Group| group.kind.is_stranger() && group.cluster == Some(head.cluster);
+        if !self.has_ordered && self.groups.iter().any(has_store) {
+            return Some(Property::StrangerNeedsACommand);
+        }
+        if !self.has_ordered && self.has_taken_with_old_data {
+            return Some(Property::OlderDiskNeedsACommand);
         }
         if self.serving() > 1 && after(self, Self::settle).serving() > 1 {
-            return Some(TWO_CLUSTERS);
+            return Some(Property::OneClusterServes);
         }
-        self.has_lost_data.then_some(SILENT_LOSS)
+        self.has_lost_data.then_some(Property::LossIsReported)
     }
 
+    /// A former drill has its own history, so it may serve beside the others.
     fn serving(&self) -> usize {
-        self.reaching_store()
-            .filter(|at| self.groups[*at].serves())
+        let groups = self.reaching_store().map(|at| &self.groups[at]);
+        groups
+            .filter(|group| group.serves() && group.kind != Kind::FormerDrill)
             .count()
     }
 }
 
+fn order_for(server: &Server, head: &Head) -> Order {
+    Order {
+        given_to: server.clone(),
+        cluster: head.cluster,
+        backup: None,
+    }
+}
+
 /// The kinds of groups that have served in some order of events.
-fn served(
-    without: Without,
-    others: &[Kind],
-    may_order: bool,
-) -> Result<BTreeSet<Kind>, &'static str> {
+fn served(without: Without, others: &[Kind], may_order: bool) -> Result<BTreeSet<Kind>, Property> {
     let worlds = search(
         World::new(without, others, may_order),
         World::steps,
@@ -378,6 +431,9 @@ fn one_cluster_remains_whatever_is_copied_reverted_or_forced() {
         (&[Kind::Copy, Kind::Blank], false),
         (&[Kind::Copy, Kind::Copy], false),
         (&[Kind::Blank, Kind::Blank], true),
+        (&[Kind::RecoveredCopy], true),
+        (&[Kind::FormerDrill], false),
+        (&[Kind::Stranger], true),
     ] {
         let all = others.iter().copied().chain([Kind::Original]).collect();
         assert_eq!(
@@ -398,13 +454,42 @@ fn server_of_0_6_stops_no_living_cluster_and_leads_to_no_further_one() {
 }
 
 #[test]
+fn servers_with_other_addresses_never_restore_by_themselves() {
+    let served = served(Without::Nothing, &[Kind::Stranger], false);
+    assert_eq!(served, Ok([Kind::Original].into()));
+}
+
+#[test]
 fn each_rule_is_needed() {
     for (without, other, violation) in [
-        (Without::Objection, Kind::Blank, LIVING_REPLACED),
-        (Without::Objection, Kind::Copy, LIVING_REPLACED),
-        (Without::Fence, Kind::Blank, TWO_CLUSTERS),
-        (Without::Condition, Kind::Copy, TWO_CLUSTERS),
-        (Without::RevertCheck, Kind::Copy, SILENT_LOSS),
+        (
+            Without::Objection,
+            Kind::Blank,
+            Property::LivingClusterIsKept,
+        ),
+        (
+            Without::Objection,
+            Kind::Copy,
+            Property::LivingClusterIsKept,
+        ),
+        (Without::Fence, Kind::Blank, Property::OneClusterServes),
+        (Without::Condition, Kind::Copy, Property::OneClusterServes),
+        (Without::RevertCheck, Kind::Copy, Property::LossIsReported),
+        (
+            Without::Addresses,
+            Kind::Stranger,
+            Property::StrangerNeedsACommand,
+        ),
+        (
+            Without::TestsAfterRecovery,
+            Kind::RecoveredCopy,
+            Property::OlderDiskNeedsACommand,
+        ),
+        (
+            Without::TestsAfterRecovery,
+            Kind::FormerDrill,
+            Property::StrangerNeedsACommand,
+        ),
     ] {
         assert_eq!(
             served(without, &[other], false),

@@ -117,6 +117,7 @@ counted! {
         EveryServerVotes,
         MajorityKeepsServing,
         WritesOutlastTheServers,
+        CompleteBackupRaisesNoWarning,
         ReturnedDisksDoNotServe,
         MovedDisksServe,
         CopiesDoNotServe,

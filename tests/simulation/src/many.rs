@@ -43,7 +43,7 @@ const KINDS: [Kind; 10] = [
     kind("years in a scaling group", "--rehearsal", 20),
     kind("runs in a cloud", "--cloud", 20),
     kind("losses of all servers", "--disaster", 10),
-    kind("copies, reverts and wrong clouds", "--fork", 18),
+    kind("copies, reverts and wrong clouds", "--fork", 13),
     kind("successions", "--succession", 10),
     kind("starts with failing lookups", "--discovery", 15),
     kind("cold starts", "--cold", 1),

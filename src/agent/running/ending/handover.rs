@@ -1,15 +1,47 @@
-//! Hands leadership over before a stop, a leave or a drain. [`next_leader`] chooses to whom.
+//! Hands leadership over before a stop, a leave or a drain, or because only others reach the store for
+//! backups. [`next_leader`] chooses to whom.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
 use tracing::{info, warn};
 
 use crate::agent::running::Parts;
 use crate::agent::server::leader::peers;
 use crate::autopilot::{Candidate, Outlook, Peer, next_leader};
 use crate::gossip::members::alive_servers;
+use crate::protocol::{call, upgrade};
 use crate::raft::{Raft, TransferError};
 use crate::serve::stopping::draining_servers;
 
+/// How long another server may take to try the store. One that needs longer is no better as the leader.
+const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+
 impl Parts {
+    /// Whether the server at `addr` could store a backup now. One before 0.8 cannot be asked.
+    pub(super) async fn reaches_store(&self, addr: SocketAddr, limit: Duration) -> bool {
+        let pool = self.router.pool();
+        upgrade::server_runs(upgrade::V0_8, addr, &self.gossip.servers())
+            && call::check_store().send(pool, addr, limit).await.is_ok()
+    }
+
+    /// Lets a voter lead that reaches the store, if this leader does not. A store that is down for all
+    /// thus causes no election.
+    pub(crate) async fn hand_over_for_store(&self, raft: &Raft) -> Option<()> {
+        let mut voters = self.other_voters(raft);
+        voters.retain(|voter| voter.outlook == Outlook::Stays);
+        let asked = voters
+            .iter()
+            .map(|voter| self.reaches_store(voter.peer.addr, STORE_TIMEOUT));
+        let answers = join_all(asked.collect::<Vec<_>>()).await;
+        let (to, _) = voters.iter().zip(answers).find(|(_, reaches)| *reaches)?;
+        // This comes last, because the store may just have returned for all.
+        let error = self.stores.as_ref()?.check().await.err()?;
+        warn!(target: "agent.backup", to = %to.peer.name, %error, "handing leadership over: only other servers reach the store");
+        raft.transfer_leader(Some(to.peer.raft_id)).await.ok()
+    }
+
     /// The other voters, and how long each is expected to run.
     pub(crate) fn other_voters(&self, raft: &Raft) -> Vec<Candidate> {
         let status = raft.status();

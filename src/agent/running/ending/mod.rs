@@ -1,6 +1,7 @@
 //! The ways in which an agent ends in order: it leaves, it is removed, or it only stops.
 
 mod handover;
+mod last_backup;
 mod leave;
 pub(crate) mod removal;
 mod stop;

@@ -10,7 +10,7 @@ use crate::bucket::BucketError;
 use crate::types::{ClusterId, short_list};
 use crate::why::Warning;
 
-const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
+pub(super) const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
 const NO_CONDITIONS: &str = "does not support conditional writes (If-None-Match)";
 
 /// Words what one round has observed.
@@ -51,10 +51,14 @@ impl<'a> Advice<'a> {
                 format!("the newest backup of cluster {old} is encrypted with another key")
             }
             Cause::Released => released(old).line,
-            Cause::OtherSources => format!(
-                "the backups belong to cluster {old}, whose servers have another retry_join: {}",
-                short_list(&head.sources)
-            ),
+            Cause::OtherSources => {
+                let entries =
+                    short_list(head.sources.iter().chain(head.addresses.iter().flatten()));
+                let entries = if entries.is_empty() { "none" } else { &entries };
+                format!(
+                    "the backups belong to cluster {old}, whose servers have another retry_join: {entries}"
+                )
+            }
             Cause::NoConditionalWrites => format!(
                 "the store {NO_CONDITIONS}, so it cannot keep two groups of servers from restoring"
             ),

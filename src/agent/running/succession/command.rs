@@ -1,5 +1,5 @@
-//! What `operator raft replace-cluster` does in the store. The command replaces the cloud's word, but
-//! a leader can still object.
+//! What `operator raft replace-cluster` does in the store. The servers then need no proof that the old
+//! machines are gone, but a leader can still object.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ impl Parts {
             raft,
             replacement,
         });
-        let outcome = match (command, own) {
+        let outcome = match (&command, own) {
             (Some(command), _) if command.awaits_restore() => Box::pin(command.restore()).await?,
             (Some(command), Some(own)) if replacement.backup.is_none() => {
                 Box::pin(command.keep_cluster(own)).await?
@@ -55,6 +55,9 @@ impl Parts {
             return invalid(format!(
                 "this agent does not wait to restore cluster {old}; see `quorate snapshot restore`"
             ));
+        }
+        if let (Some(command), None, None) = (&command, own, &outcome) {
+            Box::pin(command.start_without_backup()).await?;
         }
         Ok(outcome)
     }
@@ -141,6 +144,26 @@ impl Command<'_> {
         Ok(Some(Replaced::Restores(
             bucket.location.below(&name.to_string()).to_string(),
         )))
+    }
+
+    /// On a server that will form an empty cluster: leaves the order in the store, so that this cluster
+    /// gets the head.
+    async fn start_without_backup(&self) -> Result<(), NodeError> {
+        let old = self.replacement.old;
+        // With held clients, the operator repeats the command after the restore.
+        if !self.replacement.clients_follow {
+            return Ok(());
+        }
+        let head = self.read_head().await;
+        let Some((bucket, head)) = head.filter(|(_, head)| head.cluster == old) else {
+            return Ok(());
+        };
+        self.parts.check_replacement(old)?;
+        match self.order(&bucket, &head, None).await {
+            // The new cluster does not need the store.
+            Err(NodeError::Failed(_)) => Ok(()),
+            ordered => ordered,
+        }
     }
 
     /// The backup that continues `cluster`, or `None` if the servers may go on without one.
@@ -236,13 +259,19 @@ impl Command<'_> {
         }
     }
 
-    /// Reads the head, because a follower may not watch it. A store that is down names no cluster.
+    /// Reads the head, because a follower may not watch it. A store that is down has none.
+    async fn read_head(&self) -> Option<(Bucket, Head)> {
+        let reading = async {
+            let bucket = self.stores.first().await.ok()?;
+            let head = bucket.head().await.ok()??;
+            Some((bucket, head))
+        };
+        timeout(HEAD_TIMEOUT, reading).await.ok()?
+    }
+
     async fn is_in_store(&self, cluster: ClusterId) -> bool {
-        let reading = async { self.stores.first().await?.head().await };
-        matches!(
-            timeout(HEAD_TIMEOUT, reading).await,
-            Ok(Ok(Some(head))) if head.cluster == cluster || head.rivals.contains(&cluster)
-        )
+        let head = self.read_head().await;
+        head.is_some_and(|(_, head)| head.cluster == cluster || head.rivals.contains(&cluster))
     }
 
     async fn keep_in_store(&self, own: ClusterId) -> Outcome {

@@ -1,25 +1,24 @@
 //! Asks the cloud whether the machines of a cluster are gone.
 //!
-//! The cloud has to say so twice. The head's list may be out of date, so neither gossip nor the join
-//! sources may know of another server.
+//! The cloud has to say so twice. The head's list may be out of date, so there must be no
+//! [`Leftovers`] either.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_providers::{Fate, Host, Instance, MachineId, OwnCloud};
+use quorate_providers::{MachineId, OwnCloud};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::leftovers::{Leftovers, answering};
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
 use crate::backup::observed::CloudReport;
 use crate::backup::{Head, Server};
 use crate::cloud::{CONFIRMATION, Report};
-use crate::gossip::members::alive;
 use crate::host::lock;
 use crate::serve::backups::Stores;
-use crate::types::{MemberStatus, chain, short_list};
+use crate::types::{chain, short_list};
 
 /// No cloud denies a machine that has existed for this long.
 pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);
@@ -73,9 +72,14 @@ impl<'a> Witness<'a> {
         self.gone = Some((servers.to_vec(), since));
         let left = lag.max(CONFIRMATION).saturating_sub(since.elapsed());
         // Moved disks with a leader have their quorum here, so other machines cannot have one.
-        if self.parts.raft_view.borrow().leader.is_none() {
-            let found = Box::pin(self.find_others()).await;
-            if let Err(why) = self.find_unlisted(head, servers).and(found) {
+        let has_quorum = self.parts.membership.cluster() == Some(head.cluster)
+            && self.parts.raft_view.borrow().leader.is_some();
+        if !has_quorum {
+            let listed = [servers, &head.servers].concat();
+            let known = answering(self.parts, &self.evidence);
+            let found = Leftovers::find(self.parts, self.stores, head, &listed, known);
+            let found = Box::pin(found).await;
+            if let Some(why) = found.map_or_else(Some, |found| found.obstacle()) {
                 return CloudReport::OtherMachines(why);
             }
         }
@@ -87,35 +91,12 @@ impl<'a> Witness<'a> {
         }
     }
 
-    /// Fails if gossip knows a failed server of the head's cluster that is not accounted for.
-    fn find_unlisted(&self, head: &Head, asked: &[Server]) -> Result<(), String> {
-        let is_listed = |id| {
-            asked
-                .iter()
-                .chain(&head.servers)
-                .any(|server| server.raft_id == id)
-        };
-        let known = self.parts.gossip.servers();
-        let unlisted = known.iter().filter(|member| {
-            member.says.cluster == Some(head.cluster)
-                && member.status == MemberStatus::Failed
-                && member
-                    .says
-                    .server()
-                    .is_some_and(|role| !is_listed(role.raft_id))
-        });
-        let unlisted = short_list(unlisted.map(|member| &member.says.name));
-        // The head of a lost cluster lists only its survivors.
-        if unlisted.is_empty() || head.is_lost() {
-            return Ok(());
-        }
-        Err(format!(
-            "its clients know servers that its list lacks: {unlisted}"
-        ))
-    }
-
     /// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
     async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), String> {
+        if servers.is_empty() {
+            lock(&self.parts.backups.existing_machines).clear();
+            return Ok((Duration::ZERO, Vec::new()));
+        }
         let config = &self.parts.config.cloud;
         if !config.enabled {
             return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
@@ -163,38 +144,5 @@ impl<'a> Witness<'a> {
         }
         lock(&self.parts.backups.existing_machines).clone_from(&existing);
         Ok((longest, existing))
-    }
-
-    /// Fails if a join source has a machine, even a stopped one, at which no agent has answered.
-    async fn find_others(&self) -> Result<(), String> {
-        let (io, mut others) = (self.stores.io.clone().with_stopped_machines(), Vec::new());
-        for query in &self.stores.queries {
-            let unread = |error: String| format!("retry_join cannot list all machines: {error}");
-            let answer = quorate_providers::resolve(query, &io).await;
-            let answer = answer.map_err(|it| unread(chain(&it)))?;
-            if let Some(gap) = answer.gaps.first() {
-                return Err(unread(chain(&gap.error)));
-            }
-            let (members, evidence) = (self.parts.gossip.members(), self.evidence.borrow());
-            let known = alive(&members).map(|it| &it.says.gossip_addr);
-            let known: BTreeSet<_> = known
-                .chain(&evidence.reached)
-                .map(std::net::SocketAddr::ip)
-                .collect();
-            let is_other = |(machine, _): &&(Instance, Fate)| {
-                let mut hosts = machine.addresses.iter().map(|it| &it.host);
-                machine.dropped.is_none()
-                    && !hosts.any(|it| matches!(it, Host::Ip(ip) if known.contains(ip)))
-            };
-            others.extend(answer.seen.iter().filter(is_other).map(|it| it.0.label()));
-        }
-        if others.is_empty() {
-            return Ok(());
-        }
-        let others = short_list(others);
-        Err(format!(
-            "retry_join also finds machines that do not answer, running or stopped: {others} \
-             (normal while replacements boot)"
-        ))
     }
 }

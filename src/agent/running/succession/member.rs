@@ -113,6 +113,9 @@ impl<'a> Watcher<'a> {
             None,
             done.as_ref().err().filter(|_| is_leader),
         );
+        if is_leader && backups.has_failed() {
+            Box::pin(self.parts.hand_over_for_store(self.raft)).await;
+        }
         let error = match done {
             Ok(outcome) => return outcome,
             Err(error) => error,
@@ -261,7 +264,10 @@ impl<'a> Watcher<'a> {
         );
         let is_taking_over = matches!(found, Some((_, Some(Cause::Confirming { .. }))));
         let found = found.filter(|_| backups.restores && replaced.is_none() && !is_taking_over);
-        let obstacle = found.and_then(|(advice, _)| advice.obstacle_to_restore(is_exclusive));
+        let obstacle = found.and_then(|(advice, _)| {
+            let in_store = advice.obstacle_to_restore(is_exclusive);
+            in_store.or_else(|| lock(&backups.leftovers).clone())
+        });
         why.warnings
             .set(WarningCode::RestoreNeedsOperator, obstacle);
     }

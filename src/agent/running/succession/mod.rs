@@ -8,6 +8,7 @@ mod advice;
 mod blank;
 mod command;
 pub(crate) mod hold;
+mod leftovers;
 mod lost;
 mod member;
 mod observe;

@@ -170,6 +170,7 @@ impl<'a> Observer<'a> {
         Ok(Stored {
             backups,
             newest,
+            newest_of_predecessor: bucket.newest_of_predecessor(head).await?,
             has_other_key: matches!(opened, Err(BucketError::OtherKey(_))),
             is_exclusive: self.is_exclusive(bucket).await?,
         })
@@ -223,6 +224,7 @@ fn blank_with_empty_store(
         member: None,
         peers,
         sources: stores.sources(),
+        addresses: stores.addresses.clone(),
         held,
         released,
         knew_of_backup: lock(&parts.backups.finding).knows_of_backup(),

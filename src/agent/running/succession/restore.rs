@@ -14,10 +14,10 @@ use tracing::{info, warn};
 
 use super::advice::unusable;
 use super::blank::Blank;
-use super::hold;
 use super::member::Watcher;
 use super::observe::{Observer, check_empty_store};
 use super::role::Roles;
+use super::{hold, leftovers};
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
@@ -100,7 +100,10 @@ pub(crate) async fn run(
     tokio::join!(
         Box::pin(restore),
         Box::pin(hold::run(&parts, raft, cluster)),
-        Box::pin(watch)
+        Box::pin(watch),
+        Box::pin(leftovers::warn_while_leading(
+            &parts, stores, raft, &evidence
+        ))
     );
 }
 
@@ -223,7 +226,7 @@ impl Successor<'_> {
             return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
         }
         let name = head.backup.ok_or_else(missing)?.name;
-        let index = head.index;
+        let (index, is_complete) = (head.index, head.complete_backup == Some(name));
         let (name, mut told) = (name.to_string(), Instant::now());
         let url = bucket.location.below(&name).to_string();
         info!(target: "agent.backup", url, "restoring the backup");
@@ -253,7 +256,9 @@ impl Successor<'_> {
             at_ms: self.parts.clock.now_ms(),
             sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
         };
-        bucket.set_restored(self.cluster, &restored).await?;
+        if !is_complete {
+            bucket.set_restored(self.cluster, &restored).await?;
+        }
         let replicated = self.replicate(state).await;
         let is_leading = self.raft.status().is_leader() && self.raft.contact().leader.is_some();
         if replicated.is_err() && !is_leading {
@@ -261,7 +266,12 @@ impl Successor<'_> {
             return Ok(());
         }
         replicated.map_err(|error| BucketError::store(format!("cannot replicate it: {error}")))?;
-        warn!(target: "agent.backup", url, "restored the backup; what was written after it is lost");
+        if is_complete {
+            info!(target: "agent.backup", url, sessions_without_ttl = restored.sessions_without_ttl,
+                "restored the backup; the old servers had stopped in order, so no write is lost");
+        } else {
+            warn!(target: "agent.backup", url, "restored the backup; what was written after it is lost");
+        }
         Ok(())
     }
 

@@ -4,9 +4,14 @@ use super::*;
 
 /// Copies the data directory of an agent that does not run to that of another.
 fn copy_disk(site: &Site, from: u8, to: u8) {
-    let [from, to] = [from, to].map(|n| site.world.path(&format!("data-{n}")));
+    copy(site, &format!("data-{from}"), &format!("data-{to}"));
+}
+
+/// Copies a folder's content, and keeps what only the target has, as `aws s3 sync` does.
+fn copy(site: &Site, from: &str, to: &str) {
+    let [from, to] = [from, to].map(|name| site.world.path(name));
     let copied = std::process::Command::new("cp")
-        .arg("-a")
+        .arg("-aT")
         .args([from, to])
         .status();
     assert!(copied.unwrap().success());
@@ -146,4 +151,75 @@ async fn copy_that_reaches_a_server_of_the_original_keeps_waiting() {
     let copy = site.server_with(3, &[RESTORES, IN_AWS, &format!("-encrypt={KEY}")]);
     copy.logged("restore-waiting").await;
     assert_eq!(copy.get("/v1/kv/k?stale").await.0, 500);
+}
+
+#[tokio::test]
+#[ignore = "waits for an objection"]
+async fn reverted_server_that_stops_before_its_first_backup_stores_its_writes_and_the_next_start_warns()
+ {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    copy_disk(&site, 1, 9);
+    let mut patched = site.server(1);
+    for count in 0..30 {
+        patched.write("k", &count.to_string()).await;
+    }
+    back_up(&patched, "k", "undone").await;
+    patched.kill().await;
+    site.world.wipe(1);
+    copy_disk(&site, 9, 1);
+
+    let (store, away) = (site.world.path("store"), site.world.path("away"));
+    std::fs::rename(&store, &away).unwrap();
+    let mut reverted = site.server(1);
+    reverted.write("k", "last").await;
+    reverted.signal("TERM").await;
+    reverted
+        .logged("cannot take a last backup, will retry")
+        .await;
+    std::fs::rename(&away, &store).unwrap();
+    reverted.ended().await;
+    let new = site.server(2);
+    explains(&new, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    assert_eq!(first_answer(&new, "k").await, "last");
+    explains(&new, &["backup-restored"]).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for an objection, and for a full read of the store"]
+async fn drill_in_a_copy_of_the_store_neither_hides_later_backups_nor_stops_production() {
+    let mut site = Site::new();
+    let id = lose(site.server(1)).await;
+    copy(&site, "store", "replica");
+    let production = site.server(1);
+
+    site.url = format!("file://{}", site.world.path("replica").display());
+    let mut drill = site.server(2);
+    explains(&drill, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    first_answer(&drill, "k").await;
+    back_up(&drill, "k", "drill").await;
+    drill.kill().await;
+    copy(&site, "replica", "after-the-drill");
+
+    back_up(&production, "k", "2").await;
+    let folder = format!("dc1/{id}");
+    copy(
+        &site,
+        &format!("store/{folder}"),
+        &format!("replica/{folder}"),
+    );
+    let listed = site.succeeds(1, "snapshot list URL").await;
+    assert!(!listed.contains("replaced"), "{listed}");
+    let rescue = site.server(3);
+    explains(&rescue, &["several clusters", &id]).await;
+
+    copy(&site, "after-the-drill", "store");
+    within(TRANSFER_TIMEOUT, "production has noticed", || async {
+        let (_, why) = production.get("/v1/agent/why").await;
+        why.contains("cluster-replaced").then_some(())
+    })
+    .await;
+    production.write("k", "3").await;
 }

@@ -4,6 +4,7 @@
 mod commands;
 mod forks;
 mod restoring;
+mod stopping;
 mod taking;
 
 use std::path::PathBuf;

@@ -35,6 +35,7 @@ async fn new_servers_wait_for_one_command_and_never_show_an_empty_state() {
     assert!(index.parse::<u64>().unwrap() > 1 << 36, "{index}");
     explains(&client, &["\"ready\""]).await;
     assert_ne!(client.cluster_id().await, id);
+    explains(&new[0], &["backup-restored", "restored the backup of 20"]).await;
 }
 
 #[tokio::test]

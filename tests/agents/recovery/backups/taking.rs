@@ -3,9 +3,9 @@
 use super::*;
 #[cfg(feature = "aws")]
 use crate::agents::cloud::aws::{IN_AWS, env};
-use crate::support::Clock;
 #[cfg(feature = "aws")]
 use crate::support::imds::Imds;
+use crate::support::{Clock, Errno, FaultyDisk};
 
 #[tokio::test]
 async fn leader_keeps_its_newest_backups_and_uploads_only_a_changed_state() {
@@ -66,12 +66,8 @@ async fn follower_warns_while_the_leader_lacks_the_setting() {
     })
     .await;
     back_up(&follower, "k", "1").await;
-    // The leader reports a backup as verified at once, but clears the warning only after it has pruned.
-    eventually("the warning ends", || async {
-        let (_, why) = follower.get("/v1/agent/why").await;
-        (!why.contains("backup-failed")).then_some(())
-    })
-    .await;
+    let (_, why) = follower.get("/v1/agent/why").await;
+    assert!(!why.contains("backup-failed"), "{why}");
 }
 
 #[tokio::test]
@@ -181,7 +177,9 @@ async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting
     explains(&new, &["restore-waiting"]).await;
     site.replace(2, &id).await;
     assert_eq!(first_answer(&new, "k").await, "last");
-    explains(&new, &["backup-restored", "restored the backup of 20"]).await;
+    new.logged("no write is lost").await;
+    let restored = format!("store/dc1/{}/restored.json", new.cluster_id().await);
+    assert!(!site.world.path(&restored).exists());
 }
 
 #[cfg(feature = "aws")]
@@ -273,4 +271,31 @@ async fn store_gets_the_keys_of_the_provider_in_retry_join() {
         signature.contains("Credential=of-the-provider/"),
         "{signature}"
     );
+}
+
+#[tokio::test]
+#[ignore = "waits until the leader looks for its backup"]
+async fn emptied_store_gets_a_backup_before_the_next_is_due() {
+    let site = Site::new();
+    let never_young = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
+    let server = site.server_with(1, &["-bootstrap-expect=1", never_young]);
+    verified(&server, "", 0).await;
+    std::fs::remove_dir_all(site.world.path("store/dc1")).unwrap();
+    within(TRANSFER_TIMEOUT, "there is a backup again", || async {
+        site.list().await.pop()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn folder_without_hard_links_counts_as_a_store_without_conditional_writes() {
+    let mut site = Site::new();
+    let disk = FaultyDisk::new(&site.world);
+    disk.fail("link", Errno::NotPermitted, "/store/");
+    site.env = disk.env();
+    let server = site.server(1);
+    explains(&server, &["restore-needs-operator", "conditional writes"]).await;
+    back_up(&server, "k", "1").await;
+    let (_, why) = server.get("/v1/agent/why").await;
+    assert!(!why.contains("backup-failed"), "{why}");
 }

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use rand::RngExt as _;
+use rand::seq::SliceRandom as _;
 
 use super::scaling_group::Operation;
 use super::{BACKUP_INTERVAL_MS, Cloud, FAMILY, RETURN_MS, Run};
@@ -28,6 +29,8 @@ counted! {
         CloudDeniesServersThatLackTheStore,
         ReplacementsCannotForm,
         StoreHasThousandEarlierClusters,
+        LeaderLosesTheStoreBeforeTheNight,
+        MachinesAreReimaged,
     }
 }
 
@@ -45,6 +48,8 @@ pub fn run(seed: u64) {
         Fork::CloudDeniesServersThatLackTheStore => run.replace_by_mistake(),
         Fork::ReplacementsCannotForm => run.start_unfit_replacements(),
         Fork::StoreHasThousandEarlierClusters => run.compare_nights(),
+        Fork::LeaderLosesTheStoreBeforeTheNight => run.stop_while_leader_lacks_store(),
+        Fork::MachinesAreReimaged => run.reimage(),
     }
 }
 
@@ -166,6 +171,51 @@ impl Run {
         Check::BackupsArePruned.that(store.backups() == 3, || {
             format!("{} are left", store.backups())
         });
+    }
+
+    /// The servers stop at once or one by one, with or without the time to hand leadership over.
+    fn stop_while_leader_lacks_store(&mut self) {
+        let leader = self.world.leader(FAMILY).unwrap();
+        let store = self.vendor.records().store.clone();
+        store.cut_off(vec![self.world.computers[leader].ip]);
+        let (has_time, is_one_by_one) = self.world.rng.random::<(bool, bool)>();
+        self.pass(if has_time { 30_000 } else { 1_000 });
+        let mut servers = self.world.server_numbers(FAMILY);
+        servers.shuffle(&mut self.world.rng);
+        for at in &servers {
+            self.world.computers[*at].send_sigterm();
+            self.pass(if is_one_by_one { 2_000 } else { 0 });
+        }
+        self.pass(30_000);
+        store.cut_off(Vec::new());
+        self.operate(&NIGHT);
+        let first = self.world.server_numbers(FAMILY)[0];
+        let why = self
+            .request(first, "GET /v1/agent/why")
+            .map(|why| why.json().to_string());
+        let is_quiet = why
+            .as_ref()
+            .is_some_and(|why| !why.contains("backup-restored"));
+        Check::CompleteBackupRaisesNoWarning.that(is_quiet, || format!("{why:?}"));
+    }
+
+    /// Two or three machines get new disks, and keep their identity in the cloud.
+    fn reimage(&mut self) {
+        let mut servers = self.world.server_numbers(FAMILY);
+        servers.shuffle(&mut self.world.rng);
+        servers.truncate(self.world.rng.random_range(2..=3));
+        for at in servers {
+            let computer = &mut self.world.computers[at];
+            computer.cut_power(&self.world.net);
+            computer.disk.wipe();
+            self.world.wiped(at);
+            self.world.start(at);
+        }
+        let reimaged = self.world.now;
+        self.until(Check::ClusterReturns, RETURN_MS, |run| {
+            run.last_write() > reimaged + 1_000
+        });
+        self.check_writes(|time| time + BACKUP_INTERVAL_MS > reimaged && time <= reimaged);
     }
 
     /// Ends most or all servers. `operate` checks that the successor has the acknowledged writes.

@@ -1,0 +1,161 @@
+//! Finds servers and machines that the head does not list, although they may hold the cluster's data.
+//! They block a restore, so a healthy leader looks for them too, and warns beforehand.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use quorate_providers::{Host, Instance};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::advice::NEEDS_OPERATOR;
+use super::observe::READ_INTERVAL;
+use crate::agent::membership::evidence::Evidence;
+use crate::agent::running::Parts;
+use crate::backup::{Head, Server};
+use crate::host::lock;
+use crate::raft::Raft;
+use crate::serve::backups::Stores;
+use crate::types::{Member, MemberStatus, chain, short_list};
+use crate::why::Warning;
+
+/// A machine also does not answer while it boots or shuts down, which takes less than this.
+const BOOT_TIME: Duration = Duration::from_mins(2);
+
+/// What may be a server of the head's cluster.
+pub(super) struct Leftovers {
+    /// The names of failed servers that gossip knows.
+    members: Vec<String>,
+    /// The machines that a join source lists, even stopped ones, and at which no agent answers.
+    machines: Vec<String>,
+}
+
+impl Leftovers {
+    /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source cannot list all machines.
+    pub(super) async fn find(
+        parts: &Parts,
+        stores: &Stores,
+        head: &Head,
+        listed: &[Server],
+        known: BTreeSet<IpAddr>,
+    ) -> Result<Self, String> {
+        let (io, mut instances) = (stores.io.clone().with_stopped_machines(), Vec::new());
+        for query in &stores.queries {
+            let unread = |error: String| format!("retry_join cannot list all machines: {error}");
+            let answer = quorate_providers::resolve(query, &io).await;
+            let answer = answer.map_err(|error| unread(chain(&error)))?;
+            if let Some(gap) = answer.gaps.first() {
+                return Err(unread(chain(&gap.error)));
+            }
+            instances.extend(answer.seen.into_iter().map(|(instance, _)| instance));
+        }
+        instances.retain(|instance| {
+            let mut hosts = instance.addresses.iter().map(|address| &address.host);
+            instance.dropped.is_none()
+                && !hosts.any(|host| matches!(host, Host::Ip(ip) if known.contains(ip)))
+        });
+        let is_unlisted = |member: &&Member| {
+            let role = member.says.server();
+            // The head of a lost cluster lists only its survivors.
+            !head.is_lost()
+                && member.says.cluster == Some(head.cluster)
+                && member.status == MemberStatus::Failed
+                && role.is_some_and(|role| listed.iter().all(|known| known.raft_id != role.raft_id))
+        };
+        let members = parts.gossip.servers();
+        let unlisted = members.iter().filter(is_unlisted);
+        Ok(Self {
+            members: unlisted
+                .map(|member| member.says.name.to_string())
+                .collect(),
+            machines: instances.iter().map(Instance::label).collect(),
+        })
+    }
+
+    /// What a restore waits for, and the remedy.
+    fn describe(&self) -> Option<(String, String)> {
+        if let Some(first) = self.members.first() {
+            let all = short_list(&self.members);
+            return Some((
+                format!("gossip knows failed servers that the store does not list: {all}"),
+                format!("{first} is gone for good, run `quorate force-leave {first}`"),
+            ));
+        }
+        let all = short_list(&self.machines);
+        (!all.is_empty()).then(|| {
+            (
+                format!(
+                    "retry_join also finds machines that do not answer, running or stopped: {all}"
+                ),
+                "they are not about to join, terminate them or remove their tag".to_owned(),
+            )
+        })
+    }
+
+    /// The words for a server that waits to restore.
+    pub(super) fn obstacle(&self) -> Option<String> {
+        let (cause, remedy) = self.describe()?;
+        Some(format!("{cause} (if {remedy})"))
+    }
+}
+
+/// The addresses at which an agent answers. One that has left or failed was once reached too.
+pub(super) fn answering(parts: &Parts, evidence: &watch::Receiver<Evidence>) -> BTreeSet<IpAddr> {
+    let (members, evidence) = (parts.gossip.members(), evidence.borrow());
+    let mut known: BTreeSet<_> = evidence.reached.iter().map(SocketAddr::ip).collect();
+    let (alive, gone): (Vec<_>, Vec<_>) = members
+        .iter()
+        .partition(|member| member.status == MemberStatus::Alive);
+    for member in gone {
+        known.remove(&member.says.gossip_addr.ip());
+    }
+    known.extend(alive.iter().map(|member| member.says.gossip_addr.ip()));
+    known
+}
+
+/// Runs until the agent stops, or returns at once if no restore could go on by itself anyway. It runs
+/// beside the head's task, because a slow cloud must not delay an objection.
+pub(super) async fn warn_while_leading(
+    parts: &Parts,
+    stores: &Stores,
+    raft: &Raft,
+    evidence: &watch::Receiver<Evidence>,
+) {
+    let mut first_seen = BTreeMap::new();
+    while parts.backups.restores && parts.config.cloud.enabled {
+        sleep(READ_INTERVAL).await;
+        let head = lock(&parts.backups.head).clone();
+        let Some(head) = head.filter(|_| raft.status().is_leader()) else {
+            first_seen.clear();
+            *lock(&parts.backups.leftovers) = None;
+            continue;
+        };
+        // A server that is down is no leftover while it belongs to the cluster.
+        let mut known = answering(parts, evidence);
+        known.extend(
+            raft.status()
+                .peers
+                .iter()
+                .map(|server| server.peer.rpc_addr.ip()),
+        );
+        // A source that fails has its own warning, and the last verdict stays.
+        let found = Leftovers::find(parts, stores, &head, &head.servers, known);
+        let Ok(mut found) = Box::pin(found).await else {
+            continue;
+        };
+        let now = Instant::now();
+        let since = |name: &String| (name.clone(), first_seen.get(name).copied().unwrap_or(now));
+        first_seen = found.machines.iter().map(since).collect();
+        let has_lasted = |since: &Instant| now - *since >= BOOT_TIME;
+        found
+            .machines
+            .retain(|name| first_seen.get(name).is_some_and(has_lasted));
+        *lock(&parts.backups.leftovers) = found.describe().map(|(cause, remedy)| {
+            Warning::new(
+                format!("{cause}, so {NEEDS_OPERATOR}"),
+                format!("If {remedy}."),
+            )
+        });
+    }
+}
