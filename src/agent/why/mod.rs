@@ -5,7 +5,7 @@
 //! This module also tracks how long the agent has had its current status. The loop doubles as the
 //! liveness check: the agent counts as live as long as the loop keeps running.
 
-mod comeback;
+mod arrival;
 mod facts;
 pub(crate) mod monitor;
 mod observations;
@@ -231,7 +231,7 @@ impl Why {
 /// Runs until the agent stops.
 pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut gatherer = Gatherer::new(&inputs);
-    let mut comeback = inputs.raft.as_ref().and_then(comeback::Comeback::begin);
+    let mut arrival = inputs.raft.as_ref().and_then(arrival::Arrival::begin);
     let mut events = Events::new(&inputs);
     let mut tick = every(POLL_INTERVAL_READY);
     loop {
@@ -243,9 +243,9 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
             enrolment = reason;
         }
         let mut observations = observations::gather(&inputs, enrolment);
-        observations.awaited = comeback
+        observations.awaited = arrival
             .as_mut()
-            .and_then(|comeback| comeback.awaited(&inputs.gossip.servers()));
+            .and_then(|arrival| arrival.awaited(&inputs.gossip.servers()));
         let diagnosis = diagnose(&facts, &observations);
         let stall = observations.stall_warning();
         inputs
@@ -255,7 +255,7 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
         publish(&inputs.why.findings, diagnosis.findings);
         let said = diagnosis.said;
         let is_ready = said.reason == Reason::Ready;
-        comeback.take_if(|_| is_ready);
+        arrival.take_if(|_| is_ready);
         publisher.publish(said, facts.cluster.is_some(), inputs.host.now_ms());
         tokio::select! {
             () = events.next() => {}

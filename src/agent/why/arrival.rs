@@ -10,14 +10,14 @@ use crate::why::Awaited;
 
 /// The progress of a server that has started with the data of an earlier run.
 #[derive(Debug)]
-pub(super) struct Comeback {
+pub(super) struct Arrival {
     raft: Raft,
     /// What a leader first reported as committed. The server's own log and configuration may be far
     /// older. The target stays fixed, because a busy cluster always has entries in flight.
     target: Option<u64>,
 }
 
-impl Comeback {
+impl Arrival {
     /// Returns `None` for a new server. Any other may have been a voter: its last snapshot does not tell.
     pub(super) fn begin(raft: &Raft) -> Option<Self> {
         raft.status().membership_index.is_some().then(|| Self {
