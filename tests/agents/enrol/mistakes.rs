@@ -155,6 +155,24 @@ async fn servers_of_another_datacenter_in_retry_join_are_named() {
 }
 
 #[tokio::test]
+async fn servers_that_form_a_cluster_in_the_wrong_datacenter_warn() {
+    let deployment = Deployment::start().await;
+    let secret = deployment.shell.localise(&format!("-secret-file={FILE}"));
+    let join = deployment.world.list([1, 5, 6]);
+    let mut flags = vec!["-server", "-bootstrap-expect=2", "-datacenter=dc2", &secret];
+    flags.extend(join.iter().map(String::as_str));
+    for server in &[5, 6].map(|n| deployment.world.agent(n, &flags)) {
+        says(server, "ready", "other-cluster").await;
+        let line = server
+            .logged("retry_join leads to another datacenter")
+            .await;
+        for part in ["'dc1'", "'dc2'", "retry_join_wan"] {
+            assert!(line.contains(part), "{part}: {line}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn status_shows_whom_the_leader_refuses_and_nothing_as_fine_without_a_token() {
     let cluster = Secured::start(World::new(), 1, "secure_join { allow_tokens = true }").await;
     let token = cluster

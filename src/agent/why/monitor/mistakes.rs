@@ -33,7 +33,9 @@ pub(super) async fn run(inputs: &Inputs) {
             ),
             (
                 WarningCode::OtherCluster,
-                other_cluster(inputs, &own, &members).or_else(|| enrolling_stranger(inputs)),
+                other_cluster(inputs, &own, &members)
+                    .or_else(|| other_datacenter(inputs, &own, &members))
+                    .or_else(|| enrolling_stranger(inputs)),
             ),
             (
                 WarningCode::SeveralBootstrap,
@@ -145,9 +147,7 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
         seen.conflict.kind == ConflictKind::Cluster
             && theirs != ours
             && (seen.last_seen.elapsed() < fresh || is_listed(addr))
-            && !members
-                .iter()
-                .any(|it| it.says.gossip_addr == addr && it.status == MemberStatus::Alive)
+            && !has_live_member_at(members, addr)
     };
     let seen = inputs.gossip.conflicts().borrow().clone();
     // The oldest, so that the line stays the same while several agents retry.
@@ -202,6 +202,38 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
          may replace the other. {after_recovery}"
     );
     Some(Warning::new(line, advice))
+}
+
+/// A server's join source leads to another datacenter. Enough servers with the same wrong
+/// `datacenter` form a cluster and are ready, so the reason `wrong-datacenter` no longer shows.
+fn other_datacenter(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
+    own.server().and(own.cluster)?;
+    let sources = inputs.why.sources();
+    let mut refusals = sources.iter().flat_map(|source| &source.refused);
+    let refusal = refusals.find(|refusal| {
+        refusal.reason == Reason::WrongDatacenter
+            && !refusal
+                .address
+                .parse()
+                .is_ok_and(|addr| has_live_member_at(members, addr))
+    })?;
+    let name = &own.name;
+    Some(Warning::new(
+        format!("retry_join leads to another datacenter: {}", refusal.error),
+        format!(
+            "If both datacenters are intended, give each its own tag or list in `retry_join`, and \
+             link them with `retry_join_wan`. If {name} belongs in the other one, its servers have \
+             formed a cluster by mistake: stop them, correct `datacenter`, move their data \
+             directories aside, and start them. Otherwise correct `datacenter` at {}.",
+            refusal.address
+        ),
+    ))
+}
+
+fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
+    members
+        .iter()
+        .any(|member| member.says.gossip_addr == addr && member.status == MemberStatus::Alive)
 }
 
 fn enrolling_stranger(inputs: &Inputs) -> Option<Warning> {
