@@ -10,6 +10,10 @@ use crate::support::{
     vote,
 };
 
+/// How soon a waiting server must vote and have every key, once it can reach the cluster. It takes
+/// about 2 s, and more if there is an election or the server is between two attempts to join.
+const TAKEN_IN_WITHIN: Duration = Duration::from_secs(15);
+
 /// Three servers with a thousand keys.
 pub(crate) async fn three(world: &World) -> (Vec<Agent>, Cluster) {
     let servers = world.servers(3, &[SOON]);
@@ -88,7 +92,7 @@ pub(crate) async fn a_leader_hears_nobody(span: Duration) {
     took_in(&cluster, &[&first, &second, &newcomer]).await;
     let took = opened.elapsed();
     println!("a voter with every key {took:?} after that");
-    assert_time(took, Duration::from_secs(30));
+    assert_time(took, TAKEN_IN_WITHIN);
 }
 
 #[tokio::test]
@@ -174,7 +178,7 @@ pub(crate) async fn three_are_stopped(span: Duration) {
     took_in(&cluster, &voters).await;
     let took = gone_on.elapsed();
     println!("a voter with every key {took:?} after they went on");
-    assert_time(took, Duration::from_secs(30));
+    assert_time(took, TAKEN_IN_WITHIN);
 }
 
 #[tokio::test]
