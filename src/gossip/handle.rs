@@ -29,7 +29,7 @@ use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
 use super::table::{Entry, NameOwners, Roster};
-use super::wire::{Encryption, Lineage, is_reachable};
+use super::wire::{Encryption, IntentKind, Lineage, is_reachable};
 use crate::bootstrap::Predecessors;
 use crate::host::{Host, lock};
 use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
@@ -286,8 +286,9 @@ impl Gossip {
         }
     }
 
-    /// Changes the status of the named member from failed to left, cluster-wide. With `prune`, a
-    /// member with either status is removed from all member lists. A live member is not affected.
+    /// Marks the named member as left, cluster-wide. With `prune`, it is removed from all member lists
+    /// instead. If the member still looks alive, that shows once it is found down. A member that
+    /// really runs rejoins.
     ///
     /// # Errors
     /// No member has this name.
@@ -297,6 +298,45 @@ impl Gossip {
         }
         let name = name.to_owned();
         Err(GossipError::UnknownName { name })
+    }
+
+    /// Like [`Self::force_leave`], but pings a member that still looks alive, so that the result shows
+    /// in this agent's list on return. A script calls this right after it has ended the member.
+    pub(crate) async fn force_leave_now(&self, name: &str, prune: bool) -> Result<(), GossipError> {
+        let named = self.named(name);
+        let entries = named
+            .iter()
+            .filter_map(|member| self.entry(member.says.node_id));
+        let live = entries
+            .filter(|entry| !entry.is_down())
+            .map(|entry| entry.identity());
+        for member in live.collect::<Vec<_>>() {
+            if !self.answers(member.node_id).await {
+                self.driver.with_table(|table| table.mark_down(&member));
+            }
+        }
+        self.force_leave(name, prune)
+    }
+
+    /// Changes a member's status from failed to left, cluster-wide. It may still rejoin.
+    pub(crate) fn mark_left(&self, node_id: NodeId) {
+        self.driver.with_table(|table| {
+            if let Some(entry) = table.list.get(node_id).filter(|entry| entry.is_down()) {
+                table.announce(entry.identity(), IntentKind::Forced);
+            }
+        });
+    }
+
+    /// A member of this cluster that the lists hide because it was pruned. Its status is `Left`.
+    ///
+    /// The members of a replaced cluster are pruned too, but they have not left: they may yet follow.
+    pub(crate) fn pruned(&self, node_id: NodeId) -> Option<Member> {
+        self.driver.with_table(|table| {
+            let entry = table.list.get(node_id)?;
+            let cluster = entry.says.cluster;
+            let is_ours = cluster.is_none() || cluster == table.list.own().cluster;
+            (entry.is_pruned() && is_ours).then(|| entry.member())
+        })
     }
 
     /// Removes a member that is down from all member lists. It may still rejoin.

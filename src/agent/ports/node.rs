@@ -354,7 +354,7 @@ impl Node for AgentNode {
         prune: bool,
     ) -> BoxFuture<'a, Result<(), NodeError>> {
         async move {
-            let made = self.parts.gossip.force_leave(name, prune);
+            let made = self.parts.gossip.force_leave_now(name, prune).await;
             // "agent:" is the prefix of Consul's message.
             made.map_err(|error| NodeError::NotFound(format!("agent: {error}")))
         }

@@ -402,30 +402,34 @@ impl Table {
     /// Declares a member down, and tells all other agents to remove it from their member lists.
     pub(crate) fn prune(&mut self, member: Identity) {
         self.mark_down(&member);
-        self.apply_intent(Intent::about(member, IntentKind::Prune));
-        self.pending.spread.push(member.node_id);
+        self.announce(member, IntentKind::Prune);
     }
 
-    /// Marks the members named `name` as left, if they are down. With `prune`, marks them for
-    /// removal from all member lists instead. Returns `false` only if no member, up or down, has
-    /// that name.
+    /// Marks the members named `name` as left. With `prune`, marks them for removal from all member
+    /// lists instead. The mark shows once a member is down, and a running member refutes it. Returns
+    /// `false` if no member has that name.
     pub(crate) fn force_leave(&mut self, name: &str, prune: bool) -> bool {
         let named: Vec<_> = self
             .list
             .named(name)
             .filter(|it| !it.is_pruned())
-            .cloned()
+            .map(Entry::identity)
             .collect();
         let kind = if prune {
             IntentKind::Prune
         } else {
             IntentKind::Forced
         };
-        for member in named.iter().filter(|it| it.is_down()).map(Entry::identity) {
-            self.apply_intent(Intent::about(member, kind));
-            self.pending.spread.push(member.node_id);
+        for member in &named {
+            self.announce(*member, kind);
         }
         !named.is_empty()
+    }
+
+    /// Records that a member has left or is to be removed, and tells all other agents.
+    pub(crate) fn announce(&mut self, member: Identity, kind: IntentKind) {
+        self.apply_intent(Intent::about(member, kind));
+        self.pending.spread.push(member.node_id);
     }
 
     fn find(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Identity> {

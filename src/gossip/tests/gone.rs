@@ -135,11 +135,15 @@ async fn pruned_member_is_forgotten_by_everybody_and_may_return() {
 }
 
 #[tokio::test]
-async fn force_leave_ignores_live_member() {
-    let agents = pool(2).await;
-    agents[0].force_leave("s2", false).unwrap();
-    agents[0].force_leave("s2", true).unwrap();
+async fn force_leave_needs_no_earlier_verdict_and_spares_a_running_member() {
+    let agents = pool(3).await;
+    agents[2].stop().await;
+    for name in ["s1", "s2", "s3"] {
+        agents[0].force_leave_now(name, true).await.unwrap();
+    }
     assert_eq!(alive(&agents[0].members()), ["s1", "s2"]);
+    until(&agents[1], |members| members.len() == 2).await;
+    assert_eq!(alive(&agents[1].members()), ["s1", "s2"]);
     let error = agents[0].force_leave("s9", false).unwrap_err();
     assert_eq!(error.to_string(), "No node found with name 's9'");
 }

@@ -73,6 +73,22 @@ async fn server_removed_while_down_stops_until_wiped() {
 }
 
 #[tokio::test]
+async fn removed_dead_server_is_listed_as_left() {
+    let world = World::new();
+    let mut servers = world.servers(3, &[SOON]);
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+    servers[2].kill().await;
+    servers[0].write("while/it/is/down", "1").await;
+    take_out(&world, 3, &servers[0]).await;
+    for server in &servers[..2] {
+        eventually("n3 has left", || async {
+            (server.members(3).await == ["n3"]).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn server_removed_while_running_stops() {
     let world = World::new();
     let mut servers = world.servers(3, &[STEADY]);

@@ -301,7 +301,7 @@ impl Datacenters {
         let (node, name) = whole.rsplit_once('.').ok_or_else(unknown)?;
         let name: Datacenter = name.parse().map_err(|_invalid| unknown())?;
         if name == self.own {
-            let left = self.inputs.gossip.force_leave(node, false);
+            let left = self.inputs.gossip.force_leave_now(node, false).await;
             return left.map_err(|error| NodeError::NotFound(format!("agent: {error}")));
         }
         // The server may have died since its last probe.

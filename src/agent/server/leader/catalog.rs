@@ -35,15 +35,12 @@ impl Catalog {
         self.note_changes(gossip.roster(), raft.state());
         let (roster, state) = &self.seen;
         // An entry of the catalog may belong to a member that has another name now.
-        let holders = self
-            .due
-            .iter()
-            .filter_map(|name| roster.get(state.node_id(name)?));
+        let holders = self.due.iter().filter_map(|name| {
+            let id = state.node_id(name)?;
+            roster.get(id).cloned().or_else(|| gossip.pruned(id))
+        });
         let named = self.due.iter().flat_map(|name| gossip.named(name));
-        let members = holders
-            .cloned()
-            .chain(named)
-            .map(|it| (it.says.node_id, it));
+        let members = holders.chain(named).map(|it| (it.says.node_id, it));
         let members: Vec<Member> = members.collect::<BTreeMap<_, _>>().into_values().collect();
         let mut waiting = Vec::new();
         let mut is_gone = |node| {

@@ -111,6 +111,7 @@ impl Reconciler {
                 self.raise_version().await;
                 self.reconcile(cluster, &mut stability, &mut checks).await;
                 self.prune_replaced_servers();
+                self.mark_removed_servers_left(&mut checks);
                 catalog
                     .sweep(&self.raft, &self.gossip, |node| checks.is_gone(node))
                     .await;
@@ -312,6 +313,24 @@ impl Reconciler {
         }
     }
 
+    /// Marks the failed servers that are not in the raft configuration as left, whoever has removed
+    /// them. A restore would otherwise wait for them. They may still rejoin.
+    fn mark_removed_servers_left(&self, checks: &mut Checks) {
+        // After a revert of all disks, such servers may be the ones with the newer data.
+        if self.backups.may_be_replaced() {
+            return;
+        }
+        let status = self.raft.status();
+        for server in servers(&self.gossip.servers()) {
+            if server.status == MemberStatus::Failed
+                && status.peer(server.raft_id).is_none()
+                && checks.is_gone(server.node_id)
+            {
+                self.gossip.mark_left(server.node_id);
+            }
+        }
+    }
+
     fn view(
         &self,
         cluster: ClusterId,
@@ -351,7 +370,8 @@ impl Reconciler {
     }
 
     /// The servers that autopilot may consider. A server that is too old for the cluster, or fails
-    /// the TLS handshake, is left out unless it is already a raft peer.
+    /// the TLS handshake, is left out unless it is already a raft peer. A peer that was pruned from the
+    /// member list counts as one that has left.
     fn eligible_servers(&self, status: &Status) -> Vec<Member> {
         let required = Versions::observe(&self.raft, &self.gossip).required();
         let is_eligible = |member: &&Member| {
@@ -366,11 +386,13 @@ impl Reconciler {
             status.peer(role.raft_id).is_some()
                 || (upgrade::runs(required, &member.says) && !fails_tls)
         };
-        self.gossip
-            .servers()
+        let (listed, peers) = (self.gossip.servers(), status.peers.iter());
+        let pruned = peers.filter_map(|entry| self.gossip.pruned(entry.peer.node_id));
+        listed
             .iter()
             .filter(is_eligible)
             .cloned()
+            .chain(pruned)
             .collect()
     }
 
@@ -417,11 +439,7 @@ impl Reconciler {
                 info!(target: "agent.server.autopilot", id = %raft_id,
                     name = self.name_of(*raft_id), reason = reason(*cause),
                     "removing server from the raft configuration");
-                self.raft.remove(*raft_id).await?;
-                if *cause == Cause::Dead {
-                    self.mark_left(*raft_id);
-                }
-                Ok(())
+                self.raft.remove(*raft_id).await
             }
         }
     }
@@ -431,17 +449,6 @@ impl Reconciler {
     fn name_of(&self, raft_id: RaftId) -> Option<String> {
         let status = self.raft.status();
         status.peer(raft_id).map(|entry| entry.peer.name.clone())
-    }
-
-    /// Changes a dead server's gossip status from failed to left, as Consul does. This shows that
-    /// the cluster no longer waits for the server. The server may still rejoin later.
-    fn mark_left(&self, raft_id: RaftId) {
-        let is_dead = |it: &Server| it.raft_id == raft_id && it.status == MemberStatus::Failed;
-        if let Some(dead) = servers(&self.gossip.servers()).into_iter().find(is_dead)
-            && let Err(error) = self.gossip.force_leave(dead.name.as_str(), false)
-        {
-            warn!(target: "agent.server", member = %dead.name, error = %error, "cannot mark the dead server as left");
-        }
     }
 }
 

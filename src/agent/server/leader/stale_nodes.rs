@@ -95,7 +95,7 @@ pub(crate) struct StaleNodes {
 impl StaleNodes {
     /// Removes a node from the catalog if it left the cluster, has lost its name to a live member,
     /// or has been missing from the member list for a while. A node goes missing when gossip
-    /// forgets a failed member or an operator removes that member.
+    /// forgets a failed member.
     ///
     /// Looks only at the nodes with these `names`, which must include those that are
     /// [`Self::missing`]. `members` are those with the name or id of such a node. `is_known` tells

@@ -209,17 +209,15 @@ fn failed_and_left_members_expire() {
 }
 
 #[test]
-fn force_leave_affects_only_failed_members() {
+fn force_leave_shows_once_the_member_is_down() {
     for (prune, becomes) in [(false, Some(MemberStatus::Left)), (true, None)] {
         let mut table = table();
         table.apply(says("a", 2), 0).unwrap();
         assert!(!table.force_leave("b", prune), "unknown name");
-        assert!(table.force_leave("a", prune));
-        assert_eq!(table.take_pending().spread, []);
-        assert_eq!(status(&table, 2), Some(MemberStatus::Alive));
-        down(&mut table, 2);
         assert!(table.force_leave("A", prune));
         assert_eq!(table.take_pending().spread, [NodeId::new(2)]);
+        assert_eq!(status(&table, 2), Some(MemberStatus::Alive));
+        down(&mut table, 2);
         let kind = if prune {
             IntentKind::Prune
         } else {

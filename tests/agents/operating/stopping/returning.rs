@@ -41,7 +41,6 @@ async fn left_server_returns_as_voter_without_stale_entry() {
 }
 
 #[tokio::test]
-#[ignore = "takes over ten seconds: just long"]
 async fn member_that_is_pruned_is_gone_for_good() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
@@ -51,15 +50,29 @@ async fn member_that_is_pruned_is_gone_for_good() {
     })
     .await;
     client.kill().await;
-    eventually("n2 is failed", || async {
-        (server.members(4).await == ["n2"]).then_some(())
-    })
-    .await;
+    // Gossip has not noticed the failure yet.
     let (status, body) = server.put("/v1/agent/force-leave/n2?prune", "").await;
     assert_eq!(status, 200, "{body}");
+    assert_eq!(server.members(1).await, ["n1"]);
     only_these(&server, &["n1"]).await;
+    // A node that is merely missing from the list would be "reaped", 15 s later.
+    let line = server.logged("deregistering member").await;
+    assert!(line.contains("reason=left"), "{line}");
     client.restart();
     only_these(&server, &["n1", "n2"]).await;
+}
+
+#[tokio::test]
+async fn pruned_server_loses_its_vote() {
+    let world = World::new();
+    let mut servers = world.servers(3, &[SOON]);
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+    servers[0].sees(3).await;
+    servers[2].kill().await;
+    let (status, body) = servers[0].put("/v1/agent/force-leave/n3?prune", "").await;
+    assert_eq!(status, 200, "{body}");
+    vote(&[&servers[0], &servers[1]]).await;
+    only_these(&servers[1], &["n1", "n2"]).await;
 }
 
 #[tokio::test]
