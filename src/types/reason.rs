@@ -102,8 +102,8 @@ reasons! {
          server, with the lost cluster's id. Only a backup can then bring the data back.";
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and is catching up",
-        "Wait. The agent is ready once it has applied the committed writes and its node is in the \
-         catalog.";
+        "Wait until it has applied the committed writes, is in the catalog and, if it is meant to, \
+         votes.";
     Leaving, Well, "leaving",
         "the agent is leaving",
         "Nothing; start it again if that was not intended.";

@@ -163,6 +163,11 @@ impl Told {
         self.said.reason == Reason::Ready
     }
 
+    /// Whether the server passes requests on to a leader, as it does while it waits for its vote.
+    pub(crate) const fn has_leader(&self) -> bool {
+        matches!(self.said.reason, Reason::Ready | Reason::Formed)
+    }
+
     /// Whether the server is on its way into or out of the cluster. Its status then says nothing about
     /// the other servers.
     pub(crate) const fn is_in_transit(&self) -> bool {

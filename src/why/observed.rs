@@ -22,7 +22,7 @@ pub(crate) struct Observations {
     pub(crate) is_copy: bool,
     /// Whether this server left its cluster in its last run, and has had no leader since.
     pub(crate) has_left: bool,
-    /// Set on a restarted voter until the cluster can count on it again.
+    /// Set on a server from its start until the cluster can count on it.
     pub(crate) awaited: Option<Awaited>,
     /// Whether this server's certificate comes from a secret file.
     pub(crate) has_secret_file: bool,
@@ -61,7 +61,7 @@ pub(crate) struct Observations {
     pub(crate) warnings: BTreeMap<WarningCode, Warning>,
 }
 
-/// What a restarted voter still waits for.
+/// What a server that has just started still waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Awaited {
     Entries,
@@ -120,8 +120,7 @@ impl Facts {
         if self.is_server {
             return self.is_led;
         }
-        self.answer()
-            .is_some_and(|told| matches!(told.said.reason, Reason::Ready | Reason::Formed))
+        self.answer().is_some_and(Told::has_leader)
     }
 
     /// Whether the agent is in a cluster, and has caught up with its leader.

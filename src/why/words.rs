@@ -137,6 +137,12 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
     }
 }
 
+/// The message of a server that has caught up, and that the leader has yet to promote.
+pub(super) fn awaiting_vote(cluster: ClusterId) -> Said {
+    let line = format!("in cluster {cluster}, waiting to become a voter");
+    Said::new(Reason::Formed, line)
+}
+
 /// The message when the agent is ready. A leader lists its stalled followers as missing, and they
 /// learn of the stall from that.
 pub(super) fn ready(cluster: ClusterId, stall: Option<&Stall>) -> Said {

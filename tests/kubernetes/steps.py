@@ -122,6 +122,19 @@ def drain(site: Installation) -> None:
     site.run(f"kubectl uncordon {node}")
 
 
+def replace_nodes(site: Installation) -> None:
+    """Each server loses its node and its disk as soon as the disruption budget allows it."""
+    with site.writing():
+        for name in ("quorate-0", "quorate-1", "quorate-2"):
+            site.run(f"""
+                node=$(kubectl get pod/{name} -o jsonpath={{.spec.nodeName}})
+                kubectl drain "$node" --ignore-daemonsets --delete-emptydir-data
+                kubectl delete --wait=false --ignore-not-found pvc/data-{name} pod/{name}
+                kubectl uncordon "$node"
+            """)
+        site.await_voters()
+
+
 def scale(site: Installation) -> None:
     with site.writing():
         for count in (5, 3):
@@ -264,6 +277,7 @@ STEPS: list[Callable[[Installation], None]] = [
     mistakes,
     sidecar_and_dns,
     drain,
+    replace_nodes,
     scale,
     delete_all_pods,
     lose_one_volume,

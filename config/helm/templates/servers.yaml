@@ -40,8 +40,6 @@ spec:
   replicas: {{ $replicas }}
   # No server is ready before the others have started.
   podManagementPolicy: Parallel
-  # A server that joins anew becomes a voter after 10 s. An update must wait for that.
-  minReadySeconds: 15
   selector:
     matchLabels: {app.kubernetes.io/name: {{ $name }}}
   template:

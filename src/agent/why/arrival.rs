@@ -1,14 +1,14 @@
-//! Keeps a restarted voter from being ready until the cluster can count on it again, because an
-//! operator stops the next server at that moment.
+//! Keeps a server that has just started from being ready until the cluster can count on it, because
+//! an operator or a scheduler stops the next server at that moment.
 
 use crate::agent::server::leader::zones;
-use crate::gossip::members::expected;
+use crate::gossip::members::{alive_servers, expected};
 use crate::raft::{Raft, Status};
 use crate::serve::stopping::draining_servers;
 use crate::types::Member;
 use crate::why::Awaited;
 
-/// The progress of a server that has started with the data of an earlier run.
+/// The progress of a server, new or returning, until it is ready for the first time.
 #[derive(Debug)]
 pub(super) struct Arrival {
     raft: Raft,
@@ -18,12 +18,8 @@ pub(super) struct Arrival {
 }
 
 impl Arrival {
-    /// Returns `None` for a new server. Any other may have been a voter: its last snapshot does not tell.
-    pub(super) fn begin(raft: &Raft) -> Option<Self> {
-        raft.status().membership_index.is_some().then(|| Self {
-            raft: raft.clone(),
-            target: None,
-        })
+    pub(super) const fn new(raft: Raft) -> Self {
+        Self { raft, target: None }
     }
 
     /// What the server still waits for.
@@ -39,16 +35,19 @@ impl Arrival {
             .then_some(Awaited::Vote)
     }
 
-    /// Autopilot gives no vote to a spare, or to a server that drains.
+    /// Autopilot gives no vote to a spare, or to a server that drains. It does replace a voter that
+    /// is down, so only the live ones count.
     fn is_due_a_vote(&self, status: &Status, members: &[Member]) -> bool {
-        let voters: Vec<_> = status.voters().map(|voter| voter.id).collect();
+        let mut voters: Vec<_> = status.voters().map(|voter| voter.id).collect();
+        if voters.contains(&status.id) || draining_servers(&self.raft).contains(&status.id) {
+            return false;
+        }
+        voters.retain(|id| alive_servers(members).any(|(_, server)| server.raft_id == *id));
         let state = self.raft.shared_state();
         let settings = state.autopilot().entry().map(|entry| &entry.config);
-        !voters.contains(&status.id)
-            && !draining_servers(&self.raft).contains(&status.id)
-            && settings.is_none_or(|settings| {
-                let zones = zones(&self.raft, &settings.redundancy_zone_tag);
-                zones.has_free_vote(&voters, settings.min_quorum, expected(members))
-            })
+        settings.is_none_or(|settings| {
+            let zones = zones(&self.raft, &settings.redundancy_zone_tag);
+            zones.has_free_vote(&voters, settings.min_quorum, expected(members))
+        })
     }
 }

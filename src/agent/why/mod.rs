@@ -231,7 +231,7 @@ impl Why {
 /// Runs until the agent stops.
 pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut gatherer = Gatherer::new(&inputs);
-    let mut arrival = inputs.raft.as_ref().and_then(arrival::Arrival::begin);
+    let mut arrival = inputs.raft.clone().map(arrival::Arrival::new);
     let mut events = Events::new(&inputs);
     let mut tick = every(POLL_INTERVAL_READY);
     loop {

@@ -71,7 +71,7 @@ async fn send(inputs: &Inputs, router: &Router, report: NodeReport) -> bool {
         Some(local) if local.leader().is_some() => return local.deliver_report(report).await,
         // There may be a leader that cannot reach this server.
         Some(_) => !report.warnings.is_empty() && inputs.membership.cluster().is_some(),
-        None => matches!(&*inputs.peers.reason().borrow(), Some(Ok(server)) if server.is_ready()),
+        None => matches!(&*inputs.peers.reason().borrow(), Some(Ok(server)) if server.has_leader()),
     };
     let preferred = inputs.peers.table(|table, _| table.servers().next());
     let Some(server) = preferred.filter(|_| is_worth_trying) else {

@@ -7,6 +7,9 @@ use crate::why::{Awaited, Facts, Observations, Problem, Said, Warning, WarningCo
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
     the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
     slow disk on an older server.";
+const VOTE_ADVICE: &str = "Wait, and stop no other server. A new server gets its vote once it has \
+    been healthy for autopilot's `server_stabilization_time`, 10 s by default. If it takes longer, \
+    `quorate operator autopilot state` shows whether the leader finds this server healthy.";
 const NO_COMMITS: &str = "the leader cannot commit its log entries";
 
 /// The leader commits entries, and they reach this server. Only the leader can tell, so a follower
@@ -56,17 +59,17 @@ pub(in crate::why) fn node_name(facts: &Facts, observed: &Observations) -> Outco
     Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
 }
 
-/// The agent has applied what was committed, and its node is in the catalog. A restarted voter also
-/// votes again.
+/// The agent has applied what was committed, and its node is in the catalog. A server that is meant
+/// to vote also votes.
 pub(in crate::why) fn catch_up(facts: &Facts, observed: &Observations) -> Outcome {
     let behind = facts
         .cluster
         .filter(|_| !facts.is_current || observed.awaited.is_some());
     let describe = |cluster| match observed.awaited {
-        Some(Awaited::Vote) => words::formed(cluster).and("waiting to get its vote back"),
-        _ => words::formed(cluster),
+        Some(Awaited::Vote) => Problem::with_remedy(words::awaiting_vote(cluster), VOTE_ADVICE),
+        _ => Problem::new(words::formed(cluster)),
     };
-    behind.map(describe).map(Problem::new).into()
+    behind.map(describe).into()
 }
 
 /// Names the slow disks as the cause of `effect`.

@@ -174,7 +174,8 @@ async fn voters_that_stop_together_leave_their_votes_to_new_servers() {
     vote(&old.each_ref()).await;
     let new = [4, 5, 6].map(start);
     for server in old.iter().chain(&new) {
-        ready(server).await;
+        server.write("before", "1").await;
+        server.holds("before").await;
         server.sees(6).await;
     }
     futures_util::future::join_all(old.iter().map(|server| server.signal("TERM"))).await;

@@ -33,7 +33,7 @@ counted! {
         VoterIsRemovedForAReason,
         VoterIsPromotedWhenStable,
         StopKeepsThreeVoters,
-        ReturnedServerVotesWhenReady,
+        ServerVotesWhenReady,
         RevertedServerCatchesUp,
         // Keys.
         ReadIsLinearizable,

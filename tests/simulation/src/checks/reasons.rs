@@ -13,6 +13,8 @@ use crate::story;
 
 /// A reason that is given for this long must fit a fault.
 const LASTING: Duration = Duration::from_secs(10);
+/// A new server waits this long for its vote without any fault: autopilot's default.
+const STABILIZATION: Duration = Duration::from_secs(10);
 /// How long after the end of a fault an agent may still begin to report it, in milliseconds.
 const DELAY_MS: u64 = 15_000;
 /// How long a leader may take to find that the former holder of a name is dead, in milliseconds.
@@ -180,6 +182,15 @@ impl Reasons {
         let Some(report) = report.filter(|it| !it.is_ready() && it.held >= LASTING) else {
             return;
         };
+        let is_learner = computer
+            .raft_status()
+            .is_some_and(|status| status.learners().any(|peer| peer.id == status.id));
+        if is_learner
+            && report.said.reason == Reason::Formed
+            && report.held < LASTING + STABILIZATION
+        {
+            return;
+        }
         let began = story::now().saturating_sub(report.held.as_millis() as u64 + DELAY_MS);
         let had = |at: usize, faults: &[Fault]| {
             let mut times = faults

@@ -56,6 +56,8 @@ counted! {
         RestartServers,
         /// A follower's disk is reverted to a snapshot.
         RevertFollower,
+        /// Each server in turn stops, and starts again with an empty disk.
+        ReplaceDisks,
     }
 }
 
@@ -118,6 +120,7 @@ impl Season {
             Operation::RestartWithLeave => self.restart_with_leave(&servers),
             Operation::LeaveOnHungDisks => self.leave_on_hung_disks(&servers),
             Operation::RestartServers => self.restart_servers(&servers),
+            Operation::ReplaceDisks => self.replace_disks(&servers),
             Operation::RevertFollower => self.revert_follower(&servers),
             Operation::ReplaceServers => servers.iter().take(3).try_for_each(|old| {
                 self.replace(*old);

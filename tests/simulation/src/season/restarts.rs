@@ -1,4 +1,4 @@
-//! Servers that return with their data: after an orderly stop, or with a reverted disk.
+//! Servers that return: after an orderly stop, with an empty disk, or with a reverted one.
 
 use super::operations::WRITE_MS;
 use super::{FAMILY, Season};
@@ -16,12 +16,29 @@ impl Season {
         let last = self.world.choose(servers)?;
         for at in servers.iter().copied().chain([last]) {
             self.world.computers[at].role.expect = Some(expect);
-            self.restart_server(at)?;
+            self.stop_server(at)?;
+            self.start_voter(at)?;
         }
         self.survive_without_minority(servers, last)
     }
 
-    fn restart_server(&mut self, at: usize) -> Option<()> {
+    /// Gives each server an empty disk as soon as all are ready, as Kubernetes does when it replaces
+    /// nodes with local volumes.
+    pub(super) fn replace_disks(&mut self, servers: &[usize]) -> Option<()> {
+        for at in servers.iter().copied() {
+            self.expect(VOTERS_MS, "a new disk: not all are ready", |world| {
+                servers.iter().all(|at| world.computers[*at].is_ready())
+            })?;
+            self.stop_server(at)?;
+            self.world.computers[at].cut_power(&self.world.net);
+            self.world.computers[at].disk.wipe();
+            self.world.wiped(at);
+            self.start_voter(at)?;
+        }
+        self.survive_without_minority(servers, *servers.last()?)
+    }
+
+    fn stop_server(&mut self, at: usize) -> Option<()> {
         let computer = &mut self.world.computers[at];
         let name = computer.role.name.clone();
         // This lets the leader take its vote.
@@ -39,10 +56,16 @@ impl Season {
         // After the longer pause, the leader has removed a server that gave up its vote.
         let pause_ms = self.world.choose(&[300, 300, 6_000])?;
         self.pass(pause_ms);
+        Some(())
+    }
+
+    fn start_voter(&mut self, at: usize) -> Option<()> {
         self.start_until_ready(at)?;
-        let voters = self.voter_names()?;
-        Check::ReturnedServerVotesWhenReady.that(voters.contains(&name), || {
-            format!("{name} is ready, and only {voters:?} vote")
+        let computer = &self.world.computers[at];
+        let (name, id) = (&computer.role.name, computer.agent()?.raft_id?);
+        let status = self.world.computers[self.world.leader(FAMILY)?].raft_status()?;
+        Check::ServerVotesWhenReady.that(status.voters().any(|voter| voter.id == id), || {
+            format!("{name} is ready, and has no vote in {:?}", status.peers)
         });
         Some(())
     }
