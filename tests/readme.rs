@@ -107,6 +107,26 @@ fn every_test_that_a_page_names_exists() {
 }
 
 #[test]
+fn each_rule_of_backups_names_a_property_that_is_checked() {
+    let page = read("src/docs/backups.md");
+    let (_, section) = page.split_once("### The five rules").unwrap();
+    let is_rule = |line: &&str| line.starts_with(|first: char| first.is_ascii_digit());
+    let rules: Vec<_> = section.lines().filter(is_rule).collect();
+    assert_eq!(rules.len(), 5);
+    let checks =
+        read("tests/model/restore/takeovers.rs") + &read("tests/simulation/src/rehearsal/forks.rs");
+    for rule in rules {
+        let (_, names) = rule.rsplit_once(" (`").unwrap();
+        for name in names.trim_end_matches("`)").split("`, `") {
+            let is_checked = ["Property", "Check"]
+                .iter()
+                .any(|kind| checks.contains(&format!("{kind}::{name}")));
+            assert!(is_checked, "{name}");
+        }
+    }
+}
+
+#[test]
 fn readme_repeats_only_figures_of_the_benchmarks_page() {
     let (readme, page) = (read("README.md"), read("src/docs/benchmarks.md"));
     let figures = readme.split("## Speed").nth(1).unwrap();
