@@ -129,12 +129,14 @@ impl Observed {
     }
 
     fn as_blank(&self, head: &Head) -> Step {
-        if let Some(order) = self.order(head) {
+        let latest = head.with_newest(self.stored(head)?.newest);
+        let is_released = self.released.contains(&head.cluster);
+        // An order to start without a backup is for the leader of the new cluster.
+        let restores = |order: &&Order| !is_released && order.backup.or(latest.backup).is_some();
+        if let Some(order) = self.order(head).filter(restores) {
             self.await_silence(head)?;
             return self.declare_lost(head, Some(order), Vec::new());
         }
-        let latest = head.with_newest(self.stored(head)?.newest);
-        let is_released = self.released.contains(&head.cluster);
         let Some(backup) = latest.backup else {
             require(head.rivals.is_empty(), several_clusters(head))?;
             require(is_released, Cause::BackupsMissing)?;

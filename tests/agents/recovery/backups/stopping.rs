@@ -6,13 +6,13 @@ use crate::support::{all_vote, make_leader};
 const NEVER_DUE: &str = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
 
 /// Starts three servers, of which the first leads. Each reaches the store through a link of its own.
-async fn three_servers(site: &Site) -> Vec<Agent> {
+async fn three_servers(site: &Site, schedule: &str) -> Vec<Agent> {
     let join = format!("-retry-join={}", site.world.addr(1));
     let start = |n| {
         let home = format!("home-{n}");
         std::fs::create_dir(site.world.path(&home)).unwrap();
         std::os::unix::fs::symlink("../store", site.world.path(&home).join("store")).unwrap();
-        site.server_in(&home, n, &["-bootstrap-expect=3", NEVER_DUE, &join])
+        site.server_in(&home, n, &["-bootstrap-expect=3", schedule, &join])
     };
     let servers = Vec::from([1, 2, 3].map(start));
     all_vote(&servers.iter().collect::<Vec<_>>()).await;
@@ -34,7 +34,7 @@ async fn stop(server: &mut Agent) {
 #[ignore = "waits for an objection"]
 async fn followers_store_the_last_writes_if_only_the_leader_lacks_the_store() {
     let site = Site::new();
-    let mut servers = three_servers(&site).await;
+    let mut servers = three_servers(&site, NEVER_DUE).await;
     let id = servers[0].cluster_id().await;
     cut_first_off_from_store(&site);
     servers[0].write("k", "before").await;
@@ -53,7 +53,7 @@ async fn followers_store_the_last_writes_if_only_the_leader_lacks_the_store() {
 #[tokio::test]
 async fn leader_hands_over_if_only_others_reach_the_store() {
     let site = Site::new();
-    let servers = three_servers(&site).await;
+    let servers = three_servers(&site, r#"-hcl=backup { interval = "1s" }"#).await;
     cut_first_off_from_store(&site);
     servers[0]
         .logged("only other servers reach the store")
@@ -68,7 +68,7 @@ async fn leader_hands_over_if_only_others_reach_the_store() {
 #[tokio::test]
 async fn follower_leaves_the_backup_to_a_leader_that_goes_on() {
     let site = Site::new();
-    let mut servers = three_servers(&site).await;
+    let mut servers = three_servers(&site, NEVER_DUE).await;
     servers[0].write("k", "1").await;
     let before = site.list().await;
     stop(&mut servers[2]).await;
