@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::head::{Fork, Head, Order, Phase};
+use super::head::{Fork, Head, Order, Phase, UNKNOWN_SOURCE};
 use super::observed::{Answer, CloudReport, Leader, Member, Observed, Role, Stored};
 use super::records::{Backup, Name, Server, SuccessorRecord};
 use crate::types::ClusterId;
@@ -460,6 +460,11 @@ impl Observed {
     /// Fails if the backups may come from servers other than those that this one replaces.
     fn check_origin(&self, head: &Head) -> Step<()> {
         require(!head.is_disputed(), Cause::Copied)?;
+        let is_recorded = head.sources != [UNKNOWN_SOURCE];
+        require(
+            is_recorded,
+            Cause::Doubt("the store has lost its record of them".to_owned()),
+        )?;
         let shares = |own: &[String], listed: &[String]| {
             own == listed || own.iter().any(|entry| listed.contains(entry))
         };

@@ -23,6 +23,9 @@ pub(crate) const PREDECESSORS_MAX: usize = 32;
 /// Bounds the record's size. Older backups of predecessors are left in the store.
 const INHERITED_MAX: usize = 1_000;
 
+/// Stands for sources that the store has lost, and matches those of no server.
+pub(crate) const UNKNOWN_SOURCE: &str = "unknown";
+
 /// One version of the head record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Head {

@@ -12,7 +12,7 @@ pub(crate) mod observed;
 mod records;
 pub(crate) mod stop;
 
-pub(crate) use head::{Fork, Head, Order, Phase};
+pub(crate) use head::{Fork, Head, Order, Phase, UNKNOWN_SOURCE};
 pub(crate) use import::History;
 pub(crate) use location::{Credentials, Location, Service};
 pub(crate) use records::{Backup, Machine, Name, Position, Restored, Server, SuccessorRecord};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tracing::debug;
 
 use super::{Bucket, BucketError, Object, RECORD_TIMEOUT};
-use crate::backup::{Head, History, Name, Phase, Server, SuccessorRecord};
+use crate::backup::{Head, History, Name, Phase, Server, SuccessorRecord, UNKNOWN_SOURCE};
 use crate::types::ClusterId;
 
 const HEAD: &str = "head";
@@ -126,8 +126,7 @@ impl Bucket {
         head.sources = match sources {
             Ok(Some(sources)) => sources,
             Ok(None) if !had_head => Vec::new(),
-            // These match the sources of no new server. A leader replaces them.
-            Ok(None) | Err(_) => vec!["unknown".to_owned()],
+            Ok(None) | Err(_) => vec![UNKNOWN_SOURCE.to_owned()],
         };
         Ok(Some(head))
     }

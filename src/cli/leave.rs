@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::connect::AgentOptions;
 use super::{Failure, World};
-use crate::http::{Client, ClientError, WhyJson};
+use crate::http::{Client, ClientError, MemberJson, WhyJson};
 use crate::types::Reason;
 
 /// How often a leaving agent is polled for its progress.
@@ -126,6 +126,19 @@ impl ForceLeave {
             .put("/v1/agent/force-leave/", name, &params, Bytes::new())
             .await;
         response.map_err(Failure::context("Error force leaving"))?;
+        if !self.wan && is_alive(&client, name).await {
+            let note = format!("{name} still answers, so it stays a member. Stop its agent first");
+            world.out.problem(note);
+        }
         Ok(())
     }
+}
+
+/// Whether the agent lists a live member with this name. A token that may not read it gives `false`.
+async fn is_alive(client: &Client, name: &str) -> bool {
+    const ALIVE: u8 = 1;
+    let response = client.get("/v1/agent/members", "", &[]).await;
+    let members: Result<Vec<MemberJson>, _> = response.and_then(|got| got.json());
+    let is_it = |member: &MemberJson| member.name == name && member.status == ALIVE;
+    members.is_ok_and(|members| members.iter().any(is_it))
 }

@@ -51,10 +51,10 @@ async fn try_place(
             .warning(format!(
                 "backups work, but new ones cannot be pruned: {error}"
             ))
-            .advising(error.remedy()),
+            .advising("If the bucket has a retention rule, raise backup.retain to cover its period."),
         Ok(Trial::IgnoresConditions) if restores => Check::Store.warning(format!(
             "{url} ignores conditional writes, so a restore needs an operator"
-        )),
+        )).advising("For a restore without one, use a bucket that honours If-None-Match, or a folder with hard links."),
         Ok(_) => Check::Store.passed(format!("wrote, read and deleted 9 MiB in {url}")),
     };
     let Some(keys) = keys else {

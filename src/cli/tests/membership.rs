@@ -99,6 +99,12 @@ async fn leave_prints_result_and_force_leave_is_silent() {
 }
 
 #[tokio::test]
+async fn force_leave_says_that_a_running_member_stays() {
+    let ran = run(&serve_fake().await, &["force-leave", "s2"]).await;
+    assert!(ran.stderr.starts_with("s2 still answers"), "{ran:?}");
+}
+
+#[tokio::test]
 async fn members_are_listed_servers_first() {
     let served = serve_fake().await;
     let rename =

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
 use super::Backups;
@@ -144,10 +144,13 @@ impl Schedule<'_> {
     async fn has_vanished(&self, saved: Option<Saved>) -> Option<()> {
         let name = saved?.name;
         loop {
-            sleep(PRESENCE_INTERVAL).await;
+            let head_created = self.backups.status.head_created.notified();
+            let _created_or_due = timeout(PRESENCE_INTERVAL, head_created).await;
             if let Ok(bucket) = self.backups.stores.open(self.location).await
                 && bucket.has(name).await == Ok(false)
             {
+                let url = bucket.location.below(&name.to_string()).to_string();
+                warn!(target: "agent.backup", url, "the newest backup has vanished from the store; taking another");
                 self.backups.status.set_verified(self.at, None);
                 return Some(());
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
@@ -33,8 +34,10 @@ pub(crate) struct BackupStatus {
     errors: Mutex<BTreeMap<Option<usize>, Warning>>,
     /// The old cluster's machines that still existed when the cloud was last asked.
     pub(crate) existing_machines: Mutex<Vec<String>>,
-    /// The machines or members that would block a restore, as the leader has last seen them.
-    pub(crate) leftovers: Mutex<Option<Warning>>,
+    /// Tells that the store had no head, and so may have lost its backups too.
+    pub(crate) head_created: Notify,
+    /// What would block a restore, according to the cloud's last answers to this leader.
+    pub(crate) forecast: Mutex<Option<Warning>>,
     /// This server's machine, once its cloud has named it.
     pub(crate) machine: Mutex<Option<Machine>>,
     pub(crate) restores: bool,
@@ -65,7 +68,8 @@ impl BackupStatus {
             head: Mutex::default(),
             errors: Mutex::default(),
             existing_machines: Mutex::default(),
-            leftovers: Mutex::default(),
+            head_created: Notify::new(),
+            forecast: Mutex::default(),
             machine: Mutex::default(),
             finding: Mutex::default(),
             verified: Mutex::default(),
@@ -133,6 +137,10 @@ impl BackupStatus {
         errors.contains_key(&None) || errors.contains_key(&Some(0))
     }
 
+    pub(crate) fn verified(&self) -> Option<Name> {
+        *lock(&self.verified)
+    }
+
     /// Notes a verified backup at a destination; `None` when this server stops leading.
     pub(crate) fn set_verified(&self, at: usize, verified: Option<(Name, Verified)>) {
         let (name, verified) = verified.unzip();
@@ -180,7 +188,7 @@ impl BackupStatus {
             backup_url: self.first_url(),
             restores: self.restores,
             finding: *lock(&self.finding),
-            verified: lock(&self.verified).map(|name| name.to_string()),
+            verified: self.verified().map(|name| name.to_string()),
         }
     }
 

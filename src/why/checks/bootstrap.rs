@@ -45,7 +45,10 @@ fn too_few_servers(state: Said, facts: &Facts, observed: &Observations) -> Probl
     }
     let state = words::with_auto_queries(state, observed);
     if observed.listed_clients.is_empty() {
-        return Problem::new(state);
+        return Problem {
+            remedy: remedy_for_starting(&state, observed),
+            ..Problem::new(state)
+        };
     }
     let names = short_list(&observed.listed_clients);
     Problem::caused_by(
@@ -64,14 +67,23 @@ fn too_few_servers(state: Said, facts: &Facts, observed: &Observations) -> Probl
 pub(super) fn remedy_for_starting(state: &Said, observed: &Observations) -> Option<String> {
     let mut machines = observed.lookups.values().flat_map(|notes| &notes.starting);
     let (name, command) = machines.find(|(name, _)| state.missing.contains(name))?;
+    let mut remedy =
+        format!("Wait for {name}, or repair what keeps its agent from starting or answering.");
+    // Only Kubernetes has a command.
+    if command.is_some() {
+        remedy += " After you have corrected its settings, delete the pod, so that it gets them.";
+    }
+    // Too few servers could not go on without it anyway.
+    if state.reason == Reason::WaitingForServers {
+        return Some(remedy);
+    }
     let way_out = match command {
         Some(command) => format!("run `{command}`"),
         None => "delete it, or take off the tag by which `retry_join` finds it".to_owned(),
     };
     Some(format!(
-        "Wait for {name}, or repair what keeps its agent from starting or answering. Going on \
-         without it creates a second cluster if its disk has one. If it has no data, or is lost for \
-         good, {way_out}."
+        "{remedy} Going on without it creates a second cluster if its disk has one. If it has no \
+         data, or is lost for good, {way_out}."
     ))
 }
 

@@ -75,10 +75,7 @@ pub(in crate::why) fn lookups(facts: &Facts, observed: &Observations) -> Outcome
 
 /// Another agent answers at one of the addresses.
 pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
-    let awaits_start = facts
-        .waiting_bootstrap()
-        .is_some_and(|state| remedy_for_starting(state, observed).is_some());
-    if awaits_start || !depends_on_entries(facts) {
+    if !depends_on_entries(facts) {
         return Outcome::Passed;
     }
     let said = if facts.sources.is_empty() {
@@ -89,8 +86,14 @@ pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
     // A server with `bootstrap_expect` has other codes for these two, which count the servers.
     let state = facts.founding.as_ref();
     let bootstraps = state.is_some_and(|state| state.reason != Reason::FoundNotAsked);
-    let has_other_code = |said: &Said| {
-        bootstraps && matches!(said.reason, Reason::PeersUnreachable | Reason::NoSources)
+    // An entry finds only this agent as long as the other machines are starting.
+    let awaits_start = facts
+        .waiting_bootstrap()
+        .is_some_and(|state| remedy_for_starting(state, observed).is_some());
+    let has_other_code = |said: &Said| match said.reason {
+        Reason::PeersUnreachable | Reason::NoSources => bootstraps,
+        Reason::OnlySelf => awaits_start,
+        _ => false,
     };
     said.filter(|said| !has_other_code(said))
         .map(Problem::new)

@@ -283,3 +283,17 @@ async fn healthy_leader_warns_of_a_stopped_machine_that_would_block_a_restore() 
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "waits for longer than a passing error of the cloud lasts"]
+async fn healthy_leader_warns_if_no_cloud_could_confirm_a_loss() {
+    let site = crate::agents::recovery::backups::Site::new();
+    let settings = "-hcl=cloud { enabled = true }\nbackup { restore_at_bootstrap = true }";
+    let server = site.server_with(1, &["-bootstrap-expect=1", settings]);
+    within(Duration::from_mins(5), "the leader warns", || async {
+        let (_, why) = server.try_get("/v1/agent/why").await?;
+        (why.contains("restore-needs-operator") && why.contains("no cloud can confirm"))
+            .then_some(())
+    })
+    .await;
+}

@@ -116,3 +116,12 @@ async fn server_that_waits_for_a_pod_agrees_to_no_proposal() {
     api.replace_first(ended);
     proposer.led().await;
 }
+
+#[tokio::test]
+async fn lone_server_names_the_pending_pods_as_its_reason() {
+    let world = World::new();
+    let api = Kubernetes::start(vec![pending(1), pending(2), running(&world, 3)]).await;
+    let server = world.agent(3, &["-server", "-bootstrap-expect=3", &api.source]);
+    let status = status_with(&server, "Wait for default/pod-1").await;
+    assert!(!status.contains("only-self"), "{status}");
+}

@@ -3,7 +3,7 @@
 use quorate::types::ClusterId;
 
 use super::decide::{Cause, Stage, decide};
-use super::head::{Fork, Head};
+use super::head::{Fork, Head, UNKNOWN_SOURCE};
 use super::observed::{Answer, CloudReport, Observed, Peer, Role};
 use super::records::{Name, SuccessorRecord};
 use super::stop::Stop;
@@ -33,7 +33,11 @@ fn written(seen: &Observed) -> Head {
 #[test]
 fn neither_a_blank_server_nor_a_survivor_gives_a_cluster_up_in_doubt() {
     type Change = fn(&mut Observed);
-    let doubts: [(Change, Cause); 6] = [
+    let doubts: [(Change, Cause); 7] = [
+        (
+            |seen| seen.head.as_mut().unwrap().sources = vec![UNKNOWN_SOURCE.to_owned()],
+            Cause::Doubt("the store has lost its record of them".to_owned()),
+        ),
         (|seen| seen.addresses.clear(), Cause::OtherSources),
         (
             |seen| {

@@ -11,7 +11,8 @@ use crate::types::{ClusterId, short_list};
 use crate::why::Warning;
 
 pub(super) const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
-const NO_CONDITIONS: &str = "does not support conditional writes (If-None-Match)";
+const NO_CONDITIONS: &str =
+    "does not support conditional writes (If-None-Match, or hard links in a folder)";
 
 /// Words what one round has observed.
 pub(super) struct Advice<'a> {
@@ -197,7 +198,7 @@ impl<'a> Advice<'a> {
                  them. To go on with the older data, run {command} here."
             ),
             Cause::EmptyStore => format!(
-                "Mount the folder, or correct backup.url. If this is a new store, as for a drill, run {command} here."
+                "If this is a new store, as for a drill, run {command} here. Otherwise correct backup.url, or mount its folder."
             ),
             _ => format!(
                 "If these disks are copies, as for a drill, give the servers another backup.url and \

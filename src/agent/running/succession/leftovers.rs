@@ -1,38 +1,29 @@
 //! Finds servers and machines that the head does not list, although they may hold the cluster's data.
-//! They block a restore, so a healthy leader looks for them too, and warns beforehand.
+//! They block a restore.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use quorate_providers::{Host, Instance};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
 
-use super::advice::NEEDS_OPERATOR;
-use super::observe::READ_INTERVAL;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::backup::{Head, Server};
-use crate::host::lock;
-use crate::raft::Raft;
 use crate::serve::backups::Stores;
 use crate::types::{Member, MemberStatus, chain, short_list};
-use crate::why::Warning;
-
-/// A machine also does not answer while it boots or shuts down, which takes less than this.
-const BOOT_TIME: Duration = Duration::from_mins(2);
 
 /// What may be a server of the head's cluster.
 pub(super) struct Leftovers {
     /// The names of failed servers that gossip knows.
     members: Vec<String>,
     /// The machines that a join source lists, even stopped ones, and at which no agent answers.
-    machines: Vec<String>,
+    pub(super) machines: Vec<String>,
 }
 
 impl Leftovers {
-    /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source cannot list all machines.
+    /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
+    /// cannot list all machines.
     pub(super) async fn find(
         parts: &Parts,
         stores: &Stores,
@@ -74,7 +65,7 @@ impl Leftovers {
     }
 
     /// What a restore waits for, and the remedy.
-    fn describe(&self) -> Option<(String, String)> {
+    pub(super) fn describe(&self) -> Option<(String, String)> {
         if let Some(first) = self.members.first() {
             let all = short_list(&self.members);
             return Some((
@@ -112,50 +103,4 @@ pub(super) fn answering(parts: &Parts, evidence: &watch::Receiver<Evidence>) -> 
     }
     known.extend(alive.iter().map(|member| member.says.gossip_addr.ip()));
     known
-}
-
-/// Runs until the agent stops, or returns at once if no restore could go on by itself anyway. It runs
-/// beside the head's task, because a slow cloud must not delay an objection.
-pub(super) async fn warn_while_leading(
-    parts: &Parts,
-    stores: &Stores,
-    raft: &Raft,
-    evidence: &watch::Receiver<Evidence>,
-) {
-    let mut first_seen = BTreeMap::new();
-    while parts.backups.restores && parts.config.cloud.enabled {
-        sleep(READ_INTERVAL).await;
-        let head = lock(&parts.backups.head).clone();
-        let Some(head) = head.filter(|_| raft.status().is_leader()) else {
-            first_seen.clear();
-            *lock(&parts.backups.leftovers) = None;
-            continue;
-        };
-        // A server that is down is no leftover while it belongs to the cluster.
-        let mut known = answering(parts, evidence);
-        known.extend(
-            raft.status()
-                .peers
-                .iter()
-                .map(|server| server.peer.rpc_addr.ip()),
-        );
-        // A source that fails has its own warning, and the last verdict stays.
-        let found = Leftovers::find(parts, stores, &head, &head.servers, known);
-        let Ok(mut found) = Box::pin(found).await else {
-            continue;
-        };
-        let now = Instant::now();
-        let since = |name: &String| (name.clone(), first_seen.get(name).copied().unwrap_or(now));
-        first_seen = found.machines.iter().map(since).collect();
-        let has_lasted = |since: &Instant| now - *since >= BOOT_TIME;
-        found
-            .machines
-            .retain(|name| first_seen.get(name).is_some_and(has_lasted));
-        *lock(&parts.backups.leftovers) = found.describe().map(|(cause, remedy)| {
-            Warning::new(
-                format!("{cause}, so {NEEDS_OPERATOR}"),
-                format!("If {remedy}."),
-            )
-        });
-    }
 }

@@ -55,16 +55,18 @@ impl<'a> Witness<'a> {
     pub(super) async fn report(&mut self, head: &Head, servers: &[Server]) -> CloudReport {
         let before = self.gone.take();
         let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
-        let mut lag = match Box::pin(self.ask_cloud(servers)).await {
-            Ok((lag, existing)) if existing.is_empty() => lag,
-            Ok((_, existing)) => {
-                let existing = short_list(existing);
-                return CloudReport::Exists(format!(
-                    "these machines still exist, running or stopped: {existing}"
-                ));
-            }
+        let (mut lag, existing) = match Box::pin(ask_cloud(self.parts, self.stores, servers)).await
+        {
+            Ok(answer) => answer,
             Err(why) => return CloudReport::Unknown(why),
         };
+        lock(&self.parts.backups.existing_machines).clone_from(&existing);
+        if !existing.is_empty() {
+            let existing = short_list(existing);
+            return CloudReport::Exists(format!(
+                "these machines still exist, running or stopped: {existing}"
+            ));
+        }
         if head.has_old_machines && servers.iter().all(|server| head.servers.contains(server)) {
             lag = lag.saturating_sub(NEW_MACHINE_TIME);
         }
@@ -90,59 +92,61 @@ impl<'a> Witness<'a> {
             is_slow: left > CONFIRMATION,
         }
     }
+}
 
-    /// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
-    async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), String> {
-        if servers.is_empty() {
-            lock(&self.parts.backups.existing_machines).clear();
-            return Ok((Duration::ZERO, Vec::new()));
-        }
-        let config = &self.parts.config.cloud;
-        if !config.enabled {
-            return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
-        }
-        let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
-        let cloud = OwnCloud::find(
-            &self.stores.io,
-            config.provider.as_deref(),
-            &self.stores.queries,
-        )
-        .await;
-        let (cloud, own) = (cloud.map_err(unasked)?, self.parts.machine.id());
-        if own.id.is_empty() {
-            return Err("this server has not learnt its own machine yet".to_owned());
-        }
-        // The answer about this running machine shows whether the cloud's answers can be trusted.
-        let mut machines = vec![own.clone()];
-        for Server { name, machine, .. } in servers {
-            let machine = machine.clone().filter(|it| it.cloud == cloud.name());
-            let it = machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
-            let (scope, id) = (it.scope, it.id);
-            machines.push(MachineId { scope, id });
-        }
-        self.parts.machine.take_turn().await;
-        let answers = cloud.states(&own, &machines).await;
-        let answers = answers.map_err(unasked)?;
-        let parts = answers
-            .split_first()
-            .filter(|it| it.1.len() == servers.len());
-        let (own, answers) = parts.ok_or("the cloud's answer is incomplete")?;
-        let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
-        for ((server, answer), machine) in servers.iter().zip(answers).zip(machines.iter().skip(1))
-        {
-            match (report(answer, own), answer.as_ref().and(own.as_ref())) {
-                (Report::Gone { lag }, _) => longest = longest.max(lag),
-                (Report::Exists, _) => existing.push(format!("{} ({})", server.name, machine.id)),
-                (Report::Unknown, Err(error)) => {
-                    let (name, error) = (&server.name, chain(error));
-                    return Err(format!("the cloud cannot tell for {name}: {error}"));
-                }
-                (Report::Unknown, Ok(_)) => {
-                    return Err("the cloud also denies this server's own machine".to_owned());
-                }
+/// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
+pub(super) async fn ask_cloud(
+    parts: &Parts,
+    stores: &Stores,
+    servers: &[Server],
+) -> Result<(Duration, Vec<String>), String> {
+    if servers.is_empty() {
+        return Ok((Duration::ZERO, Vec::new()));
+    }
+    let config = &parts.config.cloud;
+    if !config.enabled {
+        return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
+    }
+    let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
+    let cloud = OwnCloud::find(&stores.io, config.provider.as_deref(), &stores.queries).await;
+    let cloud = cloud.map_err(|error| match config.provider {
+        Some(_) => unasked(error),
+        None => "no cloud can confirm that: none was detected, cloud.provider names none, and a \
+            provider's list may be filtered"
+            .to_owned(),
+    })?;
+    let own = parts.machine.id();
+    if own.id.is_empty() {
+        return Err("this server has not learnt its own machine yet".to_owned());
+    }
+    // The answer about this running machine shows whether the cloud's answers can be trusted.
+    let mut machines = vec![own.clone()];
+    for Server { name, machine, .. } in servers {
+        let machine = machine.clone().filter(|it| it.cloud == cloud.name());
+        let it = machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
+        let (scope, id) = (it.scope, it.id);
+        machines.push(MachineId { scope, id });
+    }
+    parts.machine.take_turn().await;
+    let answers = cloud.states(&own, &machines).await;
+    let answers = answers.map_err(unasked)?;
+    let split = answers
+        .split_first()
+        .filter(|it| it.1.len() == servers.len());
+    let (own, answers) = split.ok_or("the cloud's answer is incomplete")?;
+    let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
+    for ((server, answer), machine) in servers.iter().zip(answers).zip(machines.iter().skip(1)) {
+        match (report(answer, own), answer.as_ref().and(own.as_ref())) {
+            (Report::Gone { lag }, _) => longest = longest.max(lag),
+            (Report::Exists, _) => existing.push(format!("{} ({})", server.name, machine.id)),
+            (Report::Unknown, Err(error)) => {
+                let (name, error) = (&server.name, chain(error));
+                return Err(format!("the cloud cannot tell for {name}: {error}"));
+            }
+            (Report::Unknown, Ok(_)) => {
+                return Err("the cloud also denies this server's own machine".to_owned());
             }
         }
-        lock(&self.parts.backups.existing_machines).clone_from(&existing);
-        Ok((longest, existing))
     }
+    Ok((longest, existing))
 }

@@ -42,6 +42,8 @@ struct FullRead {
     bucket: Bucket,
     head: Option<Head>,
     read_at: Instant,
+    /// The leader's backup at that time. A new one may mean that the store was emptied.
+    verified: Option<Name>,
 }
 
 /// A member's task for the head.
@@ -169,25 +171,18 @@ impl<'a> Watcher<'a> {
                 Stage::Idle | Stage::Blocked(Cause::Replaced | Cause::SeveralClusters(_))
             )
         };
-        if let Some(FullRead {
-            bucket,
-            head,
-            read_at,
-        }) = self.last_read.take()
-            && read_at.elapsed() < READ_INTERVAL
-            && bucket
-                .has_head_after(head.as_ref().map_or(0, |head| head.number))
-                .await
-                == Ok(false)
+        let verified = self.parts.backups.verified();
+        if let Some(last) = self.last_read.take()
+            && last.read_at.elapsed() < READ_INTERVAL
+            && last.verified == verified
+            && let number = last.head.as_ref().map_or(0, |head| head.number)
+            && last.bucket.has_head_after(number).await == Ok(false)
         {
-            let observed = self.observer.observe(head.clone(), read_at).await;
+            let observed = self.observer.observe(last.head.clone(), last.read_at).await;
             let stage = decide(&observed);
             if is_steady(&stage) {
-                self.last_read = Some(FullRead {
-                    bucket: bucket.clone(),
-                    head,
-                    read_at,
-                });
+                let bucket = last.bucket.clone();
+                self.last_read = Some(last);
                 return Ok((stage, observed, bucket));
             }
         }
@@ -198,6 +193,7 @@ impl<'a> Watcher<'a> {
                 bucket: bucket.clone(),
                 head: observed.head.clone(),
                 read_at,
+                verified,
             });
         }
         Ok((stage, observed, bucket))
@@ -266,7 +262,7 @@ impl<'a> Watcher<'a> {
         let found = found.filter(|_| backups.restores && replaced.is_none() && !is_taking_over);
         let obstacle = found.and_then(|(advice, _)| {
             let in_store = advice.obstacle_to_restore(is_exclusive);
-            in_store.or_else(|| lock(&backups.leftovers).clone())
+            in_store.or_else(|| lock(&backups.forecast).clone())
         });
         why.warnings
             .set(WarningCode::RestoreNeedsOperator, obstacle);

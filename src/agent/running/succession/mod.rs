@@ -7,6 +7,7 @@
 mod advice;
 mod blank;
 mod command;
+mod forecast;
 pub(crate) mod hold;
 mod leftovers;
 mod lost;

@@ -81,7 +81,11 @@ impl<'a> Observer<'a> {
             match self.decide(&bucket, &mut observed, &mut asked).await? {
                 Stage::Write(next) => {
                     log_change(observed.head.as_ref(), &next);
+                    let is_first = next.number == 0;
                     bucket.propose_head(observed.head.as_ref(), *next).await?;
+                    if is_first {
+                        self.parts.backups.head_created.notify_waiters();
+                    }
                 }
                 stage => {
                     self.challenges.note(&stage, &observed);

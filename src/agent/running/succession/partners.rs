@@ -78,7 +78,7 @@ pub(super) async fn missed_backup(parts: &Parts) -> Warning {
     let url = parts.backups.first_url().unwrap_or_default();
     Warning::new(
         format!("this server finds {url} empty, but {found}"),
-        "Mount the folder on this server, or correct its backup.url. `quorate info -why` on the other \
+        "Mount the folder on this server, or give all servers the same backup.url. `quorate info -why` on the other \
          servers says what the restore waits for. If you have emptied the store, stop all new servers, \
          and then start them.",
     )

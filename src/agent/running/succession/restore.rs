@@ -14,10 +14,11 @@ use tracing::{info, warn};
 
 use super::advice::unusable;
 use super::blank::Blank;
+use super::forecast::Forecast;
+use super::hold;
 use super::member::Watcher;
 use super::observe::{Observer, check_empty_store};
 use super::role::Roles;
-use super::{hold, leftovers};
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
@@ -101,9 +102,7 @@ pub(crate) async fn run(
         Box::pin(restore),
         Box::pin(hold::run(&parts, raft, cluster)),
         Box::pin(watch),
-        Box::pin(leftovers::warn_while_leading(
-            &parts, stores, raft, &evidence
-        ))
+        Box::pin(Forecast::new(&parts, stores, raft, evidence.clone()).run())
     );
 }
 

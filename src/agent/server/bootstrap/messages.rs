@@ -11,7 +11,7 @@ use crate::why::Said;
 /// Builds the status message that tells an operator what the bootstrap is waiting for. `starting`
 /// has the machines that are still starting, each with what its provider says about it.
 pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) -> Said {
-    let missing = waiting.missing();
+    let mut missing = waiting.missing();
     let machines = short_list(starting.iter().map(|(name, why)| format!("{name} {why}")));
     let machines =
         format!("a machine that is still starting may have a cluster's data: {machines}");
@@ -21,6 +21,9 @@ pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) ->
         Waiting::UnknownPeers { .. } | Waiting::Servers { .. } => format!("{waiting}; {machines}"),
         _ => waiting.to_string(),
     };
+    if matches!(waiting, Waiting::Servers { .. }) {
+        missing.extend(starting.keys().cloned());
+    }
     Said {
         reason: waiting.reason(),
         line,

@@ -59,6 +59,6 @@ fn not_listed(inputs: &Inputs, statuses: &[SourceStatus]) -> Option<Warning> {
     Some(Warning::new(
         format!("{provider} does not list this server ({address}), so new machines cannot find it"),
         "Give this machine the tag or label that `retry_join` searches for. `quorate discover \
-         -explain` with that entry shows what the provider lists.",
+         -explain` with that entry shows what the provider lists, and why it leaves a machine out.",
     ))
 }
