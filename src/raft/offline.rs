@@ -189,8 +189,11 @@ pub(crate) fn last_state(dir: &Location, own: RaftId) -> Result<State, OfflineEr
     Ok(data.replay(dir, data.last())?.state)
 }
 
-/// The index and term of the log's last entry. Blocks.
-pub(crate) fn last_entry(dir: &Location) -> Result<Option<(u64, u64)>, OfflineError> {
+/// The index and the term of a log entry.
+pub(crate) type EntryId = (u64, u64);
+
+/// The log's last entry. Blocks.
+pub(crate) fn last_entry(dir: &Location) -> Result<Option<EntryId>, OfflineError> {
     let scan = Scan::read(&log_dir(dir))?;
     Ok(scan.last().as_ref().map(index_and_term))
 }

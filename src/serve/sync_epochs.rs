@@ -26,9 +26,12 @@ pub(super) struct Issued {
     epoch: u64,
 }
 
-/// The epochs that this server has issued. Each is locked while a write that carries it is handled.
+/// Locked while a write that carries the epoch is handled.
+type Latest = Arc<tokio::sync::Mutex<Issued>>;
+
+/// The epochs that this server has issued.
 #[derive(Debug, Default)]
-pub(super) struct SyncEpochs(Mutex<BTreeMap<Node, Arc<tokio::sync::Mutex<Issued>>>>);
+pub(super) struct SyncEpochs(Mutex<BTreeMap<Node, Latest>>);
 
 impl SyncEpochs {
     /// Waits for the node's running write, and replaces its epoch. `members` is the cluster's size.

@@ -156,9 +156,15 @@ async fn kept_and_starting(sample: &Sample) -> (BTreeSet<String>, BTreeSet<Strin
 
 #[tokio::test(start_paused = true)]
 async fn starting_machine_is_reported_if_the_query_asks_for_it() {
-    // The text that shows a running machine, what replaces it while one starts, and once it is off.
+    /// A provider, the text that shows a running machine, what replaces it while one starts, and once it is off.
+    type Row = (
+        &'static str,
+        &'static str,
+        &'static [&'static str],
+        &'static str,
+    );
     #[rustfmt::skip]
-    let rows: &[(&str, &str, &[&str], &str)] = &[
+    let rows: &[Row] = &[
         ("aliyun", "Running", &["Pending", "Starting"], "Stopped"),
         ("aws", "running", &["pending"], "terminated"),
         ("azure", "running", &["starting"], "deallocated"),
@@ -194,8 +200,8 @@ async fn starting_machine_is_reported_if_the_query_asks_for_it() {
             sample
         };
         let (starting, stopped) = if query.value("service") == Some("ecs") {
-            let status = |state| format!(r#""lastStatus": "{state}""#);
-            let pending = with(&status("RUNNING"), &status("PENDING"));
+            let last_status = |state| format!(r#""lastStatus": "{state}""#);
+            let pending = with(&last_status("RUNNING"), &last_status("PENDING"));
             (vec![pending], with("RUNNING", "STOPPED"))
         } else if states.is_empty() {
             // A hypervisor calls a machine running at once, but knows no address of it yet.

@@ -53,9 +53,7 @@ pub(crate) fn note_starting(starting: &mut Instances, listed: Instances, is_part
     for (label, mut instance) in listed {
         let before = starting.remove(&label);
         if before.is_some() || instance.why_starting.is_some() {
-            instance.command = instance
-                .command
-                .or(before.and_then(|before| before.command));
+            instance.command = instance.command.or_else(|| before?.command);
             starting.insert(label, instance);
         }
     }

@@ -11,7 +11,7 @@ use super::terms::{Seen, Sight};
 use super::world::Lie;
 
 /// Alters what a server has learnt from gossip and from its join source.
-pub(super) fn sight(lie: Lie, sight: Sight) -> Sight {
+pub(super) fn sight(lie: Lie, sight: &Sight) -> Sight {
     sight.map(|seen| match (lie, seen) {
         (Lie::PartialListCounted, Seen::Unlisted) => Seen::Unresolved,
         (Lie::RestoreIgnoresCluster, Seen::Down(_)) => Seen::Down(None),

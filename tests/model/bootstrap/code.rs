@@ -239,7 +239,7 @@ impl Code {
     }
 
     fn unseen(&self, sight: &Sight) -> Unseen {
-        let sight = broken::sight(self.setup.lie, *sight);
+        let sight = broken::sight(self.setup.lie, sight);
         let name_if = |seen, name: &str| sight.contains(&seen).then(|| name.to_owned());
         Unseen {
             partial_sources: name_if(Seen::Unlisted, SOURCE).into_iter().collect(),
@@ -250,7 +250,7 @@ impl Code {
     fn view(&self, key: &DecideKey) -> View {
         let (own, ledger, raft, sight, fates) = *key;
         let setup = &self.setup;
-        let sight = broken::sight(setup.lie, sight);
+        let sight = broken::sight(setup.lie, &sight);
         let mut view = View {
             own: Own {
                 server: server(own, setup.twin(own)),

@@ -67,6 +67,13 @@ enum Link {
     Repaired,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Operator {
+    Absent,
+    MayOrder,
+    HasOrdered,
+}
+
 /// A write that is on its way to the store.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Sent {
@@ -105,8 +112,7 @@ struct World {
     newest: Backup,
     /// The challenge that has stood for long enough.
     unanswered: Option<u64>,
-    may_order: bool,
-    has_ordered: bool,
+    operator: Operator,
     has_lost_data: bool,
     /// Whether older data than the newest backup's has taken the store over.
     has_taken_with_old_data: bool,
@@ -142,8 +148,11 @@ impl World {
             claims: BTreeMap::new(),
             newest: backup(SNAPSHOT),
             unanswered: None,
-            may_order,
-            has_ordered: false,
+            operator: if may_order {
+                Operator::MayOrder
+            } else {
+                Operator::Absent
+            },
             has_lost_data: false,
             has_taken_with_old_data: false,
         }
@@ -329,7 +338,7 @@ impl World {
         let head = self.head();
         let order = order_for(&self.groups[at].server, &head);
         self.create(head.challenged(Some(order)));
-        (self.may_order, self.has_ordered) = (false, true);
+        self.operator = Operator::HasOrdered;
     }
 
     fn steps(&self) -> Vec<Self> {
@@ -344,7 +353,8 @@ impl World {
                 all.push(after(self, |world| world.back_up(at)));
             }
             all.extend(
-                (self.may_order && !group.serves()).then(|| after(self, |world| world.order(at))),
+                (self.operator == Operator::MayOrder && !group.serves())
+                    .then(|| after(self, |world| world.order(at))),
             );
         }
         let original = &self.groups[0];
@@ -380,10 +390,10 @@ impl World {
         let head = self.head();
         let has_store =
             |group: &Group| group.kind.is_stranger() && group.cluster == Some(head.cluster);
-        if !self.has_ordered && self.groups.iter().any(has_store) {
+        if self.operator != Operator::HasOrdered && self.groups.iter().any(has_store) {
             return Some(Property::StrangerNeedsACommand);
         }
-        if !self.has_ordered && self.has_taken_with_old_data {
+        if self.operator != Operator::HasOrdered && self.has_taken_with_old_data {
             return Some(Property::OlderDiskNeedsACommand);
         }
         if self.serving() > 1 && after(self, Self::settle).serving() > 1 {

@@ -37,8 +37,8 @@ struct Stopped<'a> {
     before: &'a Status,
     /// When a quorum last confirmed this server, if it has stopped as the leader.
     led_until_ms: Option<u64>,
-    /// The index and term of the log's last entry; `None` if the log is empty, or cannot be read.
-    last_entry: Option<(u64, u64)>,
+    /// The log's last entry; `None` if the log is empty, or cannot be read.
+    last_entry: Option<offline::EntryId>,
     deadline: Instant,
 }
 
@@ -77,7 +77,7 @@ impl Parts {
         warn!(target: "agent.backup", error, "cannot take a last backup before the stop");
     }
 
-    async fn last_entry(&self) -> Option<(u64, u64)> {
+    async fn last_entry(&self) -> Option<offline::EntryId> {
         let read = self.dir.work(|dir| dir.location().map(offline::last_entry));
         read.await?.unwrap_or_else(|error| {
             warn!(target: "agent.backup", error = %chain(&error), "cannot read the log for a last backup");
