@@ -220,9 +220,9 @@ impl Refusal {
             Cause::NoBucket => format!(
                 "Correct the name {bucket} in the backups' URL, or create it if there are no backups yet."
             ),
-            Cause::Retention => format!(
-                "Shorten the retention rule of {bucket}, or raise backup.retain so that it covers that time."
-            ),
+            Cause::Retention => {
+                format!("Shorten the retention rule of {bucket}, or raise backup.retain.")
+            }
             Cause::Region(region) => {
                 format!(
                     "Set `?region={region}` in the backups' URL, because the bucket {bucket} is there."

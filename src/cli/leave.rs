@@ -91,8 +91,8 @@ fn lines(text: &str) -> Vec<String> {
 
 /// Mark a failed member as left
 ///
-/// The servers then remove it from the catalog and from raft. A member that is still alive
-/// rejoins automatically.
+/// The servers then remove it from the catalog and from raft. The command fails if the member
+/// still answers. A member that starts again rejoins automatically.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate force-leave -prune web1")]
 pub(super) struct ForceLeave {
@@ -122,23 +122,32 @@ impl ForceLeave {
         let mut params = Vec::from_iter(self.prune.then_some(("prune", "")));
         params.extend(self.wan.then_some(("wan", "1")));
         let client = self.agent.client(&world.env)?;
+        // If a failed member has the name too, the command is about that one.
+        let was_running = !self.wan && is_running(&client, name).await?;
         let response = client
             .put("/v1/agent/force-leave/", name, &params, Bytes::new())
             .await;
         response.map_err(Failure::context("Error force leaving"))?;
-        if !self.wan && is_alive(&client, name).await {
-            let note = format!("{name} still answers, so it stays a member. Stop its agent first");
-            world.out.problem(note);
+        if was_running && is_running(&client, name).await? {
+            return Err(Failure::new(format!(
+                "Error force leaving: {name} still answers, so it stays a member. Stop its agent first"
+            )));
         }
         Ok(())
     }
 }
 
-/// Whether the agent lists a live member with this name. A token that may not read it gives `false`.
-async fn is_alive(client: &Client, name: &str) -> bool {
+/// Whether the agent lists members with this name, and all of them as alive. The command also works
+/// with a token that may not read them, so this fails only if the agent hangs.
+async fn is_running(client: &Client, name: &str) -> Result<bool, Failure> {
     const ALIVE: u8 = 1;
     let response = client.get("/v1/agent/members", "", &[]).await;
-    let members: Result<Vec<MemberJson>, _> = response.and_then(|got| got.json());
-    let is_it = |member: &MemberJson| member.name == name && member.status == ALIVE;
-    members.is_ok_and(|members| members.iter().any(is_it))
+    let mut named: Vec<MemberJson> = match response.and_then(|got| got.json()) {
+        Err(error @ ClientError::Silent { .. }) => {
+            return Err(Failure::context("Error force leaving")(error));
+        }
+        members => members.unwrap_or_default(),
+    };
+    named.retain(|member| member.name == name);
+    Ok(!named.is_empty() && named.iter().all(|member| member.status == ALIVE))
 }

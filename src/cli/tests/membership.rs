@@ -99,9 +99,12 @@ async fn leave_prints_result_and_force_leave_is_silent() {
 }
 
 #[tokio::test]
-async fn force_leave_says_that_a_running_member_stays() {
+async fn force_leave_fails_for_a_running_member() {
     let ran = run(&serve_fake().await, &["force-leave", "s2"]).await;
-    assert!(ran.stderr.starts_with("s2 still answers"), "{ran:?}");
+    assert!(
+        ran.code == 1 && ran.stderr.contains("s2 still answers"),
+        "{ran:?}"
+    );
 }
 
 #[tokio::test]

@@ -113,7 +113,7 @@ fn not_pruned(error: &BucketError) -> Warning {
         error.to_string(),
         format!(
             "New backups are not affected. {remedy} Or set backup.retain to 0, and let the bucket \
-             expire old backups."
+             expire old backups. Under a retention rule, backup.retain must cover its period."
         ),
     )
 }

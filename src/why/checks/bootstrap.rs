@@ -71,7 +71,7 @@ pub(super) fn remedy_for_starting(state: &Said, observed: &Observations) -> Opti
         format!("Wait for {name}, or repair what keeps its agent from starting or answering.");
     // Only Kubernetes has a command.
     if command.is_some() {
-        remedy += " After you have corrected its settings, delete the pod, so that it gets them.";
+        remedy += " `kubectl describe pod` says why it waits. After you have corrected its settings, delete the pod, so that it gets them.";
     }
     // Too few servers could not go on without it anyway.
     if state.reason == Reason::WaitingForServers {

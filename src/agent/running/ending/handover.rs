@@ -26,18 +26,22 @@ impl Parts {
             && call::check_store().send(pool, addr, limit).await.is_ok()
     }
 
-    /// Lets a voter lead that reaches the store, if this leader does not. A store that is down for all
-    /// thus causes no election.
+    /// Lets a voter lead that reaches the store, if this leader does not. A store that is down for all,
+    /// or that fails now and then, thus causes no election.
     pub(crate) async fn hand_over_for_store(&self, raft: &Raft) -> Option<()> {
         let mut voters = self.other_voters(raft);
         voters.retain(|voter| voter.outlook == Outlook::Stays);
+        let stores = self.stores.as_ref().filter(|_| !voters.is_empty())?;
+        for _ in 0..2 {
+            stores.check().await.err()?;
+        }
         let asked = voters
             .iter()
             .map(|voter| self.reaches_store(voter.peer.addr, STORE_TIMEOUT));
         let answers = join_all(asked.collect::<Vec<_>>()).await;
         let (to, _) = voters.iter().zip(answers).find(|(_, reaches)| *reaches)?;
-        // This comes last, because the store may just have returned for all.
-        let error = self.stores.as_ref()?.check().await.err()?;
+        // The store may just have returned for all.
+        let error = stores.check().await.err()?;
         warn!(target: "agent.backup", to = %to.peer.name, %error, "handing leadership over: only other servers reach the store");
         raft.transfer_leader(Some(to.peer.raft_id)).await.ok()
     }

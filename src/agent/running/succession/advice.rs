@@ -122,7 +122,7 @@ impl<'a> Advice<'a> {
                 OBJECTION_TIME.as_secs()
             ),
             Cause::SeveralClusters(_) => format!(
-                "Compare them with `quorate snapshot list '{place}'`. Once the servers of the right one \
+                "The store belongs to cluster {old}. Compare them with `quorate snapshot list '{place}'`. Once the servers of the right one \
                  are gone for good, run `quorate operator raft replace-cluster ID` here."
             ),
             Cause::Copied => format!(
@@ -216,13 +216,24 @@ impl<'a> Advice<'a> {
     }
 
     pub(super) fn replaced(&self) -> Warning {
+        let command = command(self.head.cluster);
+        let was_asked = self
+            .own
+            .is_some_and(|own| self.head.has_replaced(own, &self.observed.own));
+        let if_copied = if was_asked {
+            String::new()
+        } else {
+            format!(
+                "This cluster was never asked. If somebody has copied the files of another store here, \
+                 as after a drill, keep this cluster's data, and run {command} here. Otherwise choose one cluster. "
+            )
+        };
         Warning::new(
             self.line(&Cause::Replaced),
             format!(
-                "To add this server to the successor, stop it, move its data directory aside, and start it. \
+                "{if_copied}To add this server to the successor, stop it, move its data directory aside, and start it. \
                  To go on with this cluster instead, which loses the successor's writes, stop the \
-                 successor's servers, start most of this cluster's, and run {} here.",
-                command(self.head.cluster)
+                 successor's servers, start most of this cluster's, and run {command} here."
             ),
         )
     }

@@ -269,7 +269,7 @@ impl Successor<'_> {
             info!(target: "agent.backup", url, sessions_without_ttl = restored.sessions_without_ttl,
                 "restored the backup; the old servers had stopped in order, so no write is lost");
         } else {
-            warn!(target: "agent.backup", url, "restored the backup; what was written after it is lost");
+            warn!(target: "agent.backup", url, "restored the backup; later writes, if any, are lost");
         }
         Ok(())
     }

@@ -175,9 +175,10 @@ impl Run {
 
     /// The servers stop at once or one by one, with or without the time to hand leadership over.
     fn stop_while_leader_lacks_store(&mut self) {
-        let leader = self.world.leader(FAMILY).unwrap();
+        let leads = |server: &&Computer| server.raft_status().is_some_and(|raft| raft.is_leader());
+        let leader = self.world.members(FAMILY).find(leads).unwrap().ip;
         let store = self.vendor.records().store.clone();
-        store.cut_off(vec![self.world.computers[leader].ip]);
+        store.cut_off(vec![leader]);
         let (has_time, is_one_by_one) = self.world.rng.random::<(bool, bool)>();
         self.pass(if has_time { 30_000 } else { 1_000 });
         let mut servers = self.world.server_numbers(FAMILY);
