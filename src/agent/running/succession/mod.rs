@@ -6,11 +6,9 @@
 
 mod advice;
 mod blank;
+mod cloud;
 mod command;
-mod forecast;
 pub(crate) mod hold;
-mod leftovers;
-mod lost;
 mod member;
 mod observe;
 mod partners;

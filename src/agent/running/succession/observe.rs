@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::lost::Witness;
+use super::cloud::Witness;
 use super::partners::{missed_backup, peers};
 use super::role::Roles;
 use crate::agent::membership::evidence::Evidence;

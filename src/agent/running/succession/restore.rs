@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use super::advice::unusable;
 use super::blank::Blank;
-use super::forecast::Forecast;
+use super::cloud::Forecast;
 use super::hold;
 use super::member::Watcher;
 use super::observe::{Observer, check_empty_store};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::lost::NEW_MACHINE_TIME;
+use super::cloud::NEW_MACHINE_TIME;
 use crate::agent::running::Parts;
 use crate::backup::observed::{Leader, Member, Peer, Role};
 use crate::backup::{Head, Machine, Server};

@@ -3,13 +3,18 @@
 //! The cloud has to say so twice. The head's list may be out of date, so there must be no
 //! [`Leftovers`] either.
 
+mod forecast;
+mod leftovers;
+
+pub(super) use forecast::Forecast;
+
 use std::time::Duration;
 
 use quorate_providers::{MachineId, OwnCloud};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::leftovers::{Leftovers, answering};
+use self::leftovers::{Leftovers, answering};
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
@@ -95,7 +100,7 @@ impl<'a> Witness<'a> {
 }
 
 /// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
-pub(super) async fn ask_cloud(
+async fn ask_cloud(
     parts: &Parts,
     stores: &Stores,
     servers: &[Server],

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::advice::NEEDS_OPERATOR;
+use super::super::advice::NEEDS_OPERATOR;
+use super::super::observe::READ_INTERVAL;
+use super::ask_cloud;
 use super::leftovers::{Leftovers, answering};
-use super::lost::ask_cloud;
-use super::observe::READ_INTERVAL;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::backup::Head;
@@ -25,7 +25,7 @@ use crate::why::Warning;
 const PASSING: Duration = Duration::from_mins(2);
 
 /// One server's task.
-pub(super) struct Forecast<'a> {
+pub(crate) struct Forecast<'a> {
     parts: &'a Parts,
     stores: &'a Stores,
     raft: &'a Raft,
@@ -36,7 +36,7 @@ pub(super) struct Forecast<'a> {
 }
 
 impl<'a> Forecast<'a> {
-    pub(super) const fn new(
+    pub(crate) const fn new(
         parts: &'a Parts,
         stores: &'a Stores,
         raft: &'a Raft,
@@ -54,7 +54,7 @@ impl<'a> Forecast<'a> {
 
     /// Runs until the agent stops, or returns at once if the settings rule an automatic restore out.
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-    pub(super) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         let (backups, config) = (&self.parts.backups, &self.parts.config);
         if !backups.restores || !config.cloud.enabled {
             return;
