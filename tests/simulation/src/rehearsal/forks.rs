@@ -90,17 +90,19 @@ impl Run {
     fn drill_on_copies(&mut self) {
         self.start_isolated(&self.world.server_numbers(FAMILY), 0);
         self.expect_isolated_to_wait(Check::CopiesDoNotServe);
-        self.deny_production();
+        self.deny_production(true);
         self.expect_isolated_to_wait(Check::CopiesDoNotServe);
         for at in self.world.server_numbers(ISOLATED) {
             self.world.computers[at].send_sigterm();
         }
+        // A survivor rightly trusts no cloud that denies its own machine.
+        self.deny_production(false);
         self.restore_production();
     }
 
     /// The standby must not win even when production later loses its store.
     fn start_standby(&mut self) {
-        self.deny_production();
+        self.deny_production(true);
         self.start_isolated(&[], 3);
         self.expect_isolated_to_wait(Check::LivingClusterIsNotReplaced);
         self.cut_production_off_from_store();
@@ -110,7 +112,7 @@ impl Run {
     }
 
     fn replace_by_mistake(&mut self) {
-        self.deny_production();
+        self.deny_production(true);
         self.cut_production_off_from_store();
         self.start_isolated(&[], 3);
         self.until(Check::ClusterReturns, RETURN_MS, |run| run.serves(ISOLATED));
@@ -262,15 +264,15 @@ impl Run {
             .any(Computer::is_ready)
     }
 
-    /// Lets the cloud call the running servers' machines gone.
-    fn deny_production(&self) {
+    /// Lets the cloud call the running servers' machines gone, or ends that.
+    fn deny_production(&self, is_denied: bool) {
         for at in self.world.server_numbers(FAMILY) {
             self.vendor
                 .records()
                 .machines
                 .get_mut(&at)
                 .unwrap()
-                .is_terminated = true;
+                .is_terminated = is_denied;
         }
     }
 
