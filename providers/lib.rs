@@ -105,6 +105,8 @@ pub use common::conformance;
 pub use common::watch;
 pub use exec::plugins;
 
+#[doc(hidden)]
+pub use common::answer::Presence;
 pub use common::answer::{
     Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen, Starting,
 };

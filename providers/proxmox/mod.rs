@@ -9,11 +9,15 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
+use tokio::time::timeout;
+
 use crate::common::options::{check_host, host_url};
 use crate::common::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
-    Provider, Query, ResolveError, Rest, Secret, Seen,
+    Notes, Provider, Query, ResolveError, Rest, Secret, Seen,
 };
 
 const NAME: &str = "proxmox";
@@ -44,6 +48,11 @@ const KEYS: &[Key] = &[
 const GUESTS: &str = "list guests";
 
 const ADDRESSES: &str = "list addresses of a guest";
+
+const CONFIG: &str = "read the configuration of a guest";
+
+/// Proxmox gives up on a guest agent after three seconds.
+const GUEST_AGENT_WAIT: Duration = Duration::from_secs(4);
 
 /// The port of the API.
 const PORT: u16 = 8006;
@@ -101,25 +110,38 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         return Err(rest.no_visible_machines(GUESTS, hint));
     }
     let tag = lookup.query.value("tag_name").unwrap_or_default();
+    let serials = lookup.io.notes.as_ref().filter(|_| lookup.io.reads_serials);
     let each = list
         .data
         .into_iter()
-        .map(|guest| with_addresses(&rest, guest, tag));
+        .map(|guest| with_addresses(&rest, guest, tag, serials));
     add_details(seen, "guest", each.collect()).await;
     Ok(())
 }
 
 /// Fetches the addresses of a virtual machine or container, unless it was filtered out. Also
-/// returns its id, even on failure.
+/// returns its id, even on failure. Adds its serial number to `serials`, if those are wanted.
 async fn with_addresses(
     rest: &Rest<'_>,
     guest: reply::Guest,
     tag: &str,
+    serials: Option<&Notes>,
 ) -> (String, Result<Instance, ResolveError>) {
     let (id, path, is_container) = (guest.id.clone(), guest.path(), guest.is_container());
+    let config_path = guest.path_of("config");
     let mut instance = guest.instance(tag);
     if instance.dropped.is_some() {
         return (id, Ok(instance));
+    }
+    if let Some(notes) = serials {
+        let call = rest.get(CONFIG, &config_path);
+        match call.json::<reply::Data<reply::Config>>().await {
+            Ok(ref config) if let Some(serial) = config.data.serial() => {
+                notes.add_serial(&id, serial);
+            }
+            Ok(_) => {}
+            Err(error) => return (id, Err(error)),
+        }
     }
     let rest = if is_container {
         rest.clone()
@@ -127,6 +149,7 @@ async fn with_addresses(
         rest.clone().with_judge(reply::classify_guest)
     };
     let call = rest.get(ADDRESSES, &path);
+    let without_addresses = instance.clone();
     let outcome = async {
         let reply = call.send().await?;
         if reply.status != 200 {
@@ -144,7 +167,12 @@ async fn with_addresses(
         instance.addresses.extend(addresses);
         Ok(instance)
     };
-    (id, outcome.await)
+    if serials.is_none() || is_container {
+        return (id, outcome.await);
+    }
+    // The list of a group is read often, and one guest that hangs must not hold up the others.
+    let outcome = timeout(GUEST_AGENT_WAIT, outcome).await;
+    (id, outcome.unwrap_or(Ok(without_addresses)))
 }
 
 fn check_token(text: &str) -> Result<(), String> {

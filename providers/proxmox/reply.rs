@@ -27,6 +27,24 @@ pub(super) struct Guest {
     template: Option<u8>,
 }
 
+/// The settings of a guest. Each is a list such as `name=eth0,hwaddr=BC:24:11:00:00:01`.
+#[derive(Debug, Deserialize)]
+pub(super) struct Config {
+    smbios1: Option<String>,
+    net0: Option<String>,
+}
+
+impl Config {
+    /// A new guest gets the lowest free number, but a new UUID or, as a container, a new MAC address.
+    pub(super) fn serial(&self) -> Option<&str> {
+        let fields = [(&self.smbios1, "uuid="), (&self.net0, "hwaddr=")];
+        fields.into_iter().find_map(|(list, name)| {
+            let mut pairs = list.as_deref()?.split(',');
+            pairs.find_map(|pair| pair.strip_prefix(name))
+        })
+    }
+}
+
 #[derive(Debug, Deserialize)]
 pub(super) struct Agent {
     pub(super) result: Vec<Interface>,
@@ -83,12 +101,14 @@ impl Guest {
 
     /// The API path that returns the guest's addresses.
     pub(super) fn path(&self) -> String {
+        if self.is_container() {
+            return self.path_of("interfaces");
+        }
+        self.path_of("agent/network-get-interfaces")
+    }
+
+    pub(super) fn path_of(&self, below: &str) -> String {
         let (kind, number) = self.id.split_once('/').unwrap_or_default();
-        let below = if self.is_container() {
-            "interfaces"
-        } else {
-            "agent/network-get-interfaces"
-        };
         let [node, kind, number] = [&self.node, kind, number].map(escape);
         format!("api2/json/nodes/{node}/{kind}/{number}/{below}")
     }

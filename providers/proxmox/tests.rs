@@ -110,3 +110,33 @@ async fn token_without_visible_guests_is_denied() {
         .unwrap_err();
     assert_eq!(error.kind(), Kind::Denied, "{error}");
 }
+
+#[tokio::test]
+async fn serial_numbers_are_read_on_request_and_an_unread_one_is_a_gap() {
+    let api = "GET https://pve:8006/api2/json";
+    let machine = format!("{api}/nodes/pve-1/qemu/100");
+    let container = format!("{api}/nodes/pve-2/lxc/103");
+    let uuid = r#"{"data":{"smbios1":"base64=1,uuid=7d0e","net0":"virtio=BC:24:11:00:00:01"}}"#;
+    let mac = r#"{"data":{"net0":"name=eth0,hwaddr=BC:24:11:00:00:02"}}"#;
+    for (status, serial) in [(200, Some("BC:24:11:00:00:02")), (403, None)] {
+        let network = Network::default()
+            .with(&format!("{api}/cluster/resources?type=vm"), 200, GUESTS)
+            .with(
+                &format!("{machine}/agent/network-get-interfaces"),
+                200,
+                AGENT,
+            )
+            .with(&format!("{machine}/config"), 200, uuid)
+            .with(&format!("{container}/interfaces"), 200, CONTAINER)
+            .with(&format!("{container}/config"), status, mac);
+        let notes = crate::Notes::default();
+        let io = network
+            .io(&FakeFiles::default(), &[])
+            .with_notes(&notes)
+            .with_serials();
+        let answer = resolve(&Query::parse(QUERY).unwrap(), &io).await.unwrap();
+        assert_eq!(notes.serial("qemu/100").as_deref(), Some("7d0e"));
+        assert_eq!(notes.serial("lxc/103").as_deref(), serial);
+        assert_eq!(answer.is_complete(), serial.is_some());
+    }
+}

@@ -21,6 +21,7 @@ pub(crate) use instance::is_reachable;
 pub use instance::{Address, AddressKind, Instance, Seen};
 pub use notes::Notes;
 pub use starting::Starting;
+pub use state::Presence;
 pub(crate) use state::{not_in_state, not_running};
 
 use crate::ResolveError;

@@ -1,5 +1,6 @@
 //! The choices that a provider made during a lookup, recorded to explain the result to the user.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::instance::shown;
@@ -19,6 +20,8 @@ struct Lines {
     remedy: Option<String>,
     was_throttled: bool,
     starting: Vec<Starting>,
+    /// By the id of the machine.
+    serials: BTreeMap<String, String>,
 }
 
 impl Notes {
@@ -74,6 +77,17 @@ impl Notes {
         all.iter()
             .rfind(|one| one.instance.id == instance.id)
             .cloned()
+    }
+
+    /// What tells the machine `id` from earlier ones with that id. See
+    /// [`Io::with_serials`](crate::Io::with_serials).
+    #[doc(hidden)]
+    pub fn serial(&self, id: &str) -> Option<String> {
+        self.lines().serials.get(id).cloned()
+    }
+
+    pub(crate) fn add_serial(&self, id: &str, serial: &str) {
+        self.lines().serials.insert(id.to_owned(), shown(serial));
     }
 
     pub(crate) fn add_throttling(&self) {

@@ -40,8 +40,7 @@ fn why_starting(instance: &Instance) -> Option<String> {
     let state = instance.state.as_deref()?;
     let in_state = format!("is {state}");
     match &instance.dropped {
-        // Any other reason, such as a missing tag, means that the query does not ask for it.
-        Some(why) => (is_starting(state) && why.starts_with(&in_state)).then_some(in_state),
+        Some(_) => (is_starting(state) && instance.is_dropped_for_state()).then_some(in_state),
         None if is_starting(state) => Some(in_state),
         // A hypervisor learns the addresses from the guest, once that has booted.
         None => instance

@@ -56,6 +56,8 @@ pub struct Io {
     pub(crate) machines: Option<Arc<dyn Machines>>,
     /// See [`Io::with_stopped_machines`].
     pub(crate) keeps_stopped: bool,
+    /// See [`Io::with_serials`].
+    pub(crate) reads_serials: bool,
 }
 
 impl Io {
@@ -85,6 +87,7 @@ impl Io {
             aws_session_name: None,
             machines: None,
             keeps_stopped: false,
+            reads_serials: false,
         }
     }
 
@@ -93,6 +96,17 @@ impl Io {
     #[must_use]
     pub const fn with_stopped_machines(mut self) -> Self {
         self.keeps_stopped = true;
+        self
+    }
+
+    /// Lets a provider that reuses ids add a serial number for each running machine to the notes. That
+    /// takes one more call for each.
+    ///
+    /// This is for Quorate's agent. It is not promised, and may change in any release.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_serials(mut self) -> Self {
+        self.reads_serials = true;
         self
     }
 
