@@ -18,7 +18,7 @@ secure_join {
   # rules { platform = "aws", account = "123456789012", role = "prod-web", services = ["web"], dns = true }
 }
 
-# Learns the zone from the provider's list, and removes terminated clients. Set it on the clients too.
+# Removes terminated clients, and learns the zone if the provider lists one. Set it on the clients too.
 cloud {
   enabled = true
 }

@@ -20,7 +20,7 @@ secure_join {
   # Clients need no credentials for the API if their retry_join has a DNS name or fixed addresses of the servers.
 }
 
-# Learns the zone from the provider's list, and removes terminated clients. Set it on the clients too.
+# Removes terminated clients, and learns the zone if the provider lists one. Set it on the clients too.
 cloud {
   enabled = true
 }

@@ -17,3 +17,7 @@ pub(crate) const META_INSTANCE: &str = "quorate-instance";
 pub(crate) const META_SCOPE: &str = "quorate-instance-scope";
 /// The node metadata that carries `advertise_reconnect_timeout`.
 pub(crate) const META_RECONNECT: &str = "quorate-reconnect-timeout";
+
+/// The providers whose regions have no zones. They list the region as the zone, and a private network ends
+/// with it, so servers cannot spread further.
+pub(crate) const REGION_IS_ZONE: [&str; 3] = ["digitalocean", "linode", "vultr"];

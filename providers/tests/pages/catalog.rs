@@ -187,7 +187,7 @@ fn line((place, _, string): Row) -> String {
 }
 
 const CLOUD_BY_LIST: &str = "
-# Learns the zone from the provider's list, and removes terminated clients. Set it on the clients too.
+# Removes terminated clients, and learns the zone if the provider lists one. Set it on the clients too.
 cloud {
   enabled = true
 }

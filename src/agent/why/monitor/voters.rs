@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{Inputs, every};
 use crate::agent::server::leader::zones;
 use crate::autopilot::Zones;
-use crate::cloud::META_ZONE;
+use crate::cloud::{META_CLOUD, META_ZONE, REGION_IS_ZONE};
 use crate::gossip::members::{alive_servers, holder};
 use crate::raft::{PeerStatus, Status};
 use crate::types::{Member, MemberStatus, RaftId, short_list};
@@ -49,7 +49,13 @@ pub(super) async fn run(inputs: &Inputs) {
         let tag = settings.map(|entry| entry.config.redundancy_zone_tag.as_str());
         let tag = tag.filter(|tag| !tag.is_empty());
         let zones = zones(raft, tag.unwrap_or(META_ZONE));
-        warnings.set(WarningCode::VotersInOneZone, one_zone(&zones, &status));
+        let has_no_zones = |voter: &PeerStatus| {
+            let cloud = state.node_meta(voter.peer.node_id, META_CLOUD);
+            cloud.is_some_and(|cloud| REGION_IS_ZONE.contains(&cloud))
+        };
+        let crowded = one_zone(&zones, &status)
+            .filter(|_| tag.is_some() || !status.voters().all(has_no_zones));
+        warnings.set(WarningCode::VotersInOneZone, crowded);
         let unplaced = tag.and_then(|tag| without_zone(&zones, tag, &status));
         warnings.set(
             WarningCode::ServerWithoutZone,
