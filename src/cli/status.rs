@@ -16,6 +16,7 @@ use super::{DONE, Failure, NOT_READY, World, why};
 use crate::api::backups::{Destination, Report};
 use crate::api::fleet::Fleet;
 use crate::http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
+use crate::types::ErrorKind;
 use crate::why::ListedWarning;
 
 /// How many failing checks are listed, and how many characters of each one's output.
@@ -284,6 +285,9 @@ async fn until<T>(
         .map_err(|error| match error {
             ClientError::Status { status: 403, .. } if !Seen::so_far().has_token => {
                 "no token".to_owned()
+            }
+            ClientError::Status { status: 403, body, .. } if body == ErrorKind::UnknownToken.error("").to_string() => {
+                "the servers do not know this token; an agent's recovery token shows only that agent".to_owned()
             }
             ClientError::Status { body, .. } if !body.is_empty() => body,
             error => error.to_string(),

@@ -48,7 +48,7 @@ pub(super) fn headline(why: &WhyJson) -> String {
     let line = match why.line.as_str() {
         "" => {
             "no details, because the token is missing, lacks agent:read, or could not be checked in \
-             time; the file agent-recovery-token always works"
+             time; the token in the file agent-recovery-token shows this agent's details"
         }
         line => line,
     };

@@ -109,7 +109,8 @@ impl Recursors {
                     "no recursor answers DNS queries: {}",
                     short_list(&self.addrs)
                 ),
-                "Let this machine reach them, or correct `recursors` and run `quorate reload`.",
+                "Let this machine reach them, or correct `recursors` and reload the agent \
+                 (`systemctl reload quorate`).",
             );
             self.warnings
                 .set(WarningCode::RecursorsSilent, Some(warning));

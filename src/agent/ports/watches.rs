@@ -41,7 +41,7 @@ impl FailedWatches {
             Some(error) => errors.insert(number, format!("watch {number} fails: {error}")),
             None => errors.remove(&number),
         };
-        let advice = "Correct its token or handler in `watches`, and run `quorate reload`.";
+        let advice = "Correct its token or handler in `watches`, and reload the agent (`systemctl reload quorate`).";
         let warning =
             (!errors.is_empty()).then(|| Warning::new(short_list(errors.values()), advice));
         self.warnings.set(WarningCode::WatchFailed, warning);

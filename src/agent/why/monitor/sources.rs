@@ -12,7 +12,8 @@ use crate::why::{Warning, WarningCode};
 
 const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quorate discover \
     -explain` on this machine, as the agent's user.";
-const AFTERWARDS: &str = "After the repair, `quorate reload` looks it up again. Restart the agent if \
+const AFTERWARDS: &str = "After the repair, a reload (`systemctl reload quorate`) looks it up again. \
+    Restart the agent if \
     the entry or a plug-in's keys have changed.";
 
 /// A provider may list a new machine only after its agent has started, as Kubernetes does. By this time,
