@@ -108,13 +108,26 @@ fn every_test_that_a_page_names_exists() {
 
 #[test]
 fn each_rule_of_backups_names_a_property_that_is_checked() {
-    let page = read("src/docs/backups.md");
-    let (_, section) = page.split_once("### The five rules").unwrap();
-    let is_rule = |line: &&str| line.starts_with(|first: char| first.is_ascii_digit());
-    let rules: Vec<_> = section.lines().filter(is_rule).collect();
-    assert_eq!(rules.len(), 5);
     let checks =
         read("tests/model/restore/takeovers.rs") + &read("tests/simulation/src/rehearsal/forks.rs");
+    check_rules("src/docs/backups.md", "### The five rules", 5, &checks);
+}
+
+#[test]
+fn each_rule_of_enrolment_names_a_property_that_is_checked() {
+    let checks = read("tests/model/enrolment/histories.rs");
+    check_rules("src/docs/secure-join.md", "## Life of a node", 6, &checks);
+}
+
+/// Checks that the section with this heading has `count` rules, and that `checks` has their properties.
+fn check_rules(page: &str, heading: &str, count: usize, checks: &str) {
+    let page = read(page);
+    let (_, section) = page.split_once(heading).unwrap();
+    let lines = section.lines().take_while(|line| !line.starts_with("## "));
+    let rules: Vec<_> = lines
+        .filter(|line| line.starts_with(|first: char| first.is_ascii_digit()))
+        .collect();
+    assert_eq!(rules.len(), count);
     for rule in rules {
         let (_, names) = rule.rsplit_once(" (`").unwrap();
         for name in names.trim_end_matches("`)").split("`, `") {

@@ -159,6 +159,8 @@ pub(crate) enum TokenSetting {
     Agent,
     AgentRecovery,
     ConfigFile,
+    /// Like `ConfigFile`, for a definition that the node's enrolment grants.
+    Granted,
     Dns,
     Replication,
 }
@@ -177,13 +179,17 @@ impl TokenSetting {
         })
     }
 
+    pub(crate) const fn is_for_files(self) -> bool {
+        matches!(self, Self::ConfigFile | Self::Granted)
+    }
+
     /// The name after `acl.tokens.`.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Default => "default",
             Self::Agent => "agent",
             Self::AgentRecovery => "agent_recovery",
-            Self::ConfigFile => "config_file_service_registration",
+            Self::ConfigFile | Self::Granted => "config_file_service_registration",
             Self::Dns => "dns",
             Self::Replication => "replication",
         }
@@ -199,6 +205,8 @@ pub(crate) struct AgentTokens {
     pub(crate) config_file: Option<Secret>,
     pub(crate) dns: Option<Secret>,
     pub(crate) replication: Option<Secret>,
+    /// The token that an enrolment has issued.
+    pub(crate) issued: Option<Secret>,
 }
 
 impl AgentTokens {
@@ -208,7 +216,7 @@ impl AgentTokens {
             TokenSetting::Default => &mut self.default,
             TokenSetting::Agent => &mut self.agent,
             TokenSetting::AgentRecovery => &mut self.agent_recovery,
-            TokenSetting::ConfigFile => &mut self.config_file,
+            TokenSetting::ConfigFile | TokenSetting::Granted => &mut self.config_file,
             TokenSetting::Dns => &mut self.dns,
             TokenSetting::Replication => &mut self.replication,
         } = ApiCaller::with_token(token).token;
@@ -218,7 +226,8 @@ impl AgentTokens {
     pub(crate) fn token_of<'a>(&'a self, caller: &'a ApiCaller) -> Option<&'a Secret> {
         let configured = match caller.setting {
             TokenSetting::Agent => &self.agent,
-            TokenSetting::ConfigFile => &self.config_file,
+            TokenSetting::Granted if self.config_file.is_none() => &self.issued,
+            TokenSetting::ConfigFile | TokenSetting::Granted => &self.config_file,
             TokenSetting::Dns => &self.dns,
             TokenSetting::Default | TokenSetting::AgentRecovery | TokenSetting::Replication => {
                 &None

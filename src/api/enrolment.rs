@@ -56,6 +56,8 @@ pub(crate) enum Operation {
     },
     /// From a server: an enrolment of a client that cannot reach the leader. Since version 0.5.
     Relay(crate::acl::Secret),
+    /// Like `Revoke`, also if the name has no record. Since version 0.8.
+    RevokeName(String),
 }
 
 impl Operation {

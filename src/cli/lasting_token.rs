@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::secret_file::{Place, save};
 use super::secure_join::Grants;
 use super::{Failure, World};
-use crate::config::{CaDigests, JoinRule, JoinSource};
+use crate::config::{CaDigests, JoinRule, JoinSource, TokenRule};
 use crate::tls::sha256;
 use crate::types::JoinTokenText;
 
@@ -52,7 +52,12 @@ impl LastingToken {
         };
         let fields = self.fields(&token);
         let invalid = |why: String| Failure::new(format!("Error: the rule is invalid: {why}"));
-        JoinRule::parse(fields.iter().cloned().collect()).map_err(invalid)?;
+        let rule = JoinRule::parse(fields.iter().cloned().collect()).map_err(invalid)?;
+        if let Some(key) = rule.of_token().and_then(TokenRule::empty_filter) {
+            return Err(invalid(format!(
+                "`{key}` in `machines` is empty; give it a value, or remove it"
+            )));
+        }
         // A plug-in may exist only on the servers.
         if let Some(text) = self.machines.filter(|text| !JoinSource::needs_plugin(text)) {
             Query::parse(&text).map_err(|error| invalid(error.to_string()))?;

@@ -8,11 +8,18 @@ use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
+use super::format::{Format, print_json};
 use super::lasting_token::LastingToken;
 use super::secret_file::SecretFile;
 use super::{Failure, World, rotation, table};
 use crate::http::{Client, ClientError};
+use crate::state::Version;
+use crate::state::enrolment::SINCE_0_8;
+use crate::types::short_list;
 
+/// How many characters of a token's digest a table shows: `sha256:` and eight digits.
+const DIGEST_SHOWN: usize = 15;
+const NODES: &str = "/v1/secure-join/nodes";
 const TOKENS: &str = "/v1/secure-join/tokens";
 
 #[derive(Debug, clap::Subcommand)]
@@ -37,8 +44,8 @@ pub(super) enum Cluster {
     #[command(subcommand, arg_required_else_help = true)]
     Token(Token),
     /// List the enrolled nodes
-    #[command(after_help = "Example:\n  quorate secure-join list")]
-    List(AgentOptions),
+    #[command(after_help = "Example:\n  quorate secure-join list -detailed")]
+    List(List),
     /// Show each server's step in a rotation of the secret file, and the nodes that lag
     ///
     /// Fails unless all servers answer and run with the same file.
@@ -53,6 +60,10 @@ pub(super) enum Cluster {
         /// Let another machine enrol with this name, while this machine stays revoked
         #[arg(long)]
         free_name: bool,
+
+        /// Revoke the name even if no node with it is enrolled, as after its record has expired
+        #[arg(long, conflicts_with = "free_name")]
+        force: bool,
 
         #[command(flatten)]
         node: Node,
@@ -76,6 +87,19 @@ pub(super) enum Token {
     /// Delete a join token
     #[command(after_help = "Example:\n  quorate secure-join token delete ID")]
     Delete(Delete),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct List {
+    /// Show each node's address, machine, last check and lasting token
+    #[arg(long)]
+    detailed: bool,
+
+    #[command(flatten)]
+    format: Format,
+
+    #[command(flatten)]
+    agent: AgentOptions,
 }
 
 #[derive(Debug, clap::Args)]
@@ -165,7 +189,7 @@ impl SecureJoin {
 
 impl Cluster {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let (Self::List(agent)
+        let (Self::List(List { agent, .. })
         | Self::RotateCa(agent)
         | Self::Revoke {
             node: Node { agent, .. },
@@ -178,12 +202,23 @@ impl Cluster {
             | Token::Create(Create { agent, .. })
             | Token::Delete(Delete { agent, .. }),
         )) = &self;
-        let sent = self.send(&agent.client(&world.env)?, world).await;
+        let client = agent.client(&world.env)?;
+        if let Self::List(List { format, .. }) = &self
+            && format.is_json()
+        {
+            let nodes = client
+                .get(NODES, "", &[])
+                .await
+                .and_then(|got| got.json::<Value>());
+            return print_json(&nodes.map_err(Failure::context("Error"))?, world);
+        }
+        let sent = self.send(&client, world).await;
         sent.map_err(Failure::context("Error"))
     }
 
     async fn send(&self, client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
         let line = match self {
+            Self::List(List { detailed: true, .. }) => details(client).await?,
             Self::List(_) => {
                 let columns = [
                     "Node",
@@ -193,7 +228,7 @@ impl Cluster {
                     "Revoked",
                     "Running",
                 ];
-                list(client, "/v1/secure-join/nodes", &columns).await?
+                list(client, NODES, &columns).await?
             }
             Self::Status(_) => return rotation::show(client, world).await,
             Self::Forget(Forget { name: None, .. }) => return forget_gone(client, world).await,
@@ -215,7 +250,11 @@ impl Cluster {
                 client.delete("/v1/secure-join/token/", id, &[]).await?;
                 format!("Deleted the join token {id}")
             }
-            Self::Revoke { free_name, node } => revoke(client, &node.name, *free_name).await?,
+            Self::Revoke {
+                free_name,
+                force,
+                node,
+            } => revoke(client, &node.name, *free_name, *force).await?,
             Self::Forget(Forget {
                 name: Some(name), ..
             }) => {
@@ -226,6 +265,12 @@ impl Cluster {
                 client
                     .put("/v1/secure-join/rotate-ca", "", &[], Bytes::new())
                     .await?;
+                if let Some(names) = clients_without_chain(client).await {
+                    world.out.problem(format_args!(
+                        "Warning: {names} run a version before 0.8. Upgrade them, or restart the programs \
+                         that call them over HTTPS, before their certificates are renewed."
+                    ));
+                }
                 "Created a new node CA".to_owned()
             }
         };
@@ -248,8 +293,15 @@ impl Create {
     }
 }
 
-async fn revoke(client: &Client, name: &str, frees_name: bool) -> Result<String, ClientError> {
-    let params = frees_name.then_some(("free-name", ""));
+async fn revoke(
+    client: &Client,
+    name: &str,
+    frees_name: bool,
+    is_forced: bool,
+) -> Result<String, ClientError> {
+    let params = frees_name
+        .then_some(("free-name", ""))
+        .or_else(|| is_forced.then_some(("force", "")));
     let path = "/v1/secure-join/revoke/";
     let got = client
         .put(path, name, params.as_slice(), Bytes::new())
@@ -262,6 +314,29 @@ async fn revoke(client: &Client, name: &str, frees_name: bool) -> Result<String,
     Ok(format!(
         "Revoked {name} and freed the name; the machine is listed as {renamed}"
     ))
+}
+
+/// The running clients that do not show how the old CA vouches for the new one. This only adds a hint to a
+/// command that has succeeded.
+async fn clients_without_chain(client: &Client) -> Option<String> {
+    let got = client.get("/v1/agent/members", "", &[]).await.ok()?;
+    let members: Vec<Value> = got.json().ok()?;
+    let old = members.iter().filter(|member| {
+        let tag = |name| {
+            member
+                .pointer(name)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+        };
+        let version = tag("/Tags/build")
+            .rsplit(':')
+            .next()
+            .and_then(Version::of_build);
+        tag("/Tags/role") == "node"
+            && member.get("Status") == Some(&json!(1))
+            && version < Some(SINCE_0_8)
+    });
+    Some(short_list(old.map(|member| cell(member.get("Name"))))).filter(|names| !names.is_empty())
 }
 
 /// Each request forgets some, and the last one none.
@@ -287,6 +362,44 @@ async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<String, C
     for item in &items {
         let cells = columns.iter().map(|name| cell(item.get(name)));
         rows.push(cells.chain([grants(item, &missing)]).collect());
+    }
+    Ok(table::columns(&rows).join("\n"))
+}
+
+/// A table of where the nodes are, and of what they have shown. Servers before version 0.8 tell none of it.
+async fn details(client: &Client) -> Result<String, ClientError> {
+    let nodes: Vec<Value> = client.get(NODES, "", &[]).await?.json()?;
+    let header = [
+        "Node",
+        "State",
+        "Address",
+        "Machine",
+        "CheckTime",
+        "Token",
+        "Method",
+        "Problem",
+    ];
+    let mut rows = vec![header.map(str::to_owned).to_vec()];
+    for node in &nodes {
+        let text = |field| node.get(field).and_then(Value::as_str).unwrap_or("-");
+        let is = |field| node.get(field) == Some(&Value::Bool(true));
+        let state = match (is("Revoked"), is("Running")) {
+            (true, _) => "revoked",
+            (false, true) => "running",
+            (false, false) => "absent",
+        };
+        let token = format!("{:.DIGEST_SHOWN$}", text("TokenDigest"));
+        let row = [
+            text("Node"),
+            state,
+            text("Address"),
+            text("Machine"),
+            text("CheckTime"),
+            &token,
+            text("Method"),
+            text("Problem"),
+        ];
+        rows.push(row.map(str::to_owned).to_vec());
     }
     Ok(table::columns(&rows).join("\n"))
 }

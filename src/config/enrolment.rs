@@ -268,7 +268,7 @@ impl JoinRule {
         }
     }
 
-    pub(super) const fn of_token(&self) -> Option<&TokenRule> {
+    pub(crate) const fn of_token(&self) -> Option<&TokenRule> {
         match self {
             Self::Platform(_) => None,
             Self::Token(rule) => Some(rule),

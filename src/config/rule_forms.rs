@@ -59,7 +59,14 @@ impl SecureJoin {
                 "write an `audience` that only this cluster uses".to_owned(),
             )
         });
-        rules.chain(risky).chain(client).collect()
+        let open = self.token_rules().filter_map(|rule| {
+            let (group, key) = (&rule.group, rule.empty_filter()?);
+            let text = format!(
+                "secure_join.rules: the group {group} admits no new machine, because `{key}` in its `machines` is empty"
+            );
+            Some((text, "give that key a value, or remove it".to_owned()))
+        });
+        rules.chain(risky).chain(open).chain(client).collect()
     }
 }
 

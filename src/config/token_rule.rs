@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_providers::{ADDRESS_KEYS, HTTP_KEYS, is_secret, read_pairs};
 
 use super::enrolment::{parse_digests, rule_field};
 use super::{JoinSource, mask};
@@ -99,6 +100,20 @@ impl TokenRule {
         (!name.eq_ignore_ascii_case(asked)).then_some(name)
     }
 
+    /// A key in `machines` that has no value, as a template leaves it. Providers ignore such a key, so the
+    /// list would have more machines than were meant. Keys that choose no machines do not count.
+    pub(crate) fn empty_filter(&self) -> Option<String> {
+        let pairs = read_pairs(self.machines.as_ref()?.expose()).ok()?;
+        let (_, provider) = pairs.iter().find(|(key, _)| key == "provider")?;
+        let is_filter = |key: &str| {
+            let mut common = HTTP_KEYS.iter().chain(ADDRESS_KEYS);
+            common.all(|it| it.name != key) && !key.ends_with("_file") && !is_secret(provider, key)
+        };
+        let mut pairs = pairs.iter();
+        let (key, _) = pairs.find(|(key, value)| value.trim().is_empty() && is_filter(key))?;
+        Some(key.clone())
+    }
+
     /// Whether a node's record, or a token, could belong to either rule.
     pub(super) fn clashes_with(&self, other: &Self) -> bool {
         let mut digests = self.digests.iter();
@@ -154,6 +169,21 @@ mod tests {
         ] {
             let error = rule(&fields).unwrap_err();
             assert!(error.contains(words), "{fields}: {error}");
+        }
+    }
+
+    #[test]
+    fn key_without_a_value_is_an_empty_filter_unless_it_chooses_no_machines() {
+        for (keys, wanted) in [
+            (r#"label_selector="""#, Some("label_selector")),
+            (r#"label_selector=web name=" ""#, Some("name")),
+            (
+                r#"label_selector=web api_token="" endpoint="" ca_file="" addr="""#,
+                None,
+            ),
+        ] {
+            let rule = rule(&json!({"machines": format!("provider=hetzner {keys}")})).unwrap();
+            assert_eq!(rule.empty_filter().as_deref(), wanted, "{keys}");
         }
     }
 

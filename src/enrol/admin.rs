@@ -1,5 +1,6 @@
 //! Carries out what an operator asks about enrolment. The caller has checked the permission.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -16,10 +17,13 @@ use crate::api::NodeError;
 use crate::api::enrolment::Operation;
 use crate::raft::Freshness;
 use crate::state::Applied;
-use crate::state::enrolment::{Change, Digest, JoinToken, Method, NodeCa, Record, Replacement};
+use crate::state::enrolment::{
+    Change, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement, SINCE_0_8,
+    Standing,
+};
 use crate::telemetry::rfc3339;
 use crate::tls::sha256;
-use crate::types::JoinTokenText;
+use crate::types::{JoinTokenText, MemberStatus};
 
 /// The longest life of a join token, as in kubeadm by default.
 const TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
@@ -36,23 +40,13 @@ impl Issuer {
         server: &impl Server,
         operation: &Operation,
     ) -> Result<Value, NodeError> {
-        // Any server can list the CAs, so that programs start without a leader.
-        let has_roots = *operation == Operation::Roots && !self.cas().is_empty();
-        if !has_roots
-            && !matches!(
-                operation,
-                Operation::Stage | Operation::Digests | Operation::Verify { .. }
-            )
-        {
-            let barrier = self.raft.read_barrier(Freshness::Lease).await;
-            barrier.map_err(|_no_leader| NodeError::NoLeader)?;
-        }
+        self.check_leadership(operation).await?;
         let (state, now_ms) = (self.raft.shared_state(), self.clock.now_ms());
         let counts = |key: &Digest| self.token_keys(*key).contains(key);
         let tokens = || state.enrolment().tokens(now_ms).filter(|it| counts(it.0));
         match operation {
             Operation::Roots => self.roots(server).await,
-            Operation::RotateCa => done(self.add_ca(server, false).await?),
+            Operation::RotateCa => self.rotate_ca(server).await,
             Operation::Nodes => Ok(self.nodes()),
             Operation::Status => Ok(json!(self.status())),
             Operation::Stage => Ok(json!(self.stage())),
@@ -62,14 +56,14 @@ impl Issuer {
             Operation::ForgetGone => self.forget_gone(server).await,
             Operation::GettingKeys(names) => Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {
-                let is_outdated = self.has_other_cas(name, cas) || self.is_rule_uncertain(name);
-                Ok((server.has_version_0_4() && is_outdated).into())
+                Ok((server.has_version_0_4() && self.should_renew(name, cas)).into())
             }
             Operation::Tokens => {
                 let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
                 Ok(tokens().map(show).collect())
             }
             Operation::Revoke(name) => self.revoke(server, name).await,
+            Operation::RevokeName(name) => self.revoke_name(server, name).await,
             Operation::FreeName(name) => self.free_name(server, name).await,
             Operation::Forget(name) => self.forget(server, name).await,
             Operation::DeleteToken(id) => {
@@ -96,6 +90,27 @@ impl Issuer {
         }
     }
 
+    async fn check_leadership(&self, operation: &Operation) -> Result<(), NodeError> {
+        match operation {
+            // Any server can list the CAs, so that programs start without a leader.
+            Operation::Roots if !self.cas().is_empty() => Ok(()),
+            Operation::Stage | Operation::Digests | Operation::Verify { .. } => Ok(()),
+            _ => {
+                let barrier = self.raft.read_barrier(Freshness::Lease).await;
+                barrier.map(drop).map_err(|_no_leader| NodeError::NoLeader)
+            }
+        }
+    }
+
+    async fn rotate_ca(&self, server: &impl Server) -> Result<Value, NodeError> {
+        let rotated = done(self.add_ca(server, false).await?)?;
+        self.active_ca(server).await.map(|_linked| rotated)
+    }
+
+    fn should_renew(&self, name: &str, cas: &[Digest]) -> bool {
+        self.has_other_cas(name, cas) || self.is_rule_uncertain(name) || self.needs_contact(name)
+    }
+
     /// The node's token goes with its record, so this waits as a revocation does. So does a repeat.
     async fn forget(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
         let applied = self.change(server, Change::Forget(name.to_owned())).await?;
@@ -104,10 +119,54 @@ impl Issuer {
     }
 
     async fn revoke(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        if self.raft.shared_state().enrolment().record(name).is_none() {
+            return Err(invalid(
+                "no node with this name is enrolled; if its record has expired, -force revokes the name, and \
+                 any disk that was enrolled with it",
+            ));
+        }
         let revoked = done(self.change(server, Change::Revoke(name.to_owned())).await?)?;
         self.deregister_revoked(server).await?;
         server.reach_live_servers().await?;
         Ok(revoked)
+    }
+
+    async fn revoke_name(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        if self.is_server(name) {
+            return Err(invalid("a server has this name, and servers do not enrol"));
+        }
+        if self.raft.shared_state().enrolment().record(name).is_none() {
+            let name = name
+                .parse()
+                .map_err(|_invalid| invalid("that is no valid node name"))?;
+            let revoking = Replacement::revoking(name, self.clock.now_ms());
+            done(
+                self.change(server, Change::Replace(Box::new(revoking)))
+                    .await?,
+            )?;
+        }
+        self.revoke(server, name).await
+    }
+
+    /// Whether a renewal would tell the leader where a node is, or tell the node what a review has changed.
+    fn needs_contact(&self, name: &str) -> bool {
+        let state = self.raft.shared_state();
+        let Some(record) = state.enrolment().record(name) else {
+            return false;
+        };
+        let Some(contact) = state.contact(name) else {
+            return state.recorded_version() >= Some(SINCE_0_8);
+        };
+        let has_moved = self
+            .running_address(name)
+            .is_some_and(|address| address != contact.advertised);
+        contact.standing == Standing::Changed || has_moved && record.method.group().is_some()
+    }
+
+    fn running_address(&self, name: &str) -> Option<IpAddr> {
+        let members = self.gossip.named(name);
+        let alive = members.iter().find(|it| it.status == MemberStatus::Alive)?;
+        Some(alive.says.gossip_addr.ip().to_canonical())
     }
 
     /// Returns the name that the revoked record has from now on.
@@ -125,10 +184,48 @@ impl Issuer {
     }
 
     fn nodes(&self) -> Value {
-        let (state, cas) = (self.raft.shared_state(), self.server_cas());
+        let (state, cas, policy) = (
+            self.raft.shared_state(),
+            self.server_cas(),
+            self.policy.load(),
+        );
         let show = |(record, rights): (&Record, NodeRights)| {
-            let is_running = self.is_running(&state, record);
-            show_record(record, &rights, is_running, lacks_ca(&state, record, &cas))
+            let (name, contact) = (record.name.as_str(), state.contact(record.name.as_str()));
+            let address = self
+                .running_address(name)
+                .or_else(|| Some(contact?.advertised));
+            let (reviewed_ms, warning) = self.last_review(&record.name);
+            let checked_ms = reviewed_ms.max(contact.and_then(|contact| contact.checked_ms));
+            // The digest of a join token that is spent tells nothing.
+            let is_lasting = |digest: &Digest| {
+                record.method.group().is_some() || policy.group_of(digest).is_some()
+            };
+            let token = contact.and_then(|contact| contact.token).filter(is_lasting);
+            let machine = match GroupMember::of(record) {
+                Some(member) => member.machine.map(|machine| machine.id),
+                None => record
+                    .method
+                    .rule()
+                    .and_then(|_| Some(record.instance.rsplit_once(' ')?.1.to_owned())),
+            };
+            json!({
+                "Node": record.name,
+                "Method": record.method.describe(),
+                "Instance": record.instance,
+                "AccessorID": record.accessor.as_deref().unwrap_or_default(),
+                "RenewTime": rfc3339(record.renewed_ms),
+                "Running": self.is_running(&state, record),
+                "Services": rights.services,
+                "Policies": rights.policies,
+                "DNS": rights.dns,
+                "LacksCA": lacks_ca(&state, record, &cas),
+                "Revoked": record.is_revoked,
+                "Address": address,
+                "Machine": machine,
+                "CheckTime": checked_ms.map(rfc3339),
+                "TokenDigest": token.map(|digest| format!("sha256:{}", HEXLOWER.encode(&digest))),
+                "Problem": warning.map(|warning| warning.line),
+            })
         };
         self.grants(&state).into_iter().map(show).collect()
     }
@@ -189,7 +286,7 @@ impl Issuer {
         let ca =
             ca.ok_or_else(|| invalid("the leader's ca_file has not signed its certificate"))?;
         let text = JoinTokenText {
-            secret: rand::random(),
+            secret: JoinTokenText::mark(rand::random()),
             pin: sha256(&ca),
         };
         let keys = self.token_keys(sha256(&text.secret));
@@ -269,28 +366,6 @@ fn show_token(digest: &Digest, token: &JoinToken, rights: Option<&NodeRights>) -
         "Services": rights.services,
         "Policies": rights.policies,
         "DNS": rights.dns,
-    })
-}
-
-fn show_record(record: &Record, rights: &NodeRights, is_running: bool, lacks_ca: bool) -> Value {
-    let method = match &record.method {
-        Method::AutoEncrypt => "auto_encrypt",
-        Method::JoinToken => "join token",
-        Method::AutoConfig => "auto_config",
-        Method::Platform(_) => record.method.rule().unwrap_or_default().0,
-    };
-    json!({
-        "Node": record.name,
-        "Method": method,
-        "Instance": record.instance,
-        "AccessorID": record.accessor.as_deref().unwrap_or_default(),
-        "RenewTime": rfc3339(record.renewed_ms),
-        "Running": is_running,
-        "Services": rights.services,
-        "Policies": rights.policies,
-        "DNS": rights.dns,
-        "LacksCA": lacks_ca,
-        "Revoked": record.is_revoked,
     })
 }
 

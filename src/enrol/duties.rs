@@ -2,6 +2,7 @@
 //! keeps revoked ones out of the catalog, and spreads the operator's CAs.
 
 use std::sync::Weak;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -10,13 +11,16 @@ use tracing::{debug, info};
 use super::rights::Alignment;
 use super::{Issuer, Server};
 use crate::api::NodeError;
-use crate::state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
+use crate::host::lock;
+use crate::state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record, SINCE_0_8};
 use crate::state::{Command, Deregistration, State};
 use crate::tls::{Registry, sha256};
 use crate::types::{MemberStatus, NodeId, NodeName};
 use crate::why::Warning;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Shorter than the time for which the servers' rules may differ.
+const PLUGIN_RETRY: Duration = Duration::from_secs(4);
 
 /// From this number of records on, servers warn.
 const MANY_RECORDS: usize = RECORDS_MAX / 5 * 4;
@@ -55,17 +59,63 @@ impl Registry for Records {
 
 impl Issuer {
     /// Runs until the agent stops.
-    #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
     pub(crate) async fn run(&self, server: &impl Server) {
-        let rules = || self.policy.load().settings.secure_join.rules.clone();
-        let mut announced = (self.server_cas(), rules());
+        tokio::join!(
+            self.run_duties(server),
+            Box::pin(self.run_reviews(server)),
+            self.load_plugins()
+        );
+    }
+
+    /// Every server keeps trying, because it may become the leader.
+    #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
+    async fn load_plugins(&self) {
+        loop {
+            for group in &self.policy.load_full().rules.token_groups {
+                group.load_plugin().await;
+            }
+            sleep(PLUGIN_RETRY).await;
+        }
+    }
+
+    /// The warning that this server lacks the plug-in of a rule.
+    pub(super) fn plugin_warning(&self) -> Option<Warning> {
+        self.policy
+            .load()
+            .rules
+            .token_groups
+            .iter()
+            .find_map(|inventory| {
+                let Warning { line, advice } = lock(&inventory.plugin_fault).clone()?;
+                let group = &inventory.rule.group;
+                Some(Warning::new(
+                    format!("this server cannot list the machines of the group {group}: {line}"),
+                    advice,
+                ))
+            })
+    }
+
+    /// Makes all clients ask, within a second or so, whether they should renew and what they may do.
+    pub(super) fn tell_nodes(&self) {
+        self.has_news.store(true, Ordering::Relaxed);
+    }
+
+    #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
+    async fn run_duties(&self, server: &impl Server) {
+        let settings = || {
+            let rules = self.policy.load().settings.secure_join.rules.clone();
+            let keeps_contacts = self.raft.shared_state().recorded_version() >= Some(SINCE_0_8);
+            let has_nodes = self.raft.shared_state().enrolment().len() > 0;
+            // At the end of an upgrade, the enrolled nodes renew so that the leader has their contacts.
+            (self.server_cas(), rules, keeps_contacts || !has_nodes)
+        };
+        let mut announced = settings();
         let mut aligned = Alignment::default();
         loop {
             sleep(INTERVAL).await;
-            let current = (self.server_cas(), rules());
-            if current != announced {
+            let current = settings();
+            if self.has_news.swap(false, Ordering::Relaxed) || current != announced {
                 announced = current;
-                // Clients then ask whether they should renew.
                 self.gossip.announce_again();
             }
             let is_leader = self.raft.view().borrow().is_leader;

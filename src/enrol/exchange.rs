@@ -15,14 +15,14 @@ use rand::seq::SliceRandom as _;
 use rcgen::{KeyPair, SigningKey as _};
 use tokio::time::{Instant, timeout};
 
-use super::ListedMachine;
 use super::issuer::TIMEOUT;
-use super::message::{self, Proof, Request};
+use super::message::{self, Proof, Request, TokenFault};
 use super::proof::{self, read_token};
-use super::response::{self, Grant, Reply, Response};
+use super::response::{self, Details, Grant, Reply, Response};
 use crate::acl::Secret;
 use crate::config::{AgentConfig, ProofKind};
 use crate::host::{Host, Stream};
+use crate::state::enrolment::ListedMachine;
 use crate::tls::{Channel, Tls};
 use crate::types::{Address, Announcement, JoinTokenText, NodeName, Reason};
 use crate::why::CHECK_CLOCKS;
@@ -89,8 +89,8 @@ impl JoinFailure {
 pub(super) struct Applicant {
     pub(super) own: Announcement,
     pub(super) key: KeyPair,
-    /// The public key of the credentials that it has for another name.
-    pub(super) former_key: Option<Vec<u8>>,
+    /// The public key and the name of the credentials that it has for another name.
+    pub(super) former: Option<(Vec<u8>, NodeName)>,
     /// See [`message::Additions::wants_review`].
     pub(super) wants_review: bool,
     /// As [`Client::join_token`] returns it.
@@ -101,6 +101,7 @@ pub(super) struct Applicant {
 pub(super) struct Enrolled {
     pub(super) grant: Grant,
     pub(super) machine: Option<ListedMachine>,
+    pub(super) details: Details,
 }
 
 /// How a request gets to the leader.
@@ -226,6 +227,7 @@ impl Client {
                 return Ok(Enrolled {
                     grant: *grant,
                     machine: reply.machine,
+                    details: reply.details.unwrap_or_default(),
                 });
             }
             Response::Redirect(_) | Response::NoLeader | Response::Pending => {
@@ -233,7 +235,7 @@ impl Client {
             }
             Response::Unavailable(reason) => JoinFailure::new(Reason::DiscoveryFailed, reason),
             Response::OtherName(name, reason) => {
-                let is_former = applicant.former_key.is_some() && self.kind == ProofKind::JoinToken;
+                let is_former = applicant.former.is_some() && self.kind == ProofKind::JoinToken;
                 let offer = if is_former {
                     "it can go on"
                 } else {
@@ -335,13 +337,16 @@ impl Client {
             addresses: [&*encrypt.ip_san, &config.ip_sans].concat(),
             proof,
         };
+        let (former_key, former_name) = applicant.former.clone().unzip();
         let message = (
             &request,
             own.generation,
             own.gossip_addr.ip(),
             route == Route::Relayed,
-            &applicant.former_key,
+            former_key,
             applicant.wants_review,
+            former_name,
+            self.token_fault().await,
         );
         message::send(&mut channel.stream, &message).await
     }
@@ -360,6 +365,19 @@ impl Client {
         match token {
             Err(error) if self.tls.has_no_ca() => Err(error),
             token => Ok(token.ok()),
+        }
+    }
+
+    /// Tells the servers what is wrong with the token file, because nobody logs in to a client.
+    async fn token_fault(&self) -> Option<TokenFault> {
+        let path = self.config.enrolment.secure_join.token_file.as_ref()?;
+        match (read_token(path).await, tokio::fs::try_exists(path).await) {
+            (Ok(text), _) => text
+                .parse::<JoinTokenText>()
+                .err()
+                .map(|_| TokenFault::OtherContent),
+            (Err(_), Ok(false)) => Some(TokenFault::Missing),
+            (Err(_), _) => Some(TokenFault::Unreadable),
         }
     }
 

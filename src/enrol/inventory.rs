@@ -3,15 +3,18 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_providers::{Cost, Io, Query, ResolveError, Retry};
+use quorate_providers::{Cost, Io, Query, ResolveError, Retry, plugins};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::listing::read_list;
 use super::machine_list::MachineList;
 use crate::acl::Secret;
-use crate::host::lock;
+use crate::config::{JoinSource, TokenRule};
+use crate::host::{lock, run_blocking};
 use crate::types::{NodeId, chain};
 use crate::why::Warning;
 
@@ -36,11 +39,17 @@ const REMEDY: &str = "Let the servers reach that provider, or correct `machines`
 pub(super) enum Reader {
     Joiner(IpAddr, NodeId),
     /// The leader's search for terminated clients.
-    Leader,
+    Removal,
+    Review,
 }
 
-/// A list, or why there is none.
-pub(crate) type Listing = Result<Arc<MachineList>, Warning>;
+/// What a lookup has found.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Listing {
+    pub(crate) list: Arc<MachineList>,
+    /// Why the list is incomplete.
+    pub(crate) trouble: Option<Warning>,
+}
 
 /// What a reader gets.
 pub(super) struct Turn {
@@ -50,9 +59,13 @@ pub(super) struct Turn {
     pub(super) next_in: Duration,
 }
 
+/// A rule with a lasting token, and the lookups of its machines.
 #[derive(Debug)]
 pub(super) struct Inventory {
-    query: Secret,
+    pub(super) rule: TokenRule,
+    provider_dir: Option<PathBuf>,
+    /// Why the plug-in that the rule names could not be loaded.
+    pub(super) plugin_fault: Mutex<Option<Warning>>,
     /// When each reader first asked. An older list may name an earlier holder of its address.
     waiting: Mutex<BTreeMap<Reader, Instant>>,
     /// Locked during a lookup.
@@ -68,7 +81,7 @@ struct LastLookup {
 }
 
 impl Inventory {
-    pub(super) fn new(query: Secret) -> Self {
+    pub(super) fn new(rule: TokenRule, provider_dir: Option<PathBuf>) -> Self {
         let last = LastLookup {
             began: Instant::now(),
             listing: None,
@@ -76,7 +89,9 @@ impl Inventory {
             next: Instant::now(),
         };
         Self {
-            query,
+            rule,
+            provider_dir,
+            plugin_fault: Mutex::default(),
             waiting: Mutex::default(),
             last: last.into(),
         }
@@ -102,7 +117,7 @@ impl Inventory {
         }
         let listing = last.listing.clone();
         Turn {
-            listing: listing.filter(|listing| is_served || listing.is_err()),
+            listing: listing.filter(|listing| is_served || listing.has_failed()),
             next_in: last.next.saturating_duration_since(Instant::now()),
         }
     }
@@ -119,18 +134,64 @@ impl Inventory {
         let began = Instant::now();
         // The pause must also follow a lookup that is cancelled with its enrolment.
         last.next = began + last.pause;
-        let listing = match Query::parse(self.query.expose()) {
+        let mut listing = Listing::default();
+        match self.query() {
             Ok(query) => {
-                let read = MachineList::read(&query, io).await;
+                let (found, error) = read_list(&query, io).await;
                 // Some providers need a call for each machine, which shows only in the time.
-                last.pause = pause(&query, &read, last.pause).max(began.elapsed() * 2);
-                read.map(Arc::new).map_err(|error| trouble(&error))
+                last.pause =
+                    pause(&query, &found, error.as_ref(), last.pause).max(began.elapsed() * 2);
+                listing = Listing {
+                    list: found.into(),
+                    trouble: error.as_ref().map(trouble),
+                };
             }
-            Err(error) => Err(Warning::new(chain(&error), REMEDY)),
-        };
+            Err(trouble) => listing.trouble = Some(trouble),
+        }
         last.listing = Some(listing);
         last.began = began;
         last.next = Instant::now() + last.pause;
+    }
+
+    fn query(&self) -> Result<Query, Warning> {
+        if let Some(key) = self.rule.empty_filter() {
+            let advice = "Give that key a value on all servers, or remove it, and run `quorate reload` on each.";
+            return Err(Warning::new(
+                format!("`{key}` in its `machines` is empty"),
+                advice,
+            ));
+        }
+        let text = self.rule.machines.as_ref().map_or("", Secret::expose);
+        Query::parse(text).map_err(|error| {
+            let fault = lock(&self.plugin_fault).clone();
+            fault.unwrap_or_else(|| Warning::new(chain(&error), REMEDY))
+        })
+    }
+
+    /// Loads the rule's plug-in, if that was missing or broken so far.
+    pub(super) async fn load_plugin(&self) -> Option<()> {
+        let text = self
+            .rule
+            .machines
+            .clone()
+            .filter(|text| JoinSource::needs_plugin(text.expose()))?;
+        let folder = self.provider_dir.clone()?;
+        let loading = run_blocking(move || match plugins::load(&folder, text.expose()) {
+            Ok(()) => plugins::hint(&folder, text.expose())
+                .map(|hint| format!("unknown provider; {hint}")),
+            Err(error) => Some(chain(&error)),
+        });
+        let advice =
+            "Install or repair that plug-in on this server, which then loads it by itself.";
+        *lock(&self.plugin_fault) = loading.await?.map(|why| Warning::new(why, advice));
+        Some(())
+    }
+}
+
+impl Listing {
+    /// Whether no part of the list could be read.
+    fn has_failed(&self) -> bool {
+        self.trouble.is_some() && self.list.machines.is_empty()
     }
 }
 
@@ -141,19 +202,23 @@ impl LastLookup {
 }
 
 /// The provider's error, with its own remedy if it has one.
-pub(super) fn trouble(error: &ResolveError) -> Warning {
+fn trouble(error: &ResolveError) -> Warning {
     let own = error.remedy().map(|own| format!("On the servers: {own} "));
     Warning::new(chain(error), own.unwrap_or_default() + REMEDY)
 }
 
-fn pause(query: &Query, read: &Result<MachineList, ResolveError>, before: Duration) -> Duration {
+fn pause(
+    query: &Query,
+    list: &MachineList,
+    error: Option<&ResolveError>,
+    before: Duration,
+) -> Duration {
     let is_free = matches!(quorate_providers::cost(query), Cost::Nothing | Cost::Names);
-    let usual = match read {
+    let usual = match list.machines.len() {
         _ if is_free => PAUSE,
-        Ok(list) => PAUSE * u32::try_from(list.len().div_ceil(PAGE).max(1)).unwrap_or(u32::MAX),
-        Err(_) => (before * 2).min(BACKOFF_MAX),
+        0 if error.is_some() => (before * 2).min(BACKOFF_MAX),
+        count => PAUSE * u32::try_from(count.div_ceil(PAGE).max(1)).unwrap_or(u32::MAX),
     };
-    let error = read.as_ref().map_or_else(Some, |list| list.gap.as_ref());
     let asked = match error.map(ResolveError::retry) {
         Some(Retry::After(asked)) => asked,
         _ => Duration::ZERO,
@@ -166,24 +231,35 @@ fn pause(query: &Query, read: &Result<MachineList, ResolveError>, before: Durati
 mod tests {
     use futures_util::future::join_all;
     use quorate_providers::FakeFiles;
+    use serde_json::json;
 
     use super::*;
+    use crate::config::JoinRule;
 
     async fn ask(inventory: &Inventory, number: u8, file: &str) -> Arc<MachineList> {
         let io = Io::real().with_files(FakeFiles::default().with("/list", file));
         let reader = Reader::Joiner([192, 0, 2, 1].into(), NodeId::new(number.into()));
-        inventory.ask(reader, &io).await.listing.unwrap().unwrap()
+        inventory.ask(reader, &io).await.listing.unwrap().list
     }
 
     #[tokio::test(start_paused = true)]
     async fn later_callers_share_one_new_list_after_the_pause() {
-        let inventory = Inventory::new("provider=file path=/list".into());
+        let digest = format!("sha256:{:064}", 0);
+        let rule =
+            json!({"group": "web", "token_digest": digest, "machines": "provider=file path=/list"});
+        let rule = JoinRule::parse(rule).unwrap();
+        let inventory = Inventory::new(rule.of_token().unwrap().clone(), None);
         let began = Instant::now();
-        assert!(ask(&inventory, 1, "192.0.2.1").await.has("192.0.2.1"));
+        assert!(
+            ask(&inventory, 1, "192.0.2.1")
+                .await
+                .machines
+                .contains_key("192.0.2.1")
+        );
         tokio::time::advance(PAUSE / 4).await;
         let lists = join_all((1..100).map(|number| ask(&inventory, number, "192.0.2.2"))).await;
         assert!(lists.iter().all(|list| Arc::ptr_eq(list, &lists[0])));
-        assert!(!lists[0].has("192.0.2.1"));
+        assert!(!lists[0].machines.contains_key("192.0.2.1"));
         assert_eq!(began.elapsed().as_secs(), PAUSE.as_secs());
     }
 }

@@ -1,13 +1,12 @@
 //! The server's side of an enrolment. Only the leader decides; the others point to it, or relay.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use data_encoding::HEXLOWER;
 use quorate_providers::Io;
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
@@ -15,17 +14,17 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
-use super::decide::{self, Holder, Origin};
+use super::decide::Origin;
 use super::duties::Records;
-use super::lasting::GroupMember;
 use super::majority::{Comparison, Digests};
-use super::message::{self, Proof, Request};
-use super::refusals::{Refusal, Refusals};
+use super::message::{self, Proof, Request, TokenFault};
+use super::refusals::{Refusals, RefusedNode};
 use super::relay::relay;
-use super::remedy::{not_enabled, refuse};
-use super::response::{self, Grant, Reply, Response};
-use super::rules::{Admitted, Denial, Rules, refused};
-use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource, Secret};
+use super::remedy;
+use super::response::{self, Details, Grant, Reply, Response};
+use super::review::Findings;
+use super::rules::{Denial, Rules, refused};
+use crate::acl::{ApiCaller, Authorizer, Kind, Object, Secret};
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
 use crate::bootstrap::Predecessors;
@@ -34,14 +33,10 @@ use crate::gossip::Gossip;
 use crate::host::{Clock, LogLimiter, lock};
 use crate::login::Failure;
 use crate::raft::{Freshness, Raft};
-use crate::state::enrolment::{
-    Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record, Replacement, refusal,
-};
-use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
-use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
-use crate::types::{
-    Announcement, ClusterId, ErrorKind, Health, MemberStatus, NodeId, NodeName, RaftId,
-};
+use crate::state::enrolment::{Change, GroupMember, Method, NodeCa};
+use crate::state::{Applied, Command, EnrolmentCommand};
+use crate::tls::{self, Channel, NodeCertificate, Tls};
+use crate::types::{Announcement, ClusterId, ErrorKind, MemberStatus, NodeName, RaftId};
 use crate::why::Warning;
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
@@ -109,6 +104,8 @@ pub(crate) struct Issuer {
     pub(super) io: Io,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
+    /// Held while links between CAs are added, so that concurrent enrolments add each once.
+    pub(super) ca_turn: tokio::sync::Mutex<()>,
     pub(super) refusals: Mutex<LogLimiter<String>>,
     refused_nodes: Mutex<Refusals>,
     /// The hosts that have asked to enrol while this server was in no cluster.
@@ -116,6 +113,10 @@ pub(crate) struct Issuer {
     /// The last other cluster that a joiner said it belongs to, and when.
     stranger: Mutex<Option<(ClusterId, Instant)>>,
     pub(super) comparison: Mutex<Comparison>,
+    /// What this server has found as the leader, by group.
+    pub(super) reviews: Mutex<BTreeMap<String, Findings>>,
+    /// See [`Self::tell_nodes`].
+    pub(super) has_news: AtomicBool,
     reduced_by_reload: AtomicUsize,
 }
 
@@ -132,9 +133,21 @@ pub(super) struct Caller {
     /// As the server that accepted the connection saw it. The caller cannot state it.
     pub(super) addr: SocketAddr,
     /// Unknown for clients of version 0.3.
-    generation: Option<u64>,
+    pub(super) generation: Option<u64>,
     pub(super) former_key: Option<Vec<u8>>,
     pub(super) wants_review: bool,
+    advertised: Option<IpAddr>,
+    pub(super) former_name: Option<NodeName>,
+    pub(super) token_fault: Option<TokenFault>,
+}
+
+impl Caller {
+    /// Clients before version 0.5 do not say which address they advertise.
+    pub(super) fn advertised(&self) -> IpAddr {
+        self.advertised
+            .unwrap_or_else(|| self.addr.ip())
+            .to_canonical()
+    }
 }
 
 impl From<NodeError> for Denial {
@@ -170,11 +183,14 @@ impl Issuer {
             tls,
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_turn: Mutex::new(Instant::now()),
+            ca_turn: tokio::sync::Mutex::default(),
             refusals: Mutex::default(),
             refused_nodes: Mutex::default(),
             waiting: Mutex::default(),
             stranger: Mutex::default(),
             comparison: Mutex::default(),
+            reviews: Mutex::default(),
+            has_news: AtomicBool::new(false),
             reduced_by_reload: AtomicUsize::new(0),
         });
         issuer.admit_nodes()?;
@@ -264,6 +280,9 @@ impl Issuer {
                 generation: additions.generation,
                 former_key: additions.former_key,
                 wants_review: additions.wants_review,
+                advertised: additions.advertised,
+                former_name: additions.former_name,
+                token_fault: additions.token_fault,
             };
             let response = Box::pin(async {
                 let reply = self.respond(server, &request, &challenge, caller).await;
@@ -315,26 +334,19 @@ impl Issuer {
         }
         match self.enrol(server, request, challenge, caller).await {
             Ok(reply) => {
-                lock(&self.refused_nodes).forget(&request.name, request.node_id);
+                lock(&self.refused_nodes).forget(request.node_id, caller.advertised());
                 reply
             }
             Err(mut denial) => {
-                denial.other_name = denial
-                    .other_name
-                    .or_else(|| self.former_name(request, caller));
+                if denial.other_name.is_none()
+                    && let Some(former) = self.former_name(request, caller)
+                {
+                    denial.remedy = Some(remedy::keep_name(&request.name, &former));
+                    denial.other_name = Some(former);
+                }
                 self.report_denial(request, caller, denial)
             }
         }
-    }
-
-    /// The name under which a renamed machine can go on, because its join token is spent. A copy of a
-    /// running machine gets none.
-    fn former_name(&self, request: &Request, caller: &Caller) -> Option<NodeName> {
-        let former = self.former_record(caller)?;
-        let is_free = self.holder(&former.name, request, caller, &former.method) == Holder::Nobody;
-        let is_valid =
-            former.method == Method::JoinToken && !former.is_revoked && self.renews(&former);
-        (is_free && is_valid).then_some(former.name)
     }
 
     /// The warning about the nodes that this server has lately refused as the leader.
@@ -354,10 +366,10 @@ impl Issuer {
             failure, detail, ..
         } = denial;
         if !denial.lacks_quorum {
-            lock(&self.refused_nodes).note(Refusal {
+            lock(&self.refused_nodes).note(RefusedNode {
                 name: request.name.clone(),
                 node_id: request.node_id,
-                other_name: denial.other_name.clone(),
+                address: caller.advertised(),
                 error: format!("{failure} (from {})", caller.addr.ip()),
                 remedy: denial.remedy.clone(),
                 at: Instant::now(),
@@ -391,169 +403,6 @@ impl Issuer {
         }
     }
 
-    async fn enrol(
-        &self,
-        server: &impl Server,
-        request: &Request,
-        challenge: &[u8; 32],
-        caller: &Caller,
-    ) -> Result<Reply, Denial> {
-        check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
-        let refuse = |reason| refuse(reason, request.name.as_str());
-        // Before the rules, which would offer a new name once its platform calls it otherwise.
-        if self.is_revoked(request) {
-            return Err(refuse(refusal::REVOKED));
-        }
-        let (admitted, basis) = Box::pin(self.verify(server, request, challenge, caller)).await?;
-        let has_token = admitted.method != Method::AutoEncrypt
-            && server.authorize(&ApiCaller::default())?.is_enforced();
-        let (now_ms, method) = (self.clock.now_ms(), admitted.method.clone());
-        let mut admission = Admission {
-            is_name_in_use: false,
-            token: None,
-            basis,
-            record: Record {
-                name: request.name.clone(),
-                public_key: request.public_key.clone(),
-                method: admitted.method,
-                instance: admitted.instance,
-                proofs: admitted.proof.into_iter().collect(),
-                accessor: None,
-                renewed_ms: now_ms,
-                is_revoked: false,
-            },
-        };
-        let links = has_token.then(|| self.links_for(&admission.record, basis));
-        admission.token = links.map(|links| node_token(request, links, now_ms));
-        let is_upgraded = server.has_version_0_4();
-        if !is_upgraded {
-            admission.record.method.drop_rule_id();
-        }
-        // A stranger must not be able to fill the log with refusals.
-        let state = self.raft.shared_state();
-        let holder = |name: &NodeName| self.holder(name, request, caller, &method);
-        let origin = self.origin(request, &self.gossip.own());
-        let replaced = decide::admit(state.enrolment(), &mut admission, origin, holder);
-        if caller.wants_review && replaced == Err(refusal::OTHER_NAME) {
-            Box::pin(self.release_machine(server, request)).await?;
-        }
-        let mut replaced = replaced.map_err(refuse)?;
-        // A renewal would neither spend the new join token nor take its grants.
-        if matches!(basis, Basis::JoinToken(_)) {
-            replaced.extend(self.renewable_record(request));
-        }
-        if self.is_server(request.name.as_str()) {
-            let remedy = "Set another `node_name` on the client, and restart it.";
-            return Err(refused("a server has this name").with_remedy(remedy));
-        }
-        let is_new =
-            !replaced.is_empty() || state.enrolment().record(request.name.as_str()).is_none();
-        let change = if is_upgraded {
-            self.replacement(server, admission, replaced, request.node_id)
-        } else {
-            state.enrolment().check(&admission).map_err(refuse)?;
-            Change::Admit(admission)
-        };
-        let ca = self.active_ca(server).await?;
-        if let Applied::Refused(reason) = self.change(server, change).await? {
-            return Err(refused(reason));
-        }
-        if is_new {
-            info!(target: "agent.server", member = %request.name, "node enrolled");
-        }
-        self.grant(request, &ca)
-    }
-
-    /// Frees the machine that a node has left, while its new one still counts as another node's.
-    /// Otherwise two nodes that have swapped their machines would each wait for the other.
-    async fn release_machine(
-        &self,
-        server: &impl Server,
-        request: &Request,
-    ) -> Result<(), NodeError> {
-        let record = self.renewable_record(request);
-        if let Some(mut record) = record.filter(|record| !record.instance.is_empty()) {
-            record.instance.clear();
-            let admission = Admission {
-                record,
-                basis: Basis::Record,
-                token: None,
-                is_name_in_use: false,
-            };
-            self.change(
-                server,
-                self.replacement(server, admission, Vec::new(), request.node_id),
-            )
-            .await?;
-        }
-        Ok(())
-    }
-
-    /// The change that admits a node, in the latest form that all servers can apply.
-    fn replacement(
-        &self,
-        server: &impl Server,
-        admission: Admission,
-        replaced: Vec<Record>,
-        id: NodeId,
-    ) -> Change {
-        let replacement = Box::new(Replacement {
-            admission,
-            replaced,
-            server_cas: self.server_cas(),
-        });
-        if server.has_version_0_5() {
-            return Change::ReplaceWithId(replacement, id);
-        }
-        Change::Replace(replacement)
-    }
-
-    async fn verify(
-        &self,
-        server: &impl Server,
-        request: &Request,
-        challenge: &[u8; 32],
-        caller: &Caller,
-    ) -> Result<(Admitted, Basis), Denial> {
-        let (name, policy) = (request.name.as_str(), self.policy.load_full());
-        let admitted = match &request.proof {
-            Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
-                let rights = server.authorize(&ApiCaller::with_token(token))?;
-                let verdict = rights.require(Resource::Node, Level::Write, name);
-                let remedy = format!("Give {name} an agent token that may write its node.");
-                verdict.map_err(|denial| refused(denial.to_string()).with_remedy(remedy))?;
-                Method::AutoEncrypt.into()
-            }
-            Proof::AclToken(_) => return Err(not_enabled("auto_encrypt.allow_tls")),
-            Proof::Platform {
-                name: platform,
-                bearer,
-            } => {
-                let proof = Operation::Verify {
-                    platform: platform.clone(),
-                    bearer: bearer.as_str().into(),
-                    challenge: HEXLOWER.encode(challenge),
-                    name: name.to_owned(),
-                };
-                self.verify_anywhere(server, proof).await?
-            }
-            Proof::JoinToken(secret) => {
-                return self.verify_token(request, sha256(secret), caller).await;
-            }
-            _ if let Some(record) = self.renewable_record(request) => {
-                return Ok((record.into(), Basis::Record));
-            }
-            Proof::Key => return Err(refuse(NO_RECORD, name)),
-            Proof::IntroToken(jwt) => policy.rules.check_intro(jwt, name).await?,
-        };
-        Ok((admitted, Basis::Verified))
-    }
-
-    fn is_revoked(&self, request: &Request) -> bool {
-        let state = self.raft.shared_state();
-        state.enrolment().is_key_revoked(&request.public_key)
-    }
-
     pub(super) fn is_server(&self, name: &str) -> bool {
         let peers = self.raft.status().peers;
         peers
@@ -561,7 +410,7 @@ impl Issuer {
             .any(|it| it.peer.name.eq_ignore_ascii_case(name))
     }
 
-    fn origin(&self, request: &Request, own: &Announcement) -> Origin {
+    pub(super) fn origin(&self, request: &Request, own: &Announcement) -> Origin {
         match request.cluster.zip(own.cluster) {
             Some((theirs, ours)) if theirs != ours => {
                 let follow = self.predecessors.borrow().clients_follow(theirs);
@@ -573,39 +422,7 @@ impl Issuer {
         }
     }
 
-    fn holder(&self, name: &NodeName, request: &Request, caller: &Caller, by: &Method) -> Holder {
-        let (named, state) = (self.gossip.named(name.as_str()), self.raft.shared_state());
-        let record = state.enrolment().record(name.as_str());
-        // With `auto_encrypt` the joiner has the gossip key, and needs no enrolment to be a member.
-        let is_weak = *by == Method::AutoEncrypt && record.is_none_or(|it| it.method == *by);
-        // The catalog shows the node id to many, while the generation is that of one process.
-        let is_joiner = |says: &Announcement| {
-            let is_there = says.gossip_addr.ip() == caller.addr.ip();
-            let is_process = caller
-                .generation
-                .map_or(is_there, |it| it == says.generation);
-            says.node_id == request.node_id && says.server().is_none() && (is_process || is_weak)
-        };
-        let alive = || named.iter().filter(|it| it.status == MemberStatus::Alive);
-        // An external node has no agent, and gossip may not know a new or a healthy node yet.
-        let is_unlisted = named.iter().all(|it| state.has_lost_name(&it.says)) && !is_weak && {
-            let now_ms = self.clock.now_ms();
-            let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
-            let id = state.node_id(name.as_str()).filter(|_| !has_failed);
-            id.is_some_and(|id| id != request.node_id)
-                || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
-        };
-        let is_other = |says| !is_joiner(says) && !state.has_lost_name(says);
-        if is_unlisted || alive().any(|it| is_other(&it.says)) {
-            Holder::Other
-        } else if alive().any(|it| is_joiner(&it.says)) {
-            Holder::Joiner
-        } else {
-            Holder::Nobody
-        }
-    }
-
-    fn grant(&self, request: &Request, ca: &NodeCa) -> Result<Reply, Denial> {
+    pub(super) fn grant(&self, request: &Request, ca: &NodeCa) -> Result<Reply, Denial> {
         let state = self.raft.shared_state();
         let record = state.enrolment().record(request.name.as_str());
         let record = record.filter(|it| it.public_key == request.public_key && !it.is_revoked);
@@ -641,45 +458,12 @@ impl Issuer {
         };
         Ok(Reply {
             machine: GroupMember::of(record).and_then(|member| member.machine),
+            details: Some(Details {
+                method: Some(record.method.clone()),
+                ca_links: state.ca_links().map(|(_, link)| link.clone()).collect(),
+            }),
             ..Response::Granted(Box::new(grant)).into()
         })
-    }
-
-    /// The trusted node CAs, the active one first.
-    pub(super) fn cas(&self) -> Vec<NodeCa> {
-        let state = self.raft.shared_state();
-        state
-            .enrolment()
-            .cas(self.clock.now_ms())
-            .cloned()
-            .collect()
-    }
-
-    /// Returns the CA that signs. Creates one at the first use, and when half its life is over.
-    pub(super) async fn active_ca(&self, server: &impl Server) -> Result<NodeCa, NodeError> {
-        let age =
-            |ca: &NodeCa| Duration::from_millis(self.clock.now_ms().saturating_sub(ca.created_ms));
-        match self.cas().into_iter().next() {
-            Some(ca) if age(&ca) < tls::CA_LIFETIME / 2 => return Ok(ca),
-            old => self.add_ca(server, old.is_none()).await?,
-        };
-        self.cas().into_iter().next().ok_or(NodeError::NoLeader)
-    }
-
-    pub(super) async fn add_ca(
-        &self,
-        server: &impl Server,
-        is_first: bool,
-    ) -> Result<Applied, NodeError> {
-        let created_ms = self.clock.now_ms();
-        let created = tls::create_ca(created_ms);
-        let (certificate, key) = created.map_err(|error| NodeError::Failed(error.to_string()))?;
-        let ca = NodeCa {
-            certificate,
-            key,
-            created_ms,
-        };
-        self.change(server, Change::AddCa { ca, is_first }).await
     }
 
     pub(super) async fn change(
@@ -737,17 +521,4 @@ pub(super) fn check_form(
         return Err("a certificate has at most 64 DNS names and addresses");
     }
     Ok(())
-}
-
-fn node_token(request: &Request, links: acl::Links, now_ms: u64) -> Object {
-    let uuid = || NodeId::random(rand::random()).to_string();
-    let token = acl::Token {
-        secret: uuid().as_str().into(),
-        links,
-        is_local: true,
-        created: now_ms.saturating_mul(1_000_000),
-        ..acl::Token::default()
-    };
-    let description = format!("Agent token of the enrolled node {}", request.name);
-    Object::new(&uuid(), &description, Body::Token(token))
 }

@@ -10,8 +10,9 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::backoff::Backoff;
-use super::decide::{Credentials, Occasion, proves};
 use super::exchange::{Applicant, Client, Enrolled, JoinFailure};
+use super::proving::{Credentials, Occasion, proves};
+use super::remedy;
 use super::stored::{Context, StoredCredentials, sources_digest};
 use crate::acl::Secret;
 use crate::api::enrolment::Operation;
@@ -100,25 +101,40 @@ impl Joiner {
         Some(Operation::HasOtherCas(name, digests))
     }
 
-    /// Whether this client has another token, address, boot or join sources than at its last renewal.
+    /// How to add a grant for this client. `field` is the grant as a rule has it, and `flag` as `token
+    /// create` takes it. Returns `None` if its method has no grants.
+    pub(crate) fn grant_advice(&self, field: &str, flag: &str) -> Option<String> {
+        remedy::add_grant(
+            &self.client.config.node_name,
+            self.stored.method().as_ref(),
+            field,
+            flag,
+        )
+    }
+
+    /// Whether this client has another token, address, boot or join sources than at its last renewal, or
+    /// has not renewed since its upgrade.
     pub(crate) async fn has_new_settings(&self) -> bool {
         // An enrolment that is under way has not stored its context yet.
         let _turn = self.turn.lock().await;
         let sources = self.stored.context.borrow().sources;
         let is_new = sources != sources_digest(&self.client.config) || self.has_new_claim().await;
-        is_new && self.stored.gets_keys() && self.stored.is_enrolled()
+        (is_new && self.stored.gets_keys() || !self.stored.has_details())
+            && self.stored.is_enrolled()
     }
 
     async fn has_new_claim(&self) -> bool {
         let token = self.client.join_token().await.ok().flatten();
-        token.is_some_and(|token| self.stored.context.borrow().claim != Some(self.claim(&token)))
+        self.client.kind == ProofKind::JoinToken
+            && self.stored.context.borrow().claim != Some(self.claim(token.as_ref()))
     }
 
     /// See [`Context::claim`].
-    fn claim(&self, token: &JoinTokenText) -> [u8; 32] {
+    fn claim(&self, token: Option<&JoinTokenText>) -> [u8; 32] {
+        let secret = token.map(|token| token.secret).unwrap_or_default();
         let address = self.client.config.advertise_addr.to_string();
         let boot = boot_id(&*self.client.host);
-        sha256(&[&token.secret, address.as_bytes(), boot.as_bytes()].concat())
+        sha256(&[&secret, address.as_bytes(), boot.as_bytes()].concat())
     }
 
     /// Enrols, unless that is done, at the hosts of the gossip addresses `targets`.
@@ -304,18 +320,23 @@ impl Joiner {
             .map_err(|error| JoinFailure::local(error).with_remedy(DISK_REMEDY))?;
         let is_joining = purpose == Purpose::Join;
         let is_judged = purpose == Purpose::Review || !self.stored.is_enrolled();
+        let former = self
+            .stored
+            .former_key
+            .clone()
+            .zip(self.stored.former.clone());
         let applicant = Applicant {
             wants_review: purpose == Purpose::Review,
             own: gossip.own(),
             key: KeyPair::try_from(key).map_err(JoinFailure::local)?,
-            former_key: self
-                .stored
-                .former_key
-                .clone()
-                .filter(|_| !self.stored.is_enrolled()),
+            former: former.filter(|_| !self.stored.is_enrolled()),
             token: client.join_token().await,
         };
-        let Enrolled { grant, machine } = client.enrol(&applicant, servers).await?;
+        let Enrolled {
+            grant,
+            machine,
+            details,
+        } = client.enrol(&applicant, servers).await?;
         let Applicant { own, token, .. } = applicant;
         // A renewal must not undo a keyring operation that has reached this agent first.
         let primary = grant.gossip_keys.as_ref().map(Keys::own);
@@ -332,6 +353,8 @@ impl Joiner {
             "enrolled"
         };
         let node_id = client.config.node_id.is_none().then_some(own.node_id);
+        // Before the certificate, which a program may verify only with the new links.
+        self.stored.set_details(details).await;
         let replaced = self.stored.replace(grant, client.host.now_ms(), node_id);
         replaced.await.map_err(JoinFailure::local)?;
         self.publish_token();
@@ -339,10 +362,10 @@ impl Joiner {
             gossip.adopt_keys(keys);
             gossip.store_keys().await;
         }
-        let token = token.ok().flatten().filter(|_| is_judged);
+        let claim = is_judged.then(|| self.claim(token.ok().flatten().as_ref()));
         let last_claim = self.stored.context.borrow().claim;
         let context = Context {
-            claim: token.map(|token| self.claim(&token)).or(last_claim),
+            claim: claim.or(last_claim),
             sources: sources_digest(&client.config),
             machine,
         };

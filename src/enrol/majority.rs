@@ -131,6 +131,15 @@ impl Issuer {
         is_shared
     }
 
+    /// Whether a majority was seen to share this server's present settings.
+    pub(super) fn has_shared_settings(&self) -> bool {
+        let own = self.digests();
+        lock(&self.comparison)
+            .shared
+            .as_ref()
+            .is_some_and(|shared| shared.own == own)
+    }
+
     fn difference(&self) -> Option<&'static str> {
         let (what, since) = lock(&self.comparison).difference?;
         (since.elapsed() >= GRACE).then_some(what)
@@ -138,6 +147,10 @@ impl Issuer {
 
     /// The warning that no majority has this server's settings.
     pub(crate) fn difference_warning(&self) -> Option<Warning> {
+        // Without its plug-in, a rule has another digest, because its secret keys are unknown.
+        if self.plugin_warning().is_some() {
+            return None;
+        }
         Some(Warning::new(
             format!(
                 "this server's {} differs from that of most voters, so it changes no grants of enrolled nodes",

@@ -42,9 +42,21 @@ pub(crate) struct Additions {
     pub(crate) needs_relay: bool,
     /// The public key with which its data directory was enrolled under another name. Since version 0.7.
     pub(crate) former_key: Option<Vec<u8>>,
-    /// Whether it has a new token, address or boot id, so that its group should judge it again. It has valid
-    /// credentials, so a refusal does not shut it out. Since version 0.7.
+    /// Whether it has a new token, address or boot id, so that the leader should compare it with its rule
+    /// again. Since version 0.7.
     pub(crate) wants_review: bool,
+    /// The name that belongs to `former_key`. Since version 0.8.
+    pub(crate) former_name: Option<NodeName>,
+    /// Why it shows no token. Since version 0.8.
+    pub(crate) token_fault: Option<TokenFault>,
+}
+
+/// What is wrong with a joiner's `token_file`.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum TokenFault {
+    Missing,
+    Unreadable,
+    OtherContent,
 }
 
 pub(crate) async fn receive_request(
@@ -58,6 +70,8 @@ pub(crate) async fn receive_request(
         needs_relay: take_addition(&mut rest).unwrap_or_default(),
         former_key: take_addition(&mut rest).flatten(),
         wants_review: take_addition(&mut rest).unwrap_or_default(),
+        former_name: take_addition(&mut rest).flatten(),
+        token_fault: take_addition(&mut rest).flatten(),
     };
     Ok((request, additions))
 }

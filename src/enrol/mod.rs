@@ -7,9 +7,13 @@
 //!    +<------------- Grant ----------------+
 //! ```
 //!
+//! `decide` holds the rules. `admission` applies them to a request, and `review` to the nodes that are
+//! enrolled.
+//!
 //! A proof or a key never appears in a log or an error.
 
 mod admin;
+mod admission;
 mod backoff;
 mod decide;
 mod duties;
@@ -17,31 +21,34 @@ mod exchange;
 mod inventory;
 mod issuer;
 mod joiner;
-mod lasting;
+mod listing;
 mod machine_list;
 mod majority;
 mod message;
+mod node_ca;
 mod platform;
 pub(crate) mod proof;
+mod proving;
 mod refusals;
 mod rehearsal;
 mod relay;
 mod remedy;
 mod response;
+mod review;
 mod rights;
+mod room;
 mod rules;
 mod status;
 mod stored;
 #[cfg(test)]
 mod tests;
-mod tokens;
 
 pub(crate) use backoff::Backoff;
 pub(crate) use exchange::{AgentToken, Client, JoinFailure};
 pub(crate) use issuer::{Issuer, Policy, Server};
 pub(crate) use joiner::Joiner;
-pub(crate) use lasting::GroupMember;
-pub(crate) use machine_list::{ListedMachine, MachineList};
+pub(crate) use listing::read_list;
+pub(crate) use machine_list::MachineList;
 pub(crate) use majority::Digests;
 pub(crate) use rehearsal::NoToken;
 pub(crate) use rules::Rules;

@@ -5,7 +5,8 @@
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::rules::{Admitted, Denial, refused};
+use super::decide::Admitted;
+use super::rules::{Denial, refused};
 use super::{Issuer, Server};
 use crate::api::enrolment::Operation;
 use crate::config::Platform;

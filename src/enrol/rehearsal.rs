@@ -4,6 +4,7 @@ use futures_util::future::try_join_all;
 use quorate_providers::{AwsSource, Io, aws_region};
 
 use super::exchange::{NO_IDENTITY, NO_TOKEN};
+use super::inventory::Reader;
 use super::message::Proof;
 use super::{AgentToken, Client, JoinFailure, Rules, remedy};
 use crate::acl::Secret;
@@ -65,10 +66,20 @@ impl Rules {
         let mut lines = Vec::new();
         for group in &self.token_groups {
             let name = &group.rule.group;
-            lines.push(match group.complete_list(io).await {
-                Some(list) => format!("machines listed for the group {name}: {}", list?.len()),
-                None => format!("the group {name} needs no lookup"),
-            });
+            if group.rule.machines.is_none() {
+                lines.push(format!("the group {name} needs no lookup"));
+                continue;
+            }
+            let listing = group
+                .ask(Reader::Review, io)
+                .await
+                .listing
+                .unwrap_or_default();
+            listing.trouble.map_or(Ok(()), Err)?;
+            lines.push(format!(
+                "machines listed for the group {name}: {}",
+                listing.list.machines.len()
+            ));
         }
         Ok(lines)
     }

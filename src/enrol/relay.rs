@@ -50,7 +50,7 @@ fn pack(message: &impl Serialize) -> String {
 
 fn unpack<T: DeserializeOwned>(text: &str) -> Option<T> {
     let mut bytes = BASE64.decode(text.as_bytes()).ok()?;
-    // Servers before version 0.7 lack the last two fields of `Caller`. These bytes leave them unset.
-    bytes.extend([0, 0]);
+    // Earlier servers lack up to five fields at the end of `Caller`. These bytes leave them unset.
+    bytes.extend([0; 5]);
     postcard::from_bytes(&bytes).ok()
 }

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use super::ListedMachine;
 use super::message::{self, take_addition};
 use crate::gossip::Keys;
+use crate::state::enrolment::{ListedMachine, Method};
 
 /// How often a server tells a joiner that it is still working.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -44,6 +44,17 @@ pub(super) struct Reply {
     pub(super) machine: Option<ListedMachine>,
     /// The time until the leader reads that list again. Since version 0.7.
     pub(super) retry_after: Option<Duration>,
+    /// Since version 0.8.
+    pub(super) details: Option<Details>,
+}
+
+/// What an admitted node stores beside its [`Grant`], whose format is released.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Details {
+    /// How it was admitted, which decides the advice for a missing grant.
+    pub(super) method: Option<Method>,
+    /// The certificates by which earlier node CAs vouch for later ones, the latest first.
+    pub(super) ca_links: Vec<Vec<u8>>,
 }
 
 impl Reply {
@@ -54,6 +65,7 @@ impl Reply {
             remedy: take_addition(&mut rest).flatten(),
             machine: take_addition(&mut rest).flatten(),
             retry_after: take_addition(&mut rest).flatten(),
+            details: take_addition(&mut rest).flatten(),
         })
     }
 }
@@ -65,6 +77,7 @@ impl From<Response> for Reply {
             remedy: None,
             machine: None,
             retry_after: None,
+            details: None,
         }
     }
 }
@@ -137,9 +150,16 @@ mod tests {
                 zone: "z".to_owned(),
             }),
             retry_after: Some(Duration::from_secs(4)),
+            details: Some(Details {
+                method: Some(Method::JoinToken),
+                ca_links: vec![vec![7]],
+            }),
         };
         let bytes = postcard::to_stdvec(&reply).unwrap();
-        assert_eq!(bytes, b"\x04\x01a\x01\x01b\x01\x01p\x01i\x01z\x01\x04\0");
+        assert_eq!(
+            bytes,
+            b"\x04\x01a\x01\x01b\x01\x01p\x01i\x01z\x01\x04\0\x01\x01\x01\x01\x01\x07"
+        );
         assert_eq!(Reply::decode(&bytes).unwrap().machine, reply.machine);
         assert_eq!(Reply::decode(&bytes[..6]).unwrap().remedy, reply.remedy);
         assert_eq!(Reply::decode(&bytes).unwrap().remedy, reply.remedy);

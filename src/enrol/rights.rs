@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tracing::info;
 
-use super::{GroupMember, Issuer, Server};
+use super::{Issuer, Server};
 use crate::acl::{Kind, Links, NodeRights, Object};
 use crate::api::NodeError;
 use crate::config::{JoinRule, PlatformRule};
@@ -261,7 +261,7 @@ impl Issuer {
         let rules = Index::new(&policy.settings.secure_join.rules);
         state.enrolment().record(name).is_some_and(|it| {
             rules.rights_of(&state, it, Basis::Record).is_none()
-                && (rules.candidates(it).next().is_some() || GroupMember::of(it).is_some())
+                && (rules.candidates(it).next().is_some() || it.method.group().is_some())
         })
     }
 
@@ -279,6 +279,7 @@ impl Issuer {
         for (member, token) in outdated {
             server.commit(Change::Update(token).into()).await?;
             info!(target: "agent.server", member, "updated the rights of an enrolled node");
+            self.tell_nodes();
         }
         Ok(())
     }

@@ -6,47 +6,20 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::lasting::TokenGroup;
+use super::decide::Admitted;
+use super::inventory::Inventory;
 use super::proof::AUDIENCE;
 use super::remedy;
-use crate::config::{Authorization, EnrolmentConfig, Platform, PlatformRule, azure_application};
+use crate::config::{
+    AgentConfig, Authorization, EnrolmentConfig, Platform, PlatformRule, azure_application,
+};
 use crate::login::{Claims, Failure, Verifier};
-use crate::state::enrolment::{Digest, Method, Record};
+use crate::state::enrolment::{Digest, Method};
 use crate::tls::sha256;
 use crate::types::NodeName;
 
 /// Where a pod finds the credentials of its service account.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-
-/// A joiner that a rule admits.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Admitted {
-    pub(super) method: Method,
-    pub(super) instance: String,
-    /// The digest of a proof that holds no challenge.
-    pub(super) proof: Option<Digest>,
-}
-
-/// For a proof that names no machine.
-impl From<Method> for Admitted {
-    fn from(method: Method) -> Self {
-        Self {
-            method,
-            instance: String::new(),
-            proof: None,
-        }
-    }
-}
-
-/// For a renewal by the key in the record.
-impl From<Record> for Admitted {
-    fn from(record: Record) -> Self {
-        Self {
-            instance: record.instance,
-            ..record.method.into()
-        }
-    }
-}
 
 /// Why a joiner is not admitted.
 #[derive(Debug, Serialize, Deserialize)]
@@ -99,7 +72,7 @@ pub(crate) struct Rules {
     /// Rules with equal settings share a verifier, so that a proof is verified once.
     pub(super) groups: Vec<Group>,
     pub(super) intro: Option<(Verifier, Authorization)>,
-    pub(super) token_groups: Vec<TokenGroup>,
+    pub(super) token_groups: Vec<Inventory>,
 }
 
 #[derive(Debug)]
@@ -124,7 +97,8 @@ impl Group {
 impl Rules {
     /// # Errors
     /// A rule of `secure_join` cannot be used.
-    pub(crate) fn new(settings: &EnrolmentConfig) -> Result<Self, String> {
+    pub(crate) fn new(config: &AgentConfig) -> Result<Self, String> {
+        let settings = &config.enrolment;
         let mut groups: Vec<Group> = Vec::new();
         for rule in settings.secure_join.platform_rules() {
             // Loading the configuration has warned about it.
@@ -153,15 +127,16 @@ impl Rules {
             });
             Some((verifier.ok()?, it))
         });
-        let token_rules = settings.secure_join.token_rules();
+        let token_rules = settings.secure_join.token_rules().cloned();
+        let inventory = |rule| Inventory::new(rule, config.cloud.provider_dir.clone());
         Ok(Self {
             groups,
             intro,
-            token_groups: token_rules.map(TokenGroup::new).collect(),
+            token_groups: token_rules.map(inventory).collect(),
         })
     }
 
-    pub(super) fn token_group(&self, name: &str) -> Option<&TokenGroup> {
+    pub(super) fn token_group(&self, name: &str) -> Option<&Inventory> {
         let mut groups = self.token_groups.iter();
         groups.find(|group| group.rule.group == name)
     }

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::warn;
 
-use super::ListedMachine;
-use super::response::Grant;
+use super::response::{Details, Grant};
 use crate::config::{AgentConfig, ProofKind};
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::{Key, Keys};
 use crate::host::lock;
+use crate::state::enrolment::{CAS_MAX, ListedMachine, Method};
 use crate::tls::{Issued, Tls, sha256};
 use crate::types::{NodeId, NodeName};
 use crate::why::Warning;
@@ -24,6 +24,8 @@ const RECORD: &str = "enrolment";
 const NEXT_RECORD: &str = "enrolment-next";
 /// The record with the [`Context`]. It is apart from [`RECORD`], whose format is released.
 const CONTEXT_RECORD: &str = "enrolment-context";
+/// The record with the [`Details`].
+const DETAILS_RECORD: &str = "enrolment-details";
 
 /// The circumstances of the last enrolment or renewal. Losing them costs only another renewal.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +45,17 @@ struct Stored {
     /// In PKCS 8.
     key: Vec<u8>,
     held: Option<Held>,
+}
+
+impl Stored {
+    fn with_new_key(name: &NodeName) -> Result<Self, String> {
+        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        Ok(Self {
+            name: name.clone(),
+            key: key.serialize_der(),
+            held: None,
+        })
+    }
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -66,6 +79,8 @@ pub(crate) struct StoredCredentials {
     /// Their public key, if they are for another name.
     pub(super) former_key: Option<Vec<u8>>,
     pub(crate) context: watch::Sender<Context>,
+    /// `None` until the first renewal since version 0.8.
+    details: Mutex<Option<Details>>,
     is_certificate_only: bool,
 }
 
@@ -137,13 +152,7 @@ impl StoredCredentials {
         let mut own = next.iter().chain(&last).filter(|it| it.name.is_same(name));
         let mut stored = match own.next() {
             Some(stored) => stored.clone(),
-            None => Stored {
-                name: name.clone(),
-                key: KeyPair::generate()
-                    .map_err(|it| it.to_string())?
-                    .serialize_der(),
-                held: None,
-            },
+            None => Stored::with_new_key(name)?,
         };
         let is_certificate_only = kind == ProofKind::AclToken;
         stored
@@ -167,6 +176,10 @@ impl StoredCredentials {
             former,
             former_key: former_key.map(|key| key.public_key_raw().to_vec()),
             context: watch::Sender::new(dir.work(load_context).await),
+            details: Mutex::new(
+                dir.work(|dir| dir.load(DETAILS_RECORD).ok().flatten())
+                    .await,
+            ),
             is_certificate_only,
         };
         credentials.apply(stored)?;
@@ -229,6 +242,13 @@ impl StoredCredentials {
             .await
     }
 
+    /// Makes the next start enrol as a new machine, because another one runs with this key.
+    pub(crate) async fn give_up_key(&self) -> Result<(), String> {
+        let next = Stored::with_new_key(&lock(&self.now).name)?;
+        let written = self.dir.work(move |dir| dir.store(NEXT_RECORD, &next));
+        written.await.map_err(|error| describe(&error))
+    }
+
     /// Stores and uses a new grant. `node_id` is stored with it if a new name has brought that id.
     pub(super) async fn replace(
         &self,
@@ -262,13 +282,34 @@ impl StoredCredentials {
     }
 
     pub(super) async fn set_context(&self, context: Context) {
-        if self.context.send_replace(context.clone()) == context {
-            return;
+        if self.context.send_replace(context.clone()) != context {
+            self.store_or_warn(CONTEXT_RECORD, context).await;
         }
-        let written = self
-            .dir
-            .work(move |dir| dir.store(CONTEXT_RECORD, &context));
-        if let Err(error) = written.await {
+    }
+
+    pub(super) fn has_details(&self) -> bool {
+        lock(&self.details).is_some()
+    }
+
+    pub(super) fn method(&self) -> Option<Method> {
+        lock(&self.details).as_ref()?.method.clone()
+    }
+
+    /// Keeps the earlier links too, because a cluster that was restored from a backup has lost them.
+    pub(super) async fn set_details(&self, mut details: Details) {
+        let known = lock(&self.details).clone();
+        let mut earlier = known.clone().unwrap_or_default().ca_links;
+        earlier.retain(|link| !details.ca_links.contains(link));
+        details.ca_links.extend(earlier);
+        details.ca_links.truncate(CAS_MAX);
+        if known.as_ref() != Some(&details) {
+            *lock(&self.details) = Some(details.clone());
+            self.store_or_warn(DETAILS_RECORD, details).await;
+        }
+    }
+
+    async fn store_or_warn(&self, record: &'static str, value: impl Serialize + Send + 'static) {
+        if let Err(error) = self.dir.work(move |dir| dir.store(record, &value)).await {
             warn!(target: "agent", error = describe(&error), "cannot store the enrolment's context");
         }
     }
@@ -281,8 +322,10 @@ impl StoredCredentials {
                 server_cas: grant.server_cas.clone(),
             };
             let [tls, https] = &self.tls;
+            let links = lock(&self.details).clone().unwrap_or_default().ca_links;
             tls.learn_cas(grant.server_cas.clone())
                 .and_then(|()| tls.set_issued(issued.clone()))
+                .and_then(|()| https.set_ca_links(links))
                 .and_then(|()| https.set_issued(issued))
                 .map_err(|error| error.to_string())?;
         }

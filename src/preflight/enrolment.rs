@@ -65,7 +65,7 @@ async fn proof(subject: &Subject) -> CheckResult {
 }
 
 async fn verifiers(subject: &Subject) -> CheckResult {
-    let rules = match Rules::new(&subject.config.enrolment) {
+    let rules = match Rules::new(&subject.config) {
         Ok(rules) => rules,
         Err(error) => return Check::Enrolment.failed(error),
     };

@@ -30,7 +30,8 @@ pub(crate) const V0_5: Version = Version::new(0, 5);
 pub(crate) const V0_6: Version = Version::new(0, 6);
 /// Adds the reports of all agents' warnings.
 pub(crate) const V0_7: Version = Version::new(0, 7);
-/// Adds the epochs of the catalog sync, and the question whether a server reaches its store.
+/// Adds the epochs of the catalog sync, the question whether a server reaches its store, and the
+/// leader's reviews of enrolled nodes.
 pub(crate) const V0_8: Version = Version::new(0, 8);
 
 /// The first version that understands a request. What it carries may need a later one.
@@ -44,7 +45,9 @@ pub(crate) fn request_since(request: &Request) -> Version {
             let query = select.selection.plain_query();
             query.map_or(V0_3, query_since).max(V0_3)
         }
-        Request::SyncEpoch | Request::CheckStore => V0_8,
+        Request::SyncEpoch | Request::CheckStore | Request::Enrolment(Operation::RevokeName(_)) => {
+            V0_8
+        }
         Request::Report(_) | Request::Fleet(_) => V0_7,
         Request::OwnAddresses(_) | Request::Stopping(_) | Request::Warnings | Request::Audit(_) => {
             V0_6
@@ -141,6 +144,7 @@ pub(super) fn command_since(command: &Command) -> Version {
             | enrolment::Change::Forget(_) => V0_3,
             enrolment::Change::Replace(_) | enrolment::Change::AddGrantingToken(..) => V0_4,
             enrolment::Change::ReplaceWithId(..) | enrolment::Change::ForgetWithId(..) => V0_5,
+            enrolment::Change::ReplaceWithContact(..) | enrolment::Change::LinkCa { .. } => V0_8,
         },
         Command::Prepared(write) => match write.0 {
             PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_3,

@@ -457,7 +457,7 @@ fn describe_read(query: &Query) -> Description {
 
 fn describe_enrolment(operation: &Operation) -> Description {
     match operation {
-        Operation::Revoke(name) | Operation::FreeName(name) => {
+        Operation::Revoke(name) | Operation::FreeName(name) | Operation::RevokeName(name) => {
             ("secure-join.revoke", vec![name.clone()])
         }
         Operation::Forget(name) => ("secure-join.forget", vec![name.clone()]),

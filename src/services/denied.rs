@@ -1,11 +1,11 @@
 //! A write to the catalog that ACLs refused, and the repair that fits its cause.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use super::Services;
 use super::batch::Batch;
 use super::table::Table;
-use crate::acl::{Rule, Secret, TokenSetting};
+use crate::acl::{Resource, Rule, Secret, TokenSetting};
 use crate::state::NodeInfo;
 use crate::types::ErrorKind;
 
@@ -31,6 +31,8 @@ pub(super) struct Denied {
     rule: Rule,
     /// Whether the agent wrote on its own behalf.
     is_for_agent: bool,
+    /// Whether a service in a file lacks a right, and has no token of its own.
+    is_of_files: bool,
 }
 
 impl Denied {
@@ -45,11 +47,16 @@ impl Denied {
         };
         let rule = table.rule_for(batch.marks.first()?);
         let is_for_agent = token != Token::Own && caller.setting == TokenSetting::Agent;
+        let is_of_files = kind == ErrorKind::Denied
+            && token != Token::Own
+            && caller.setting.is_for_files()
+            && rule.resource == Resource::Service;
         kind.is_refusal().then_some(Self {
             kind,
             token,
             rule,
             is_for_agent,
+            is_of_files,
         })
     }
 
@@ -71,14 +78,7 @@ impl Denied {
         }
     }
 
-    /// Whether the token for the services in files lacks a rule. An enrolment supplies that token.
-    fn is_of_files(&self) -> bool {
-        use TokenSetting::ConfigFile;
-        self.kind == ErrorKind::Denied
-            && matches!(self.token, Token::Of(ConfigFile) | Token::Unset(ConfigFile))
-    }
-
-    fn advice(&self, node: &NodeInfo, has_grant: bool) -> String {
+    fn advice(&self, node: &NodeInfo) -> String {
         let (rule, datacenter, node) = (&self.rule, &node.datacenter, node.name.as_str());
         let set = |setting: TokenSetting| {
             let name = setting.name();
@@ -105,7 +105,6 @@ impl Denied {
                 "Give the SecretID of an existing token, not its AccessorID, to {}.",
                 set(setting)
             ),
-            _ if has_grant && self.is_of_files() => grant_advice(node),
             (_, Token::Own) => format!(
                 "Add the rule to that token, or register it again on {node} with another token."
             ),
@@ -139,16 +138,6 @@ impl Denied {
     }
 }
 
-/// The advice for a service that the agent's enrolment does not grant.
-fn grant_advice(node: &str) -> String {
-    format!(
-        "`quorate secure-join list` shows what the enrolment of {node} grants, and marks a policy \
-         that does not exist. If a rule on the servers admitted {node}, add the service there. With a \
-         join token, give {node} one from `quorate secure-join token create -service=NAME` with its \
-         other grants, and run `quorate secure-join forget {node}`."
-    )
-}
-
 /// The refusals of one sync, each with its line for the operator.
 pub(super) type Denials = Vec<(String, Denied)>;
 
@@ -159,23 +148,39 @@ pub(super) fn summary(refused: &[String]) -> String {
 }
 
 impl Services {
-    /// What ACLs have kept out of the catalog in the last sync, and the advice for it. `has_grant`
-    /// says that the services of the files depend on what the agent's enrolment grants.
-    pub(crate) fn denied(&self, has_grant: bool) -> Option<(String, String)> {
+    /// What ACLs have kept out of the catalog in the last sync, and the advice for it.
+    ///
+    /// `grant_advice` says how the agent's enrolment could grant services, if it can. `ungranted` are those
+    /// that the next write would be refused for.
+    pub(crate) fn denied(
+        &self,
+        ungranted: &[Rule],
+        grant_advice: impl Fn(&[&str]) -> Option<String>,
+    ) -> Option<(String, String)> {
         self.read(|table| {
-            // The servers' error names a token that the operator has never set.
-            let line = |(line, denied): &(String, Denied)| {
-                if has_grant && denied.is_of_files() {
-                    format!("this node's enrolment does not grant {}", denied.rule)
-                } else {
-                    line.clone()
-                }
-            };
-            let lines: Vec<_> = table.denied.iter().map(line).collect();
-            let mut advice = Vec::new();
-            for (_, denied) in table.denied.iter().take(SHOWN) {
-                let next = denied.advice(&table.node, has_grant);
-                if !advice.contains(&next) {
+            let of_files = table.denied.iter().filter(|(_, denied)| denied.is_of_files);
+            let rules = of_files.map(|(_, denied)| &denied.rule).chain(ungranted);
+            let rules: BTreeMap<_, _> = rules.map(|rule| (rule.name.as_str(), rule)).collect();
+            let names: Vec<_> = rules.keys().copied().collect();
+            let (mut lines, mut advice) = (Vec::new(), Vec::new());
+            let by_grant = grant_advice(&names).filter(|_| !names.is_empty());
+            if let Some(by_grant) = &by_grant {
+                // The servers' error names a token that the operator has never set.
+                lines.extend(
+                    rules
+                        .values()
+                        .map(|rule| format!("this node's enrolment does not grant {rule}")),
+                );
+                advice.push(by_grant.clone());
+            }
+            let others = table
+                .denied
+                .iter()
+                .filter(|(_, denied)| !denied.is_of_files || by_grant.is_none());
+            for (line, denied) in others {
+                let next = denied.advice(&table.node);
+                lines.push(line.clone());
+                if lines.len() <= SHOWN && !advice.contains(&next) {
                     advice.push(next);
                 }
             }
@@ -216,7 +221,7 @@ impl Services {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::{Level, Resource};
+    use crate::acl::Level;
 
     #[test]
     fn advice_fits_the_error_and_the_token() {
@@ -262,8 +267,9 @@ mod tests {
                 token,
                 rule,
                 is_for_agent: false,
+                is_of_files: false,
             };
-            let text = format!("{} {}", denied.cause(), denied.advice(&node, false));
+            let text = format!("{} {}", denied.cause(), denied.advice(&node));
             assert!(text.contains(has) && !text.contains(has_not), "{text}");
             // By default, an agent forgets the token from this command when it restarts.
             assert_eq!(
@@ -271,8 +277,6 @@ mod tests {
                 text.contains("for the next start"),
                 "{text}"
             );
-            let names_grant = denied.advice(&node, true).contains("secure-join forget n1");
-            assert_eq!(names_grant, token == Token::Unset(ConfigFile));
         }
     }
 }

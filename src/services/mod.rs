@@ -18,6 +18,7 @@ mod denied;
 mod difference;
 mod explanation;
 mod files;
+mod granted;
 mod permission;
 mod registering;
 mod rejected;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::counting::Counter;
 use super::room::{Room, check_bytes};
-use crate::acl::{AgentTokens, ApiCaller};
+use crate::acl::{AgentTokens, ApiCaller, Authorizer};
 use crate::definition::{CheckDefinition, Probe};
 use crate::state::{CheckEntry, NodeInfo, SERF_HEALTH, memory_of};
 use crate::types::{Check, Health, Service};
@@ -152,6 +152,8 @@ pub(super) struct Table {
     /// The address of another node that has this node's name in the catalog, and counts as alive.
     pub(super) name_holder: Option<String>,
     pub(super) tokens: AgentTokens,
+    /// What `tokens.issued` may do, once that is known.
+    pub(super) node_rights: Option<Arc<Authorizer>>,
     /// `None` if ACLs are switched off.
     pub(super) alias_rights: Option<super::alias::AliasRights>,
     pub(super) room: Room,
@@ -179,6 +181,7 @@ impl Table {
             name_holder: None,
             denied: Vec::new(),
             tokens: AgentTokens::default(),
+            node_rights: None,
             alias_rights: None,
             room: Room::default(),
             last: 1,
@@ -199,7 +202,12 @@ impl Table {
         }
     }
 
-    pub(super) fn set_service(&mut self, service: Service, (origin, caller): (Origin, ApiCaller)) {
+    pub(super) fn set_service(
+        &mut self,
+        service: Service,
+        (origin, mut caller): (Origin, ApiCaller),
+    ) {
+        self.choose_for_service(&mut caller, &service);
         let old = self.services.get(&service.id);
         let (mut sync, is_listed) = old.map(|old| (old.sync, old.is_listed)).unwrap_or_default();
         let withheld_for = old.and_then(|old| old.withheld_for.clone());
@@ -227,9 +235,10 @@ impl Table {
         &mut self,
         mut check: Check,
         definition: Option<CheckDefinition>,
-        (origin, caller): (Origin, ApiCaller),
+        (origin, mut caller): (Origin, ApiCaller),
         at: Moment,
     ) {
+        self.choose_for_check(&mut caller, &check, definition.as_ref());
         let old = self.checks.get(&check.id).cloned();
         if let Some(old) = &old {
             check.status = old.check.status;

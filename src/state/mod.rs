@@ -94,6 +94,10 @@ pub struct State {
     #[serde(skip)]
     granted: enrolment::Granted,
     #[serde(skip)]
+    contacts: enrolment::Contacts,
+    #[serde(skip)]
+    ca_links: enrolment::CaLinks,
+    #[serde(skip)]
     prepared: prepared::Queries,
     #[serde(skip)]
     limits: limits::Limits,

@@ -41,6 +41,7 @@ const LOGS: &[(&str, WriteLog)] = &[
     ("secondary", secondary),
     ("cluster-version", cluster_version),
     ("revoked-nodes", revoked_nodes),
+    ("reviewed-nodes", reviewed_nodes),
 ];
 
 #[test]
@@ -333,6 +334,45 @@ fn enrolled_nodes(log: &mut Log) {
     log.enrol(Change::Forget("c".to_owned()));
     log.enrol(Change::ForgetWithId("d".to_owned(), NodeId::new(5)));
     log.enrol(Change::ForgetWithId("d".to_owned(), NodeId::new(4)));
+}
+
+fn reviewed_nodes(log: &mut Log) {
+    use enrolment::{Change, Contact, EnrolmentCommand, Standing};
+    log.apply(Command::RaiseVersion(Version::new(0, 8)));
+    let contact = Contact {
+        address: [1; 4].into(),
+        advertised: [2; 4].into(),
+        token: Some([3; 32]),
+        checked_ms: None,
+        standing: Standing::Unchecked,
+    };
+    for (name, key, method) in [("a", 1, "lasting token group=web"), ("b", 2, "aws")] {
+        let mut admission = admission(name, key);
+        admission.record.method = Method::of_rule(method, "id");
+        let replacement = Replacement {
+            admission,
+            replaced: Vec::new(),
+            server_cas: Vec::new(),
+        };
+        log.enrol(Change::ReplaceWithContact(
+            replacement.into(),
+            NodeId::new(key.into()),
+            contact.clone(),
+        ));
+    }
+    // A year later, the record of the lasting token is still there, and the first link has made room.
+    for signer_created_ms in 0..9 {
+        let change = Box::new(Change::LinkCa {
+            signer_created_ms,
+            certificate: vec![4],
+        });
+        log.apply(Command::Enrolment(EnrolmentCommand {
+            now_ms: 365 * 86_400_000,
+            change,
+        }));
+    }
+    assert!(log.state.contact("a").is_some() && log.state.contact("b").is_none());
+    assert_eq!(log.state.ca_links().last().unwrap().0, &1);
 }
 
 fn prepared_queries(log: &mut Log) {

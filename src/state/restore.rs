@@ -100,12 +100,15 @@ impl io::Read for Chunks {
 
 impl State {
     /// Writes the state as a backup, in many small pieces. Omits the removed servers, the limits and
-    /// the cluster version, because those are specific to this cluster.
+    /// the cluster version, because those are specific to this cluster. Also omits the tables of version
+    /// 0.8, so that every server of a cluster that is being upgraded can restore the backup.
     pub(crate) fn export(&self, to: &mut impl Write) -> io::Result<()> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
         state.limits = super::limits::Limits::default();
         state.version = None;
+        state.contacts = super::enrolment::Contacts::default();
+        state.ca_links = super::enrolment::CaLinks::default();
         state.acls.lineage = super::acl::Lineage::default();
         let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
         to.write_all(&MAGIC)?;
@@ -165,6 +168,8 @@ impl State {
             given_cas: _,
             enrolled_ids: _,
             granted: _,
+            contacts: _,
+            ca_links: _,
             limits: _,
             version: _,
             prepared,
@@ -264,6 +269,7 @@ impl State {
     /// the index at which the restore takes effect.
     fn prepare_to_replace(mut self, old: &Self, at: u64, step: &RestoreStep) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
+        (self.contacts, self.ca_links) = (old.contacts.clone(), old.ca_links.clone());
         self.settle_access(old, index, step);
         for key in self.kv.keys("", None, &super::View::default()) {
             let query = Query::Key { key: key.clone() };

@@ -58,6 +58,8 @@ pub(super) struct Inputs {
     pub(super) secret: Option<Arc<ClusterSecret>>,
     /// The CAs that an enrolled client has learnt from its servers. They count beside `ca_file`.
     pub(super) learnt_cas: Vec<Vec<u8>>,
+    /// The certificates by which earlier node CAs vouch for the one that has signed `issued`.
+    pub(super) ca_links: Vec<Vec<u8>>,
     /// Set on a server that admits nodes.
     pub(super) registry: Option<Arc<dyn Registry>>,
 }
@@ -127,11 +129,13 @@ impl Inputs {
         })
     }
 
-    /// Like [`Self::own`], with the certificates by which earlier CAs vouch for the secret file's.
+    /// Like [`Self::own`], with the certificates by which earlier CAs vouch for the one that has signed it.
     fn shown(&self) -> Option<Identity> {
         let (mut chain, key) = self.own()?;
-        let secret = self.secret.iter().filter(|_| self.files.own.is_none());
-        chain.extend(secret.flat_map(|it| it.chain()).map(Into::into));
+        if self.files.own.is_none() {
+            chain.extend(self.secret.iter().flat_map(|it| it.chain()).map(Into::into));
+            chain.extend(self.ca_links.iter().cloned().map(Into::into));
+        }
         Some((chain, key))
     }
 

@@ -32,7 +32,9 @@ pub(crate) use expiry::Expiry;
 pub use failures::Trouble;
 pub use fault::Fault;
 pub(crate) use material::Issued;
-pub(crate) use node::{CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca};
+pub(crate) use node::{
+    CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca, may_sign_cas, sign_ca,
+};
 pub(crate) use secret::{ClusterSecret, Rotation, SECRET_BYTES_MAX, Stage};
 pub use settings::{MinVersion, Settings, server_name};
 pub(crate) use stream::Incoming;
@@ -131,6 +133,11 @@ impl Tls {
     /// Uses a certificate that the cluster has issued, also after a reload.
     pub(crate) fn set_issued(&self, issued: Issued) -> Result<(), TlsError> {
         self.update(|inputs| inputs.issued = Some(issued))
+    }
+
+    /// Shows these certificates after the issued one.
+    pub(crate) fn set_ca_links(&self, links: Vec<Vec<u8>>) -> Result<(), TlsError> {
+        self.update(|inputs| inputs.ca_links = links)
     }
 
     /// Also trusts these CAs for servers, so that a client follows a change of the operator's CA.

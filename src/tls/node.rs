@@ -157,14 +157,44 @@ type Der = Vec<u8>;
 
 /// Creates a node CA. Returns its certificate and its key.
 pub(crate) fn create_ca(now_ms: u64) -> Result<(Der, Der), rcgen::Error> {
-    let mut params = params(&format!("{CA_NAME} {now_ms}"), now_ms, CA_LIFETIME);
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let key = KeyPair::generate()?;
-    Ok((
-        params.self_signed(&key)?.der().to_vec(),
-        key.serialize_der(),
-    ))
+    let certificate = ca_params(&format!("{CA_NAME} {now_ms}"), now_ms).self_signed(&key)?;
+    Ok((certificate.der().to_vec(), key.serialize_der()))
+}
+
+/// Whether a CA may sign another one. Those that versions before 0.8 have created may not.
+pub(crate) fn may_sign_cas(ca: &[u8]) -> bool {
+    X509Certificate::from_der(ca).is_ok_and(|(_, parsed)| {
+        let constraints = parsed.basic_constraints().ok().flatten();
+        constraints.is_some_and(|it| it.value.path_len_constraint.is_none())
+    })
+}
+
+/// Returns a new certificate for the name and key of `ca`, by which `signer` vouches for it. Both are
+/// given as certificate and key, and may be the same.
+pub(crate) fn sign_ca(
+    ca: (&[u8], &[u8]),
+    signer: (&[u8], &[u8]),
+    now_ms: u64,
+) -> Result<Der, rcgen::Error> {
+    let parsed = X509Certificate::from_der(ca.0).ok();
+    let name = parsed
+        .as_ref()
+        .and_then(|(_, it)| it.subject().iter_common_name().next()?.as_str().ok());
+    let mut params = ca_params(name.ok_or(rcgen::Error::CouldNotParseCertificate)?, now_ms);
+    params.use_authority_key_identifier_extension = true;
+    let issuer = Issuer::from_ca_cert_der(&signer.0.into(), KeyPair::try_from(signer.1)?)?;
+    Ok(params
+        .signed_by(&KeyPair::try_from(ca.1)?, &issuer)?
+        .der()
+        .to_vec())
+}
+
+fn ca_params(name: &str, now_ms: u64) -> CertificateParams {
+    let mut params = params(name, now_ms, CA_LIFETIME);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    params
 }
 
 /// The content of a node's certificate. Nothing else in it comes from the node.
@@ -232,4 +262,44 @@ fn params(common_name: &str, now_ms: u64, lifetime: Duration) -> CertificatePara
     // The default is derived from the key, which a node keeps when it renews.
     params.serial_number = Some(SerialNumber::from(rand::random::<u64>() >> 1));
     params
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ca_of_version_0_7_can_vouch_for_its_successor_once_it_has_a_new_certificate() {
+        let now = UnixTime::now();
+        let now_ms = now.as_secs() * 1_000;
+        let (key, mut params) = (KeyPair::generate().unwrap(), ca_params("old", now_ms));
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        let (old, key) = (
+            params.self_signed(&key).unwrap().der().to_vec(),
+            key.serialize_der(),
+        );
+        let renewed = sign_ca((&old, &key), (&old, &key), now_ms).unwrap();
+        assert!(!may_sign_cas(&old) && may_sign_cas(&renewed));
+
+        let (next, next_key) = create_ca(now_ms).unwrap();
+        let link = sign_ca((&next, &next_key), (&renewed, &key), now_ms).unwrap();
+        let node_key = KeyPair::generate().unwrap();
+        let node = NodeCertificate {
+            name: "web",
+            public_key: node_key.public_key_raw(),
+            dns_names: &[],
+            addresses: &[],
+            now_ms,
+            lifetime: Duration::from_hours(1),
+        };
+        let mut roots = RootCertStore::empty();
+        roots.add(renewed.into()).unwrap();
+        let (early, late) = (
+            node.sign(&old, &key).unwrap().into(),
+            node.sign(&next, &next_key).unwrap().into(),
+        );
+        verify_chain(&early, &[], &roots, now).unwrap();
+        verify_chain(&late, &[], &roots, now).unwrap_err();
+        verify_chain(&late, &[link.into()], &roots, now).unwrap();
+    }
 }

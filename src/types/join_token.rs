@@ -17,6 +17,22 @@ pub(crate) struct JoinTokenText {
 }
 
 impl JoinTokenText {
+    /// How the secret of a join token begins. A lasting token has the same form without this mark. So
+    /// servers can give the right advice for a token that they do not know.
+    const MARK: [u8; 4] = *b"once";
+
+    /// Makes the secret of a join token from random bytes.
+    pub(crate) fn mark(mut secret: [u8; 32]) -> [u8; 32] {
+        for (byte, mark) in secret.iter_mut().zip(Self::MARK) {
+            *byte = mark;
+        }
+        secret
+    }
+
+    pub(crate) fn is_marked(secret: &[u8; 32]) -> bool {
+        secret.starts_with(&Self::MARK)
+    }
+
     pub(crate) fn reveal(&self) -> String {
         let [secret, pin] = [self.secret, self.pin].map(|part| BASE64.encode(part));
         format!("{PREFIX}{secret}.{pin}")

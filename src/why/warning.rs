@@ -80,9 +80,12 @@ codes! {
     NotEnrolled, "not-enrolled";
     EnrolmentRefused, "enrolment-refused";
     MachinesCannotJoin, "machines-cannot-join";
+    DuplicateAgents, "duplicate-agents";
     SecretFileUnusable, "secret-file-unusable";
     OtherSecretFile, "other-secret-file";
     NodesWithoutRule, "nodes-without-rule";
+    NodesOutsideRule, "nodes-outside-rule";
+    MachineListFailed, "machine-list-failed";
     NodesLackCa, "nodes-lack-ca";
     ManyEnrolled, "many-enrolled-nodes";
     SecureJoinDiffers, "secure-join-differs";

@@ -10,10 +10,12 @@
 )]
 
 mod bootstrap;
+mod enrolment;
 mod join;
 mod machines;
 mod peers;
 mod restore;
 
-/// For the product's code that `restore` includes.
+// For the product's code that `enrolment` and `restore` include.
+use enrolment::stand_ins::{config, state};
 use quorate::types;

@@ -78,6 +78,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
             parts.raft.clone(),
             parts.dir.clone(),
             is_id_configured,
+            parts.joiner.clone(),
             end,
         ),
     );

@@ -92,7 +92,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let mut written = Box::new(config.clone());
     let mut config = Box::pin(secret::load(config)).await?;
     let (tls, https) = secret::load_tls(&config, host.now_ms())?;
-    let rules = Rules::new(&config.enrolment).map_err(AgentError::Enrolment)?;
+    let rules = Rules::new(&config).map_err(AgentError::Enrolment)?;
     let api = http::open(&config, &https).await?;
     let dns = dns::open(&config).await?;
     check_addresses(&*host, &config)?;
@@ -208,6 +208,11 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let services = services(&config, &base, &gossip, &machine).await;
     let inherited = inherit::load(&config, &base.dir, base.former.is_none()).await;
     let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await?;
+    if inherited.is_some()
+        && let Some(rights) = inherit::load_rights(&base.dir).await
+    {
+        tokens.set_rights(rights);
+    }
     if base.former.is_some() && stored.as_ref().is_some_and(StoredCredentials::awaits_keys) {
         tokens.guard_without_token();
     }

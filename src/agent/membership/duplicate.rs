@@ -13,7 +13,9 @@
 //! yet be stopped.
 //!
 //! A server also records the conflict, and does not start again. Its service manager would otherwise
-//! restart it until the original stops for a moment, and it would then take the original's vote.
+//! restart it until the original stops for a moment, and it would then take the original's vote. For
+//! the same reason, a client whose machine is in a list gives up its key, and asks to enrol as a new machine.
+//! The servers then keep the name for the original while the list shows it running.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -28,6 +30,7 @@ use tracing::warn;
 use super::evidence::Evidence;
 use crate::agent::common::{AgentError, End};
 use crate::datadir::DataDir;
+use crate::enrol::Joiner;
 use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
 use crate::raft::Raft;
 use crate::types::{NodeId, RaftId, chain};
@@ -76,11 +79,20 @@ pub(crate) async fn run(
     raft: Option<Raft>,
     dir: DataDir,
     is_id_configured: bool,
+    joiner: Option<Arc<Joiner>>,
     end: mpsc::Sender<End>,
 ) {
     let Some(conflict) = until_certain(&gossip, evidence, raft.as_ref()).await else {
         return;
     };
+    if let Some(joiner) = joiner.filter(|joiner| joiner.stored.context.borrow().machine.is_some())
+        && !is_id_configured
+        && joiner.stored.give_up_key().await.is_ok()
+    {
+        warn!(target: "agent", error = %conflict, "this data directory is a copy of a live agent's, so this machine has to enrol by itself");
+        let _already_ending = end.try_send(End::Restart);
+        return;
+    }
     let own = gossip.own();
     let mut advice = advice(is_id_configured).to_owned();
     // A blank server with a configured id may be a replacement that has started early.

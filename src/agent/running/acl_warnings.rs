@@ -16,7 +16,7 @@ use crate::api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, 
 use crate::host::{every, lock};
 use crate::raft::Status;
 use crate::serve::acl::agreement;
-use crate::types::{Reason, short_list};
+use crate::types::{Reason, join_with, short_list};
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -87,12 +87,7 @@ pub(crate) async fn run(parts: Arc<Parts>) {
     loop {
         tick.tick().await;
         let warnings = &parts.why.warnings;
-        let tokens = &parts.access.tokens;
-        let issued = tokens.issued().filter(|_| parts.joiner.is_some());
-        let of_files = tokens.now().config_file.clone();
-        let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
-        let sync = parts.services.denied(has_grant);
-        let sync = sync.map(|(line, advice)| Warning::new(line, advice));
+        let sync = Box::pin(sync_denied(&parts)).await;
         warnings.set(WarningCode::AclSyncDenied, sync);
         let advice = "Remove that cause on a server. This agent tries again by itself.";
         let refused = parts.services.refused().map(|it| Warning::new(it, advice));
@@ -120,6 +115,33 @@ pub(crate) async fn run(parts: Arc<Parts>) {
         }
         compare_policies(&parts).await;
     }
+}
+
+/// A service that has lost its grant stays in the catalog until it changes. So this also asks what the
+/// next write would need.
+async fn sync_denied(parts: &Parts) -> Option<Warning> {
+    let tokens = &parts.access.tokens;
+    let issued = tokens.issued();
+    let of_files = tokens.now().config_file.clone();
+    let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
+    let joiner = parts.joiner.as_ref().filter(|_| has_grant);
+    let mut ungranted = parts.services.ungranted();
+    if !ungranted.is_empty() {
+        let caller = parts
+            .access
+            .identify(&ApiCaller::of(TokenSetting::ConfigFile));
+        let rights = parts.access.authorizer(caller, Resolution::Quick).await;
+        ungranted.retain(|rule| {
+            rights
+                .as_ref()
+                .is_ok_and(|it| !it.allows(rule.resource, rule.level, &rule.name))
+        });
+    }
+    let (line, advice) = parts.services.denied(&ungranted, |services| {
+        let flags = join_with(services.iter().map(|name| format!("-service={name}")), " ");
+        joiner?.grant_advice(&format!("services = {services:?}"), &flags)
+    })?;
+    Some(Warning::new(line, advice))
 }
 
 /// Warns of tokens that this agent will need, but that the servers do not know. It asks about one
@@ -152,7 +174,8 @@ pub(crate) async fn watch_tokens(parts: Arc<Parts>) {
                 format!("the servers do not know {names}"),
                 "The token is mistyped, has expired or was deleted. Register a check again with a \
                  valid token, or its next change cannot reach the catalog. Replace a default token \
-                 in the settings and run `quorate reload`, or use `quorate acl set-agent-token default`.",
+                 in the settings and reload the agent (`systemctl reload quorate`), or use \
+                 `quorate acl set-agent-token default`.",
             )
         });
         parts
@@ -239,8 +262,8 @@ async fn dns(parts: &Parts) -> Option<Warning> {
     let tokens = &parts.access.tokens;
     let is_enrolled = parts.joiner.is_some() && tokens.issued().is_some();
     let token = if is_enrolled && tokens.now().dns.is_none() {
-        "this node's token is not used, because it may not read all nodes and prepared queries; the \
-         default or anonymous token"
+        "this node's token is not used, because it may not read `node_prefix \"\"` and \
+         `query_prefix \"\"`; the default or anonymous token"
     } else {
         "acl.tokens.dns"
     };
@@ -260,16 +283,13 @@ async fn dns(parts: &Parts) -> Option<Warning> {
             format!("{token} needs the rule {}", missing.or_else(nodes)?)
         }
     };
+    let joiner = parts.joiner.as_ref().filter(|_| is_enrolled);
+    let advice = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
     Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),
-        if is_enrolled {
-            "Add `dns = true` to the servers' rule for this machine. If it came by a join token, \
-             first give it a new one with -dns and its other grants, and only then run `quorate \
-             secure-join forget` for it. A granted policy can allow fewer services, if it reads \
-             `node_prefix \"\"` and `query_prefix \"\"`."
-        } else {
+        advice.as_deref().unwrap_or(
             "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
-             it with `quorate acl set-agent-token dns`, and as `acl.tokens.dns` for the next start."
-        },
+             it with `quorate acl set-agent-token dns`, and as `acl.tokens.dns` for the next start.",
+        ),
     ))
 }

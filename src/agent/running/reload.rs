@@ -143,7 +143,7 @@ impl Settings {
             let problems = problems.split_whitespace().collect::<Vec<_>>().join(" ");
             Warning::new(
                 format!("the last reload changed nothing: {problems}"),
-                "Correct the settings and run `quorate reload`. A restart may fail until then.",
+                "Correct the settings, and reload the agent (`systemctl reload quorate`). A restart may fail until then.",
             )
         });
         self.warnings.set(WarningCode::ReloadFailed, warning);
@@ -186,7 +186,7 @@ impl Settings {
         let warning = (!need_restart.is_empty()).then(|| {
             Warning::new(
                 format!("a reload cannot change {need_restart}"),
-                "Restart the agent, or undo the change and run `quorate reload`.",
+                "Restart the agent, or undo the change and reload it (`systemctl reload quorate`).",
             )
         });
         self.warnings.set(WarningCode::RestartNeeded, warning);
@@ -235,7 +235,7 @@ impl Settings {
         let rpc = Tls::load_signed(&next.tls_of_rpc(), self.tls.signed());
         let rpc = rpc.map_err(|error| error.to_string())?;
         Ok(Loaded {
-            rules: Rules::new(&next.enrolment)?,
+            rules: Rules::new(&next)?,
             next,
             keys,
             rpc,
@@ -245,7 +245,7 @@ impl Settings {
 }
 
 fn warn_of_unmet_needs(warnings: &Warnings, config: &AgentConfig) {
-    let advice = "Add what is missing, or remove what has no effect. Then run `quorate reload`; the agent warns if it needs a restart.";
+    let advice = "Add what is missing, or remove what has no effect. Then reload the agent (`systemctl reload quorate`); it warns if it needs a restart.";
     let lines = &config.without_effect;
     let warning = (!lines.is_empty()).then(|| Warning::new(lines.join("; "), advice));
     warnings.set(WarningCode::SettingWithoutEffect, warning);

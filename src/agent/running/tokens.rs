@@ -9,7 +9,7 @@ use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
-use crate::acl::{AgentTokens, ApiCaller, DefaultPolicy, Secret, TokenSetting};
+use crate::acl::{AgentTokens, ApiCaller, Authorizer, DefaultPolicy, Secret, TokenSetting};
 use crate::config::AclConfig;
 use crate::datadir::{DataDir, DataDirError};
 use crate::host::lock;
@@ -32,7 +32,7 @@ pub(crate) struct Inherited {
     pub(crate) policy: Option<DefaultPolicy>,
     /// Whether the issued token stands in for `acl.tokens.dns`.
     pub(crate) serves_dns: bool,
-    /// Whether it stands in for `acl.tokens.config_file_service_registration`.
+    /// Whether it stands in for `acl.tokens.config_file_service_registration` until its rights are known.
     pub(crate) serves_files: bool,
 }
 
@@ -45,6 +45,8 @@ struct Layers {
     issued: Option<Secret>,
     /// `None` on a server, which uses that token for everything.
     inherited: Option<Inherited>,
+    /// Whether the services know the rights of `issued`, and so choose it for each definition.
+    are_rights_known: bool,
 }
 
 /// The tokens of one agent.
@@ -106,6 +108,7 @@ impl Tokens {
                 overrides,
                 issued: config.server_tokens.first().cloned(),
                 inherited,
+                are_rights_known: false,
             }),
             inherited_policy: Arc::default(),
             is_doubted: AtomicBool::new(false),
@@ -182,6 +185,12 @@ impl Tokens {
         self.change(|layers| layers.inherited = Some(inherited));
     }
 
+    /// Takes what the issued token may do.
+    pub(crate) fn set_rights(&self, rights: Authorizer) {
+        self.services.set_node_rights(rights);
+        self.change(|layers| layers.are_rights_known = true);
+    }
+
     /// Takes the tokens of reloaded settings. If they have changed, they replace those that were set
     /// through the API, unless those are persistent.
     pub(crate) fn reload(&self, configured: &AgentTokens) {
@@ -224,13 +233,14 @@ impl Tokens {
             (&mut tokens.dns, inherited.is_none_or(|it| it.serves_dns)),
             (
                 &mut tokens.config_file,
-                inherited.is_none_or(|it| it.serves_files),
+                inherited.is_none_or(|it| it.serves_files && !layers.are_rights_known),
             ),
         ] {
             if token.is_none() && takes_issued {
                 token.clone_from(&layers.issued);
             }
         }
+        tokens.issued.clone_from(&layers.issued);
         // Losing the token does not open the API again.
         if let (Some(inherited), Some(_)) = (inherited, &layers.issued) {
             self.inherited_policy.store(inherited.policy.map(Arc::new));

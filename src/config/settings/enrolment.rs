@@ -217,7 +217,12 @@ fn rule(reader: &mut Reader<'_>, block: Value, earlier: &[JoinRule]) -> Result<J
                 other.group
             ));
         }
-        if let Some(machines) = &rule.machines {
+        // An empty filter is reported by itself, and keeps no server from starting.
+        if let Some(machines) = rule
+            .machines
+            .as_ref()
+            .filter(|_| rule.empty_filter().is_none())
+        {
             super::cloud::check_query(reader, machines.expose())
                 .map_err(|why| format!("`machines`: {}", mask::phrase(&why, machines.expose())))?;
         }
@@ -251,7 +256,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
     let settings = &it.config.enrolment;
     let has_ca = tls.ca_file.is_some() || !settings.secure_join.ca_digests.0.is_empty();
     for (text, instead) in settings.secure_join.flaws() {
-        it.report.warn(format!("{text}: {instead}"));
+        it.report.warn_without_effect(format!("{text}: {instead}"));
     }
     let denies = it.config.acl.default_policy() == Some(crate::acl::DefaultPolicy::Deny);
     if settings.auto_encrypt.allow_tls && !denies {

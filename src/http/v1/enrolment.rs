@@ -57,10 +57,16 @@ pub(in crate::http) async fn forget_gone(context: Context, request: ApiRequest) 
 
 pub(in crate::http) async fn revoke(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("node name")?.to_owned();
-    let operation = match request.params.value("free-name") {
-        None | Some("false") => Operation::Revoke(name),
-        Some("" | "true") => Operation::FreeName(name),
-        Some(other) => return Err(Refusal::bad(format!("Invalid free-name value {other:?}"))),
+    let is_set = |flag| match request.params.value(flag) {
+        None | Some("false") => Ok(false),
+        Some("" | "true") => Ok(true),
+        Some(other) => Err(Refusal::bad(format!("Invalid {flag} value {other:?}"))),
+    };
+    let operation = match (is_set("free-name")?, is_set("force")?) {
+        (false, false) => Operation::Revoke(name),
+        (true, false) => Operation::FreeName(name),
+        (false, true) => Operation::RevokeName(name),
+        (true, true) => return Err(Refusal::bad("free-name and force exclude each other")),
     };
     run(&context, &request, operation).await
 }

@@ -60,7 +60,7 @@ async fn many_rejected_services_cost_few_writes_and_each_gets_its_turn() {
     let [rejections, looks] = counts();
     sleep(Duration::from_secs(46)).await;
     assert_eq!(counts(), [rejections + 3 * 17, looks]);
-    let (denied, _advice) = world.services.denied(false).unwrap();
+    let (denied, _advice) = world.services.denied(&[], |_| None).unwrap();
     assert!(denied.contains("more changes wait"), "{denied}");
 
     *catalog.denied.lock().unwrap() = Some("loop-a");
@@ -72,7 +72,7 @@ async fn many_rejected_services_cost_few_writes_and_each_gets_its_turn() {
         (world.items().checks.len(), world.service_ids().len()),
         (101, 101)
     );
-    assert_eq!(world.services.denied(false), None);
+    assert_eq!(world.services.denied(&[], |_| None), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -133,7 +133,7 @@ async fn service_that_fails_while_its_token_is_denied_leaves_the_catalog_until_t
     assert_eq!(world.service_ids(), ["web"]);
     for seconds in [2, 300] {
         sleep(Duration::from_secs(seconds)).await;
-        assert!(world.service_ids().is_empty() && world.services.denied(false).is_some());
+        assert!(world.service_ids().is_empty() && world.services.denied(&[], |_| None).is_some());
     }
     *world.catalog.denied.lock().unwrap() = None;
     sleep(Duration::from_secs(16)).await;
@@ -248,6 +248,6 @@ async fn denial_is_reported_behind_three_other_refusals() {
         updated.await.unwrap();
     }
     world.services.synced().await.unwrap_err();
-    let (denied, _advice) = world.services.denied(false).unwrap();
+    let (denied, _advice) = world.services.denied(&[], |_| None).unwrap();
     assert!(denied.starts_with("check service:d"), "{denied}");
 }

@@ -78,6 +78,8 @@ sections! {
     Limits = "limits" => limits,
     EnrolledIds = "enrolled-ids" => enrolled_ids,
     Version = "cluster-version" => version,
+    Contacts = "contacts" => contacts,
+    CaLinks = "ca-links" => ca_links,
 }
 
 /// Why a stored state cannot be read.

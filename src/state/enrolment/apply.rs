@@ -2,7 +2,7 @@
 
 use super::{
     Admission, Basis, CAS_MAX, Change, Class, Decision, Digest, Enrolment, EnrolmentCommand,
-    JoinToken, PROOFS_MAX, Record, Replacement, SINCE_0_7, TOKENS_MAX,
+    JoinToken, PROOFS_MAX, Record, Replacement, SINCE_0_7, SINCE_0_8, TOKENS_MAX,
 };
 use crate::acl::Kind;
 use crate::state::map::changed_keys;
@@ -35,6 +35,11 @@ impl State {
     /// The id of the node that has enrolled with this name, if that is known.
     pub(crate) fn enrolled_id(&self, name: &str) -> Option<NodeId> {
         self.enrolled_ids.0.get(&name.to_lowercase()).copied()
+    }
+
+    /// The links between node CAs by the time of their signer's creation, the latest first.
+    pub(crate) fn ca_links(&self) -> impl Iterator<Item = (&u64, &Vec<u8>)> {
+        self.ca_links.0.iter().rev()
     }
 
     /// Whether a member is a client whose name was revoked, or has passed to another machine. One that
@@ -80,23 +85,17 @@ impl State {
         changes: &mut Changes,
     ) -> Applied {
         let former = match &*command.change {
-            Change::Admit(admission) => self.enrolment.record(admission.record.name.as_str()),
-            Change::Replace(it) | Change::ReplaceWithId(it, _) => {
-                self.enrolment.record(it.admission.record.name.as_str())
-            }
             Change::Revoke(name) | Change::Forget(name) | Change::ForgetWithId(name, _) => {
-                self.enrolment.record(name)
+                Some(name.as_str())
             }
-            Change::AddCa { .. }
-            | Change::AddToken(..)
-            | Change::AddGrantingToken(..)
-            | Change::DeleteToken(_) => None,
+            change => change.admission().map(|it| it.record.name.as_str()),
         };
+        let former = former.and_then(|name| self.enrolment.record(name));
         let (named, tokens) = (former.cloned(), self.enrolment.tokens.clone());
         let mut former: Vec<Record> = former.cloned().into_iter().collect();
         let decision = match &*command.change {
             Change::Admit(admission) => self.admit(index, admission, changes),
-            Change::Replace(it) | Change::ReplaceWithId(it, _) => {
+            change if let Some(it) = change.replacement() => {
                 former.retain(|old| !it.replaced.contains(old));
                 former.extend_from_slice(&it.replaced);
                 self.replace_records(index, it, changes)
@@ -107,13 +106,29 @@ impl State {
             {
                 Err("the record is revoked, or belongs to another node")
             }
+            Change::LinkCa {
+                signer_created_ms,
+                certificate,
+            } => {
+                let links = self
+                    .ca_links
+                    .0
+                    .update(*signer_created_ms, certificate.clone());
+                self.ca_links.0 = links.skip(links.len().saturating_sub(CAS_MAX));
+                Ok(())
+            }
             change => self.enrolment.change(change),
         };
         if decision.is_ok() {
             self.granted.note(&command.change, named.as_ref());
             if let Some(name) = command.admitted().map(|it| it.as_str().to_lowercase()) {
+                if let Change::ReplaceWithContact(.., contact) = &*command.change {
+                    self.contacts.0.insert(name.clone(), contact.clone());
+                }
                 match *command.change {
-                    Change::ReplaceWithId(_, id) => self.enrolled_ids.0.insert(name, id),
+                    Change::ReplaceWithId(_, id) | Change::ReplaceWithContact(_, id, _) => {
+                        self.enrolled_ids.0.insert(name, id)
+                    }
                     _ => self.enrolled_ids.0.remove(&name),
                 };
             }
@@ -185,6 +200,7 @@ impl State {
             if !self.enrolment.records.contains_key(&name) {
                 self.given_cas.0.remove(&name);
                 self.enrolled_ids.0.remove(&name);
+                self.contacts.0.remove(&name);
                 self.granted.nodes.remove(&name);
             }
         }
@@ -217,7 +233,8 @@ impl State {
         let it = &self.enrolment;
         let stale = |class| it.oldest(class).take_while(|it| it.is_stale(now_ms));
         let by_key = stale(Class::ByKey).take_while(|_| self.version < Some(SINCE_0_7));
-        let stale = stale(Class::ByProof).chain(by_key);
+        let by_group = stale(Class::ByGroup).take_while(|_| self.version < Some(SINCE_0_8));
+        let stale = stale(Class::ByProof).chain(by_group).chain(by_key);
         let names = stale.map(|it| it.name.as_str().to_lowercase());
         let tokens = it.tokens.iter().filter(|(_, it)| it.expires_ms <= now_ms);
         Expired {
@@ -266,8 +283,12 @@ impl Enrolment {
             Change::Forget(name) | Change::ForgetWithId(name, _) => {
                 self.remove(name).ok_or(UNKNOWN)?;
             }
-            Change::Admit(_) | Change::Replace(_) | Change::ReplaceWithId(..) => {
-                return Err("an admission also changes the ACL tokens");
+            Change::Admit(_)
+            | Change::Replace(_)
+            | Change::ReplaceWithId(..)
+            | Change::ReplaceWithContact(..)
+            | Change::LinkCa { .. } => {
+                return Err("this change concerns other tables too");
             }
         }
         Ok(())

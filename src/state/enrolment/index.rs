@@ -13,7 +13,9 @@ use crate::state::key::Key;
 pub(crate) enum Class {
     /// It expires soon, because its node can enrol again with a new proof.
     ByProof,
-    /// It expires late, because it is all that lets its node back in.
+    /// It expires when the leader finds that its machine has left the group of its lasting token.
+    ByGroup,
+    /// It stays, because it is all that lets its node back in.
     ByKey,
     /// Only an operator deletes it.
     Revoked,
@@ -42,6 +44,7 @@ fn by_renewal(name: &str, record: &Record) -> (Class, u64, Key) {
     let class = match record {
         _ if record.is_revoked => Class::Revoked,
         _ if record.method.renews_by_key() => Class::ByKey,
+        _ if record.method.group().is_some() => Class::ByGroup,
         _ => Class::ByProof,
     };
     (class, record.renewed_ms, name.into())
@@ -96,15 +99,16 @@ impl Enrolment {
         found.filter(|it| it.is_same_machine(new))
     }
 
-    /// Whether a record with this key is revoked, under whatever name.
-    pub(crate) fn is_key_revoked(&self, public_key: &[u8]) -> bool {
-        self.of_key(public_key).any(|record| record.is_revoked)
-    }
-
     /// The records with this key.
     pub(crate) fn of_key<'a>(&'a self, public_key: &'a [u8]) -> impl Iterator<Item = &'a Record> {
         let found = self.candidates(&[public_key]);
         found.filter(move |record| record.public_key == public_key)
+    }
+
+    /// The records with this instance.
+    pub(crate) fn of_instance<'a>(&'a self, instance: &'a str) -> impl Iterator<Item = &'a Record> {
+        let found = self.candidates(&[instance.as_bytes()]);
+        found.filter(move |record| record.instance == instance)
     }
 
     /// The record whose ACL token has this accessor.

@@ -4,7 +4,9 @@
 //! for are decided here: who gets a name, and who spends a token.
 
 mod apply;
+mod contact;
 mod index;
+mod record;
 pub(crate) mod refusal;
 mod restore;
 mod rights;
@@ -21,13 +23,15 @@ use crate::acl::{NodeRights, Object};
 use crate::state::Version;
 use crate::state::counted::CountedMap;
 use crate::types::{NodeId, NodeName};
+pub(crate) use contact::{Contact, Contacts, Standing};
 pub(crate) use index::Class;
+pub(crate) use record::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
 pub(crate) use rights::Granted;
 
 const DAY_MS: u64 = 86_400_000;
 /// How long a replaced CA is still trusted: the longest life of a certificate.
 const CA_OVERLAP_MS: u64 = 3 * DAY_MS;
-/// How long a record outlasts its last renewal, if its node can enrol again with a new proof.
+/// How long a record outlasts its last renewal at least, if its node can enrol again with a new proof.
 const RECORD_MS: u64 = 4 * DAY_MS;
 /// The same before [`SINCE_0_7`], if the record is all that lets the node back in.
 const RECORD_BY_KEY_MS: u64 = 30 * DAY_MS;
@@ -35,8 +39,8 @@ const RECORD_BY_KEY_MS: u64 = 30 * DAY_MS;
 pub(crate) const RECORDS_MAX: usize = 50_000;
 /// Maximum number of join tokens that have not expired.
 const TOKENS_MAX: usize = 10_000;
-/// Maximum number of CAs. Each one is tried in a handshake.
-const CAS_MAX: usize = 8;
+/// Maximum number of CAs, and of links between them. Each one is tried in a handshake.
+pub(crate) const CAS_MAX: usize = 8;
 /// How many proofs a record remembers. A node renews every two days, and proofs last one at most.
 const PROOFS_MAX: usize = 8;
 
@@ -44,11 +48,12 @@ const PROOFS_MAX: usize = 8;
 /// join token can change a node's grants.
 pub(crate) const SINCE_0_7: Version = Version::new(0, 7);
 
+/// From this cluster version on, the state holds each node's last [`Contact`] and the [`CaLinks`], and the
+/// leader decides when the record of a lasting token expires.
+pub(crate) const SINCE_0_8: Version = Version::new(0, 8);
+
 /// The refusal of a node that has only its key, and no record.
 pub(crate) const NO_RECORD: &str = "this node is not enrolled, and has no token to enrol with";
-
-/// A SHA-256 digest.
-pub(crate) type Digest = [u8; 32];
 
 /// A CA that signs the certificates of nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,63 +71,6 @@ impl fmt::Debug for NodeCa {
     }
 }
 
-/// How a node was admitted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Method {
-    AutoEncrypt,
-    JoinToken,
-    AutoConfig,
-    /// By the identity that a platform gave it. Holds the rule's claims as text and, except in
-    /// older records, its id: see [`Method::of_rule`].
-    Platform(String),
-}
-
-impl Method {
-    /// Separates a rule's claims from its id. Both share one string, which every version can store.
-    const RULE_ID: &str = " rule-id=";
-
-    pub(crate) fn of_rule(claims: &str, id: &str) -> Self {
-        Self::Platform(format!("{claims}{}{id}", Self::RULE_ID))
-    }
-
-    /// The claims and the id of the rule that admitted the node.
-    pub(crate) fn rule(&self) -> Option<(&str, Option<&str>)> {
-        let Self::Platform(text) = self else {
-            return None;
-        };
-        let parts = text.rsplit_once(Self::RULE_ID);
-        Some(parts.map_or((text.as_str(), None), |(claims, id)| (claims, Some(id))))
-    }
-
-    /// Version 0.3 lets a new key take a name over only if the methods are equal, and writes no id.
-    pub(crate) fn drop_rule_id(&mut self) {
-        if let Some((claims, _)) = self.rule() {
-            *self = Self::Platform(claims.to_owned());
-        }
-    }
-
-    /// Whether the proof works only once, so that the node renews with its key alone.
-    pub(crate) const fn renews_by_key(&self) -> bool {
-        matches!(self, Self::JoinToken | Self::AutoConfig)
-    }
-}
-
-/// An enrolled node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Record {
-    pub(crate) name: NodeName,
-    pub(crate) public_key: Vec<u8>,
-    pub(crate) method: Method,
-    /// What the proof identifies, such as a VM. Empty if that is no single machine.
-    pub(crate) instance: String,
-    /// The digests of its latest proofs that could be replayed.
-    pub(crate) proofs: Vec<Digest>,
-    /// The accessor of its ACL token.
-    pub(crate) accessor: Option<String>,
-    pub(crate) renewed_ms: u64,
-    pub(crate) is_revoked: bool,
-}
-
 /// A join token, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinToken {
@@ -131,17 +79,6 @@ pub(crate) struct JoinToken {
     /// The node name that it admits, or the beginning of that name. In lower case.
     pub(crate) name: String,
     pub(crate) is_prefix: bool,
-}
-
-/// What entitles a node to its record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Basis {
-    /// A proof that the leader has verified.
-    Verified,
-    /// The join token with this digest, of which a use is spent.
-    JoinToken(Digest),
-    /// The record itself, which has the node's key.
-    Record,
 }
 
 /// A request to write a record.
@@ -173,6 +110,11 @@ pub(crate) struct GivenCas(#[serde(with = "super::map")] OrdMap<String, Vec<Dige
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EnrolledIds(#[serde(with = "super::map")] OrdMap<String, NodeId>);
 
+/// The certificates by which node CAs have signed their successors, by the time at which the signer was
+/// created. They outlast the CAs, because programs read their trusted CAs only when they start.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CaLinks(#[serde(with = "super::map")] OrdMap<u64, Vec<u8>>);
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "a command boxes its change")]
 pub(crate) enum Change {
@@ -195,6 +137,13 @@ pub(crate) enum Change {
     /// Like `Forget`, unless the record is revoked, or has passed to a node with another id. Since
     /// version 0.5.
     ForgetWithId(String, NodeId),
+    /// Like `ReplaceWithId`, with what the leader has seen of the node. Since version 0.8.
+    ReplaceWithContact(Box<Replacement>, NodeId, Contact),
+    /// Adds one of the [`CaLinks`]. Since version 0.8.
+    LinkCa {
+        signer_created_ms: u64,
+        certificate: Vec<u8>,
+    },
 }
 
 /// A change to the nodes that are enrolled. Only the leader creates one.
@@ -208,12 +157,25 @@ pub struct EnrolmentCommand {
 impl EnrolmentCommand {
     /// The node that this admits or renews, if it does.
     pub(crate) fn admitted(&self) -> Option<&NodeName> {
-        match &*self.change {
-            Change::Admit(it) => Some(&it.record.name),
-            Change::Replace(it) | Change::ReplaceWithId(it, _) => Some(&it.admission.record)
-                .filter(|it| !it.is_revoked)
-                .map(|it| &it.name),
+        let record = &self.change.admission()?.record;
+        (!record.is_revoked).then_some(&record.name)
+    }
+}
+
+impl Change {
+    fn replacement(&self) -> Option<&Replacement> {
+        match self {
+            Self::Replace(it) | Self::ReplaceWithId(it, _) | Self::ReplaceWithContact(it, ..) => {
+                Some(it)
+            }
             _ => None,
+        }
+    }
+
+    fn admission(&self) -> Option<&Admission> {
+        match self {
+            Self::Admit(admission) => Some(admission),
+            _ => Some(&self.replacement()?.admission),
         }
     }
 }
@@ -315,32 +277,12 @@ impl Enrolment {
             Basis::Record if !is_renewal => return Err(NO_RECORD),
             Basis::Verified | Basis::JoinToken(_) | Basis::Record => {}
         }
-        let same = || self.of_machine(new);
-        if same().chain(old).any(|it| it.is_revoked) {
-            return Err(refusal::REVOKED);
+        let others: Vec<_> = self.of_machine(new).chain(old).collect();
+        new.check_beside(&others, admission.is_name_in_use)?;
+        if old.is_none() && self.records.len() >= RECORDS_MAX {
+            return Err(refusal::TOO_MANY);
         }
-        if same().any(|it| !it.name.is_same(&new.name)) {
-            return Err(refusal::OTHER_NAME);
-        }
-        let Some(old) = old else {
-            if self.records.len() >= RECORDS_MAX {
-                return Err(refusal::TOO_MANY);
-            }
-            return admission.check_name_is_free();
-        };
-        let has_same_key = old.public_key == new.public_key;
-        let is_weaker = new.method == Method::AutoEncrypt && old.method != Method::AutoEncrypt;
-        let is_foreign = old.method != new.method && old.method != Method::AutoEncrypt;
-        if is_weaker || is_foreign && !has_same_key {
-            return Err(refusal::OTHER_METHOD);
-        }
-        if has_same_key {
-            return Ok(());
-        }
-        if new.proofs.iter().any(|proof| old.proofs.contains(proof)) {
-            return Err(refusal::PROOF_USED);
-        }
-        admission.check_name_is_free()
+        Ok(())
     }
 
     /// Whether a join token admits a node of this name.
@@ -360,55 +302,65 @@ impl Enrolment {
 /// How the name of a revoked record begins once it has given `name` up. Leaves room for a suffix.
 fn freed_prefix(name: &str) -> String {
     let mut name = name.to_lowercase();
-    name.truncate(name.floor_char_boundary(110));
+    name.truncate(name.floor_char_boundary(record::NAME_KEPT));
     name + ".revoked-"
 }
 
 impl Replacement {
+    /// Revokes a name that has no record. No machine has the key of that record.
+    pub(crate) fn revoking(name: NodeName, now_ms: u64) -> Self {
+        let record = Record {
+            public_key: format!("{name} {now_ms}").into_bytes(),
+            name,
+            method: Method::Platform("unknown".to_owned()),
+            instance: String::new(),
+            proofs: Vec::new(),
+            accessor: None,
+            renewed_ms: now_ms,
+            is_revoked: true,
+        };
+        Self::without_node(record, Vec::new())
+    }
+
+    /// Writes a record that no agent has asked for.
+    pub(crate) const fn without_node(record: Record, replaced: Vec<Record>) -> Self {
+        let admission = Admission {
+            record,
+            basis: Basis::Verified,
+            token: None,
+            is_name_in_use: false,
+        };
+        Self {
+            admission,
+            replaced,
+            server_cas: Vec::new(),
+        }
+    }
+
     /// Frees the name of a revoked record by renaming the record, which servers of version 0.4 can
     /// apply too. Returns `None` if the record is not revoked.
     pub(crate) fn freeing(old: &Record) -> Option<Self> {
         let digest = ring::digest::digest(&ring::digest::SHA256, &old.public_key);
         let suffix = data_encoding::HEXLOWER.encode(digest.as_ref().get(..4)?);
         let name = (freed_prefix(old.name.as_str()) + &suffix).parse().ok()?;
-        old.is_revoked.then(|| Self {
-            admission: Admission {
-                record: Record {
-                    name,
-                    ..old.clone()
-                },
-                basis: Basis::Verified,
-                token: None,
-                is_name_in_use: false,
-            },
-            replaced: vec![old.clone()],
-            server_cas: Vec::new(),
-        })
+        let renamed = Record {
+            name,
+            ..old.clone()
+        };
+        old.is_revoked
+            .then(|| Self::without_node(renamed, vec![old.clone()]))
     }
 }
 
 impl Record {
-    fn is_same_machine(&self, new: &Self) -> bool {
-        self.public_key == new.public_key
-            || !new.instance.is_empty() && self.instance == new.instance
-    }
-
     fn is_renewed_by(&self, new: &Self) -> bool {
         self.public_key == new.public_key && self.method == new.method
     }
 
-    fn is_stale(&self, now_ms: u64) -> bool {
+    /// Whether so much time has passed since the last renewal that the record may expire.
+    pub(crate) fn is_stale(&self, now_ms: u64) -> bool {
         let by_key = self.method.renews_by_key();
         let kept_ms = if by_key { RECORD_BY_KEY_MS } else { RECORD_MS };
         !self.is_revoked && now_ms.saturating_sub(self.renewed_ms) > kept_ms
-    }
-}
-
-impl Admission {
-    const fn check_name_is_free(&self) -> Decision {
-        if self.is_name_in_use {
-            return Err(refusal::NAME_IN_USE);
-        }
-        Ok(())
     }
 }

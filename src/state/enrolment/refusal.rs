@@ -6,6 +6,7 @@ pub(crate) const TOO_MANY: &str = "too many nodes are enrolled: the limit is 50,
 pub(crate) const OTHER_METHOD: &str = "the name was enrolled by another method or rule";
 pub(crate) const PROOF_USED: &str = "the proof was already used with another key";
 pub(crate) const TOKEN_UNKNOWN: &str = "the join token is unknown, expired or spent";
+pub(crate) const TOKENS_OFF: &str = "secure_join.allow_tokens is not set";
 pub(crate) const TOKEN_EXPIRED: &str = "the join token has expired";
 pub(crate) const TOKEN_FOR_OTHER_NAME: &str =
     "the join token is for another node name; `quorate secure-join token list` shows it";

@@ -50,7 +50,7 @@ impl Granted {
     pub(super) fn note(&mut self, change: &Change, former: Option<&Record>) {
         if let Change::AddGrantingToken(digest, _, rights) = change {
             self.tokens.insert(*digest, rights.clone());
-        } else if let Change::Replace(it) | Change::ReplaceWithId(it, _) = change {
+        } else if let Some(it) = change.replacement() {
             // A node that replaces its own record takes the rights of its new token.
             let former = former.filter(|former| !it.replaced.contains(former));
             let (it, name) = (

@@ -419,7 +419,10 @@ fn freed_name_admits_every_machine_but_the_revoked_one() {
         let mut state = State::default();
         admit(&mut state, &name, 1, |_| {}).unwrap();
         let renamed = free(&mut state, &name);
-        assert!(state.enrolment.is_revoked(&name) && state.enrolment.is_key_revoked(&[1]));
+        assert!(
+            state.enrolment.is_revoked(&name)
+                && state.enrolment.of_key(&[1]).any(|it| it.is_revoked)
+        );
         let new_key = |it: &mut Admission| it.record.public_key = vec![9];
         let refusal = admit(&mut state, &name, 1, new_key).unwrap_err();
         assert_eq!(refusal, "the node is revoked");
@@ -493,4 +496,47 @@ fn record_of_a_terminated_machine_goes_unless_it_is_revoked_or_a_successors() {
     assert!(forget(&mut revoked, 2).is_err());
     forget(&mut state, 2).unwrap();
     assert!(state.enrolment().record("web").is_none() && !has_token(&state, 1));
+}
+
+#[test]
+fn text_of_a_group_member_is_pinned() {
+    let listed = ListedMachine {
+        provider: "pve".to_owned(),
+        id: "vm 7".to_owned(),
+        zone: "rack 1".to_owned(),
+    };
+    for (machine, serial, method, instance) in [
+        (
+            Some(&listed),
+            None,
+            "web zone=rack 1 rule-id=web",
+            "pve web vm 7",
+        ),
+        (
+            Some(&listed),
+            Some("a1"),
+            "web zone=rack 1 rule-id=web",
+            "pve web vm 7 serial=a1",
+        ),
+        (None, None, "web rule-id=web", ""),
+    ] {
+        let member = GroupMember {
+            group: "web".to_owned(),
+            machine: machine.cloned(),
+            serial: serial.map(str::to_owned),
+        };
+        let record = Record {
+            method: Method::Platform(format!("lasting token group={method}")),
+            instance: instance.to_owned(),
+            ..Replacement::revoking("n1".parse().unwrap(), 0)
+                .admission
+                .record
+        };
+        assert_eq!(
+            (member.method(), member.instance()),
+            (record.method.clone(), record.instance.clone())
+        );
+        assert_eq!(record.method.group(), Some("web"));
+        assert_eq!(GroupMember::of(&record), Some(member));
+    }
 }

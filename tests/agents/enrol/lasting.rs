@@ -16,7 +16,7 @@ pub(super) struct Site {
     server: Option<Agent>,
     pub(super) world: World,
     secret: String,
-    root: String,
+    pub(super) root: String,
     next_year: Env,
 }
 
@@ -60,7 +60,7 @@ impl Site {
     }
 
     /// The condition that admits all of this test's addresses.
-    fn network(&self) -> String {
+    pub(super) fn network(&self) -> String {
         format!("-network={}/24", self.world.addr(1))
     }
 
@@ -80,7 +80,16 @@ impl Site {
         says(self.server(), "ready", "").await;
     }
 
-    const fn server(&self) -> &Agent {
+    /// Restarts the server with a clock that has gone on for some days, as have those of later agents.
+    pub(super) async fn skip_days(&mut self, days: i64) {
+        self.server.take().unwrap().kill().await;
+        // Otherwise the server would doubt the jump for a day.
+        std::fs::remove_file(self.world.path("data-1/last-seen.record")).unwrap();
+        self.next_year = Clock::new(&self.world).env((366 + days) * 86_400);
+        self.start(&[]).await;
+    }
+
+    pub(super) const fn server(&self) -> &Agent {
         self.server.as_ref().unwrap()
     }
 
@@ -88,29 +97,33 @@ impl Site {
         self.world.agent_in(n, flags, self.next_year.clone())
     }
 
-    fn client(&self, n: u8, more: &[&str]) -> Agent {
+    pub(super) fn client(&self, n: u8, more: &[&str]) -> Agent {
         let join = self.world.list([1]).concat();
         self.agent(n, &[&[join.as_str()], more].concat())
     }
 
-    async fn get(&self, path: &str) -> Value {
+    pub(super) async fn get(&self, path: &str) -> Value {
         self.server()
             .get_json(&format!("/v1/{path}?token={}", self.root))
             .await
     }
 
-    async fn run(&self, words: &[&str]) -> Output {
+    pub(super) async fn try_run(&self, words: &[&str]) -> Output {
         let variables = [
             env("CONSUL_HTTP_ADDR", &self.server().url("")),
             env("CONSUL_HTTP_TOKEN", &self.root),
         ];
-        let output = quorate_with(words, variables.concat()).await;
+        quorate_with(words, variables.concat()).await
+    }
+
+    pub(super) async fn run(&self, words: &[&str]) -> Output {
+        let output = self.try_run(words).await;
         assert_eq!(output.code, Some(0), "{output:?}");
         output
     }
 
     /// Waits until the server has a warning, or no longer has it.
-    async fn warns(&self, code: &str, is_raised: bool) {
+    pub(super) async fn warns(&self, code: &str, is_raised: bool) {
         eventually(&format!("{code} is raised: {is_raised}"), || async {
             let warnings = self.get("agent/why").await["Warnings"].to_string();
             (warnings.contains(code) == is_raised).then_some(())
@@ -118,8 +131,21 @@ impl Site {
         .await;
     }
 
+    /// Waits until the server has a warning with this code and these words, and returns it.
+    pub(super) async fn warning(&self, code: &str, words: &str) -> String {
+        eventually(&format!("{code} says {words:?}"), || async {
+            let why = self.get("agent/why").await;
+            let mut warnings = why["Warnings"].as_array()?.iter();
+            let warning = warnings
+                .find(|warning| warning["Code"] == code)?
+                .to_string();
+            warning.contains(words).then_some(warning)
+        })
+        .await
+    }
+
     /// Starts a client, and waits until the server gives this cause for refusing it.
-    async fn refuses(&self, n: u8, flags: &[&str], cause: &str) -> Agent {
+    pub(super) async fn refuses(&self, n: u8, flags: &[&str], cause: &str) -> Agent {
         let client = self.client(n, flags);
         eventually(&format!("the server says {cause:?}"), || async {
             let why = self.get("agent/why").await.to_string();
@@ -129,7 +155,7 @@ impl Site {
         client
     }
 
-    async fn places(&self, node: &str, instance: &str, zone: &str) {
+    pub(super) async fn places(&self, node: &str, instance: &str, zone: &str) {
         eventually(&format!("{node} is {instance} in {zone}"), || async {
             let node = self.get(&format!("catalog/node/{node}")).await;
             let meta = &node["Node"]["Meta"];
@@ -157,16 +183,16 @@ impl Site {
 
 /// A stand-in for Hetzner's API.
 #[derive(Default)]
-struct Hetzner {
+pub(super) struct Hetzner {
     /// By their label.
-    servers: Vec<(&'static str, Value)>,
+    pub(super) servers: Vec<(&'static str, Value)>,
     calls: usize,
-    is_down: bool,
+    pub(super) is_down: bool,
 }
 
 impl Hetzner {
     /// Also returns its provider string, which ends before the label.
-    async fn start() -> (Arc<Mutex<Self>>, String) {
+    pub(super) async fn start() -> (Arc<Mutex<Self>>, String) {
         let shared = Arc::new(Mutex::new(Self::default()));
         let api = Arc::clone(&shared);
         let addr = mock(move |_, _, query| api.lock().unwrap().list(query)).await;
@@ -190,7 +216,7 @@ impl Hetzner {
     }
 
     /// Lists the machine with the id and address `n`, in place of an earlier entry.
-    fn set(&mut self, world: &World, n: u8, label: &'static str, status: &str) {
+    pub(super) fn set(&mut self, world: &World, n: u8, label: &'static str, status: &str) {
         self.servers.retain(|(_, server)| server["id"] != n);
         let server = json!({
             "id": n, "name": format!("vm-{n}"), "status": status, "location": {"name": format!("fsn{n}")},
@@ -370,8 +396,8 @@ async fn record_follows_a_disk_to_another_machine_and_an_unknown_new_token_is_re
     );
     client.kill().await;
 
-    client = site
-        .refuses(2, &[&unknown, &moved], "no rule has its digest")
+    client = site.client(2, &[&unknown, &moved]);
+    site.warning("nodes-outside-rule", "no rule has its digest")
         .await;
     says(&client, "ready", "").await;
 }

@@ -11,6 +11,7 @@ mod damage;
 #[cfg(feature = "aws")]
 mod disaster;
 mod first_requests;
+mod grants;
 mod keys;
 mod lasting;
 mod life;
@@ -18,6 +19,7 @@ mod mistakes;
 mod pages;
 mod platforms;
 mod returning;
+mod reviews;
 mod rights;
 mod rotation;
 pub(super) mod secret;

@@ -49,9 +49,19 @@ async fn one_file_verifies_servers_and_clients_through_rotations() {
     let old = world.agent(2, &flags);
     verifies(&world, 2, 2, &[&server, &old]).await;
 
-    run(&["rotate-ca", &root]).await;
+    // A program reads its CAs only when it starts.
+    std::fs::create_dir(world.path("data-9")).unwrap();
+    std::fs::copy(
+        world.path("data-2/https-ca.pem"),
+        world.path("data-9/https-ca.pem"),
+    )
+    .unwrap();
+    for _ in 0..2 {
+        run(&["rotate-ca", &root]).await;
+    }
     let new = world.agent(3, &flags);
-    verifies(&world, 2, 3, &[&server, &old, &new]).await;
+    verifies(&world, 2, 4, &[&server, &old, &new]).await;
+    verifies(&world, 9, 2, &[&server, &old, &new]).await;
 
     for (step, server_cas) in [("add", 2), ("switch", 2), ("finish", 1)] {
         run(&["rotate", "-force", step, &file]).await;
@@ -66,7 +76,7 @@ async fn one_file_verifies_servers_and_clients_through_rotations() {
         server.kill().await;
         server.restart();
         for n in [1, 2] {
-            verifies(&world, n, 2 + server_cas, &[&server, &old]).await;
+            verifies(&world, n, 3 + server_cas, &[&server, &old]).await;
         }
     }
 }

@@ -2,10 +2,12 @@
 //! by one. For a sixth of the time the provider's API is down, and for another its list is partial.
 //!
 //! Running clients must stay ready and in the catalog, and the calls of the API within their budget.
+//! At the end, the leader must notice by itself that the list has lost a running client.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate::state::{Answer, Query};
@@ -28,6 +30,8 @@ const CALLS_AN_HOUR: u64 = 1_000;
 const ROUND_MS: u64 = 10_000;
 /// How long it may take, after the last fault, until all clients are ready or removed.
 const SETTLE_MS: u64 = 150_000;
+/// The longest time between two reviews of a group.
+const REVIEW_MS: u64 = 600_000;
 /// Clients run only this often, because waking hundreds at every tick would take most of the time.
 const CLIENT_TICK_MS: u64 = 50;
 
@@ -117,6 +121,7 @@ pub fn run(clients: usize, minutes: u64) {
     if calls > CALLS_AN_HOUR * seconds / 3_600 {
         story::fail(&format!("more than {CALLS_AN_HOUR} calls an hour"));
     }
+    churn.report_unlisted_client();
     churn.refuse_relayed_claim();
 }
 
@@ -153,6 +158,32 @@ impl Churn {
             world.see_all(ip, 'x');
         }
         world.start(at);
+    }
+
+    /// Takes a running client out of the list. It must keep serving, and the leader's next review must name it.
+    fn report_unlisted_client(&mut self) {
+        let at = self.serving[0];
+        let ip = self.world.computers[at].ip;
+        self.world
+            .net
+            .lookups(|lookups| lookups.group.machines.remove(&at));
+        let warning = format!("no running machine of the group web has {ip}");
+        let is_reported = Arc::new(AtomicBool::new(false));
+        for _ in 0..(REVIEW_MS + SETTLE_MS) / ROUND_MS {
+            for server in &self.world.computers[..SERVERS] {
+                let (agent, token) = (server.agent().unwrap(), self.security.management_token());
+                let (warning, is_reported) = (warning.clone(), Arc::clone(&is_reported));
+                server.spawn(async move {
+                    let why = agent.send(&token, "GET /v1/agent/why", "").await;
+                    is_reported.fetch_or(why.contains(&warning), Ordering::Relaxed);
+                });
+            }
+            self.advance(ROUND_MS);
+            if is_reported.load(Ordering::Relaxed) {
+                return;
+            }
+        }
+        story::fail("no server has reported a running client that the list lacks");
     }
 
     /// Starts a client that cannot reach the leader, and that advertises a listed address of another machine.

@@ -1,10 +1,9 @@
 //! What an enrolled client takes over from the servers, and stores: the name that its rule gives,
-//! their default policy for its own API, and whether its token serves DNS and the services of its
-//! files.
+//! their default policy for its own API, and the rights of its token.
 
 use tracing::warn;
 
-use crate::acl::{Authorizer, DefaultPolicy, Grant, Level, Resource};
+use crate::acl::{Authorizer, DefaultPolicy, Grant};
 use crate::agent::running::tokens::{Inherited, RECOVERY_FILE};
 use crate::config::{AgentConfig, ProofKind};
 use crate::datadir::{DataDir, DataDirError};
@@ -15,6 +14,8 @@ const RECORD: &str = "inherited";
 /// The record that exists once [`RECORD`] has closed the API. It tells a lost record from one that
 /// was never written.
 const CLOSED_RECORD: &str = "api-closed";
+/// The record with the rights of the issued token.
+const RIGHTS_RECORD: &str = "node-rights";
 /// The record with a host name, and the node name that a rule gave to that host. So a copy of the
 /// data directory on another host does not run under that name.
 const NAME_RECORD: &str = "given-name";
@@ -89,18 +90,26 @@ pub(super) async fn store(dir: &DataDir, inherited: Inherited) {
     }
 }
 
-/// A token that was granted nothing is not used, because the anonymous or the default token may
-/// have more rights.
-pub(super) fn derive(known: Inherited, grant: &Grant, has_services: bool) -> Inherited {
-    let rights = Authorizer::new(grant);
-    let mut rules = grant.sources.iter().flat_map(|it| it.rules.iter());
-    let writes = rules.any(|it| it.resource == Resource::Service && it.level == Level::Write);
+/// What the issued token could do in the last run, so that each definition has its token from the start.
+pub(crate) async fn load_rights(dir: &DataDir) -> Option<Authorizer> {
+    let grant = dir.work(|dir| dir.load::<Grant>(RIGHTS_RECORD)).await;
+    Some(Authorizer::new(&grant.ok()??))
+}
+
+pub(super) async fn store_rights(dir: &DataDir, grant: Grant) {
+    if let Err(error) = dir.work(move |dir| dir.store(RIGHTS_RECORD, &grant)).await {
+        warn!(target: "agent", error = %chain(&error), "cannot store the rights of this node");
+    }
+}
+
+/// A token that may not answer all lookups is not used for DNS, because the anonymous or the default
+/// token may have more rights.
+pub(super) fn derive(known: Inherited, grant: &Grant) -> Inherited {
     let default = grant.default.unwrap_or(DefaultPolicy::Allow);
     Inherited {
         policy: known.policy.and(Some(default)),
-        serves_dns: rights.serves_dns(),
-        // The node's own checks need no grant.
-        serves_files: writes || !has_services,
+        serves_dns: Authorizer::new(grant).serves_dns(),
+        ..known
     }
 }
 

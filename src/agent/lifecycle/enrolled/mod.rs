@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use crate::acl::{ApiCaller, DefaultPolicy, Grant, Secret};
+use crate::acl::{ApiCaller, Authorizer, DefaultPolicy, Grant, Secret};
 use crate::agent::common::End;
 use crate::agent::running::Parts;
 use crate::agent::running::tokens::Inherited;
@@ -54,6 +54,8 @@ pub(super) struct Keeper {
     /// `None` unless this agent gets a token from the servers.
     inherited: Option<Inherited>,
     asked: Option<Asked>,
+    /// The last answer about the rights of the issued token.
+    rights: Option<Grant>,
     /// The generation and version of what each live server has announced.
     servers: Vec<(NodeId, u64, u64)>,
     /// Set from a change of those until the leader has said whether to renew.
@@ -82,6 +84,7 @@ impl Keeper {
             host,
             inherited,
             asked: None,
+            rights: None,
             servers: Vec::new(),
             question: None,
             is_outdated: false,
@@ -128,8 +131,8 @@ impl Keeper {
             denials: Backoff::default(),
         });
         asked.is_doubted |= tokens.take_doubt();
-        let is_denied =
-            parts.services.denied(true).is_some() || parts.denied_lookup.is_after(asked.at);
+        let is_denied = parts.services.denied(&[], |_| None).is_some()
+            || parts.denied_lookup.is_after(asked.at);
         let is_due = asked.is_doubted && asked.doubts.attempt()
             || (is_denied || !asked.is_answered) && asked.denials.attempt()
             || asked.at.elapsed() >= RIGHTS_INTERVAL;
@@ -152,8 +155,12 @@ impl Keeper {
 
     async fn inherit(&mut self, known: Inherited, grant: &Grant) {
         let (parts, acl) = (&self.parts, &self.parts.config.acl);
-        let has_services = !parts.settings.now().definitions.services.is_empty();
-        let next = inherit::derive(known, grant, has_services);
+        if self.rights.as_ref() != Some(grant) {
+            self.rights = Some(grant.clone());
+            parts.access.tokens.set_rights(Authorizer::new(grant));
+            inherit::store_rights(&parts.dir, grant.clone()).await;
+        }
+        let next = inherit::derive(known, grant);
         if next != known {
             self.inherited = Some(next);
             parts.access.tokens.inherit(next);
@@ -189,6 +196,8 @@ impl Keeper {
         let json = self.parts.router.ask(question).await.ok()?;
         self.is_outdated |= json.expose().parse::<bool>().ok()?;
         self.question = None;
+        // The leader may also have changed this node's grants.
+        self.asked = None;
         Some(())
     }
 

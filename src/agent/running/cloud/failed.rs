@@ -15,10 +15,11 @@ use tracing::{info, warn};
 
 use super::{Parts, asked_pause, trouble};
 use crate::cloud::{Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report};
-use crate::enrol::{GroupMember, MachineList};
+use crate::enrol::MachineList;
 use crate::gossip::Roster;
 use crate::host::every;
 use crate::raft::{Freshness, Raft};
+use crate::state::enrolment::GroupMember;
 use crate::state::{Command, SERF_HEALTH, State};
 use crate::types::{Health, MemberStatus, NOT_A_MEMBER, NodeId, duration};
 use crate::why::{Warning, WarningCode};
@@ -142,11 +143,11 @@ impl Sweeper<'_> {
     }
 
     /// The failed members that a list has admitted, and that `cloud` cannot be asked about. They are
-    /// sorted by group, and each has the id of its machine.
+    /// sorted by group.
     fn listed_members(
         &self,
         cloud: Option<&OwnCloud>,
-    ) -> BTreeMap<String, BTreeMap<NodeId, String>> {
+    ) -> BTreeMap<String, BTreeMap<NodeId, GroupMember>> {
         let state = self.raft.shared_state();
         // A plug-in may know its own machine, and no others.
         let cloud = cloud.filter(|cloud| cloud.machines().batch_max() > 0);
@@ -155,10 +156,10 @@ impl Sweeper<'_> {
             if cloud.is_none_or(|cloud| state.node_meta(node, META_CLOUD) != Some(cloud.name()))
                 && let Some(name) = state.name_of_node(node)
                 && let Some(member) = state.enrolment().record(&name).and_then(GroupMember::of)
-                && let Some(machine) = member.machine
+                && member.machine.is_some()
             {
-                let group = groups.entry(member.group.to_owned()).or_default();
-                group.insert(node, machine.id);
+                let group = groups.entry(member.group.clone()).or_default();
+                group.insert(node, member);
             }
         }
         groups
@@ -179,9 +180,9 @@ impl Sweeper<'_> {
             if due.iter().any(|node| members.contains_key(node))
                 && let Some(listing) = local.issuer().list_group(&group).await
             {
-                gone.extend(self.judge_by_list(listing.as_deref().ok(), members));
+                gone.extend(self.judge_by_list(&listing.list, members));
                 self.unread.remove(&group);
-                self.unread.extend(listing.err().map(|why| (group, why)));
+                self.unread.extend(listing.trouble.map(|why| (group, why)));
             }
         }
         let warning = self.unread.first_key_value().map(|(group, why)| {
@@ -203,17 +204,19 @@ impl Sweeper<'_> {
 
     fn judge_by_list(
         &mut self,
-        list: Option<&MachineList>,
-        members: BTreeMap<NodeId, String>,
+        list: &MachineList,
+        members: BTreeMap<NodeId, GroupMember>,
     ) -> Vec<NodeId> {
         let now = self.began.elapsed();
-        let gone = members.into_iter().filter(|(node, id)| {
-            let report = match list {
-                Some(list) if list.has(id) => Report::Exists,
-                Some(_) => Report::Gone {
+        let gone = members.into_iter().filter(|(node, member)| {
+            let report = if !list.is_complete {
+                Report::Unknown
+            } else if list.has(member) {
+                Report::Exists
+            } else {
+                Report::Gone {
                     lag: Duration::ZERO,
-                },
-                None => Report::Unknown,
+                }
             };
             self.inquiry.is_gone_after(now, *node, report)
         });

@@ -10,7 +10,9 @@ use quorate_providers::{Io, Place, Query};
 use tokio::time::sleep;
 
 use super::{Parts, asked_pause, publish_place, trouble};
-use crate::enrol::{Joiner, ListedMachine, MachineList};
+use crate::config::JoinSource;
+use crate::enrol::{Joiner, read_list};
+use crate::state::enrolment::ListedMachine;
 use crate::types::ExponentialBackoff;
 use crate::why::{Warning, WarningCode};
 
@@ -23,11 +25,19 @@ const ADVICE: &str = "Set `cloud.provider` if this machine is in AWS, Azure, Goo
     lasting token whose rule has `machines`. Or set `locality.zone`, or remove `cloud.enabled`.";
 
 /// `no_cloud` says why the machine's own cloud cannot be asked.
-pub(super) async fn learn_place(parts: &Parts, io: &Io, queries: &[Query], no_cloud: &str) {
+pub(super) async fn learn_place(parts: &Parts, io: &Io, no_cloud: &str) {
+    let entries = parts
+        .config
+        .retry_join
+        .iter()
+        .chain(parts.config.start_join.iter());
+    let queries: Vec<_> = entries
+        .filter(|entry| JoinSource::is_query(entry))
+        .collect();
     if let Some(joiner) = &parts.joiner {
         follow_enrolment(parts, joiner, no_cloud).await;
     } else if parts.raft.is_some() && !queries.is_empty() {
-        find_server(parts, io, queries).await;
+        find_server(parts, io, &queries).await;
     } else if !parts.config.enrolment.secure_join.lists_machines() {
         // A server with such a rule needs the setting to remove terminated clients.
         report(parts, Err(Warning::new(no_cloud, ADVICE)));
@@ -45,12 +55,17 @@ async fn follow_enrolment(parts: &Parts, joiner: &Joiner, no_cloud: &str) {
     }
 }
 
-async fn find_server(parts: &Parts, io: &Io, queries: &[Query]) {
+async fn find_server(parts: &Parts, io: &Io, entries: &[&str]) {
     let address = parts.config.advertise_addr;
     let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     loop {
         let mut pause = backoff.next_pause();
-        let found = listed_server(io, queries, address, &mut pause).await;
+        // The join loads a plug-in that was missing at the start.
+        let queries: Vec<_> = entries
+            .iter()
+            .filter_map(|entry| Query::parse(entry).ok())
+            .collect();
+        let found = listed_server(io, &queries, address, &mut pause).await;
         let is_found = found.is_ok();
         report(parts, found);
         if is_found {
@@ -72,14 +87,14 @@ pub(crate) async fn listed_server(
     let mut warning = Warning::new(line, ADVICE);
     for query in queries {
         *pause = quorate_providers::pace(query).interval.max(*pause);
-        match MachineList::read(query, io).await {
-            Ok(ref list) if let [own] = list.at(address) => return Ok(own.machine.clone()),
-            Ok(_) => {}
-            Err(error) => {
-                let what = "the place of this machine cannot be read";
-                warning = trouble(what, &error, "The agent keeps trying.");
-                *pause = asked_pause(&error).max(*pause);
-            }
+        let (list, error) = read_list(query, io).await;
+        if let [own] = list.at(address) {
+            return Ok(own.machine.clone());
+        }
+        if let Some(error) = error {
+            let what = "the place of this machine cannot be read";
+            warning = trouble(what, &error, "The agent keeps trying.");
+            *pause = asked_pause(&error).max(*pause);
         }
     }
     Err(warning)

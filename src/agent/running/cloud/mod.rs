@@ -145,7 +145,7 @@ pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
                 census::run(&parts)
             );
         } else if let Some(no_cloud) = &no_cloud {
-            listed::learn_place(&parts, &io, &queries, no_cloud).await;
+            listed::learn_place(&parts, &io, no_cloud).await;
         }
     };
     tokio::join!(

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{Inputs, every, strangers};
 use crate::agent::membership::conflicts::FRESH;
+use crate::enrol::Issuer;
 use crate::gossip::members::alive_servers;
 use crate::gossip::{ConflictKind, Roster, SeenConflict};
 use crate::protocol::cluster_version::Versions;
@@ -26,6 +27,8 @@ pub(super) async fn run(inputs: &Inputs) {
         let other_file = other_secret_file(inputs);
         // Its advice is for a planned change of the CA.
         let lacking = lacking_ca(inputs).filter(|_| other_file.is_none());
+        let of_issuer =
+            |ask: fn(&Issuer) -> Option<Warning>| inputs.issuer.as_deref().and_then(ask);
         for (code, warning) in [
             (
                 WarningCode::SameAddress,
@@ -48,30 +51,27 @@ pub(super) async fn run(inputs: &Inputs) {
             (WarningCode::NodesLackCa, lacking),
             (
                 WarningCode::NodesWithoutRule,
-                inputs
-                    .issuer
-                    .as_ref()
-                    .and_then(|issuer| issuer.missing_rule_warning()),
+                of_issuer(Issuer::missing_rule_warning),
             ),
             (
-                WarningCode::ManyEnrolled,
-                inputs.issuer.as_ref().and_then(|it| it.crowding()),
+                WarningCode::NodesOutsideRule,
+                of_issuer(Issuer::review_warning),
             ),
+            (
+                WarningCode::MachineListFailed,
+                of_issuer(Issuer::list_warning),
+            ),
+            (WarningCode::ManyEnrolled, of_issuer(Issuer::crowding)),
             (
                 WarningCode::SecureJoinDiffers,
-                inputs
-                    .issuer
-                    .as_ref()
-                    .and_then(|it| it.difference_warning()),
+                of_issuer(Issuer::difference_warning),
             ),
             (
                 WarningCode::EnrolmentRefused,
-                inputs
-                    .issuer
-                    .as_ref()
-                    .and_then(|issuer| issuer.refusal_warning()),
+                of_issuer(Issuer::refusal_warning),
             ),
             (WarningCode::MachinesCannotJoin, strangers::warning(inputs)),
+            (WarningCode::DuplicateAgents, strangers::duplicates(inputs)),
             (WarningCode::ClientsHeld, held_clients(inputs, &own)),
             (WarningCode::ServerTooOld, too_old(inputs, &members)),
         ] {
@@ -325,7 +325,8 @@ fn expiring(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
         .filter_map(Tls::expiry);
     let line = expiries.find_map(|it| it.warning(inputs.host.now_ms()))?;
     let advice = format!(
-        "Renew the certificate of {} and run `quorate reload` there. An agent that has enrolled \
+        "Renew the certificate of {}, and reload it (`systemctl reload quorate`). \
+         An agent that has enrolled \
          renews by itself, and logs why it cannot.",
         own.name
     );

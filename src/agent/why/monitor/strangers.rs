@@ -1,11 +1,12 @@
-//! Warns on a server of machines that fail before they can give their name, and so cannot report.
+//! Warns on a server of machines that cannot join, and so cannot report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Inputs;
+use crate::agent::membership::conflicts::refused_agents;
 use crate::tls::Fault;
-use crate::types::{MemberStatus, short_list};
+use crate::types::{MemberStatus, Reason, short_list};
 use crate::why::Warning;
 
 /// How long a failure counts: longer than the default pause between two attempts to join.
@@ -44,6 +45,33 @@ pub(super) fn warning(inputs: &Inputs) -> Option<Warning> {
         Warning::new(
             format!("machines try to join, but cannot: {machines}"),
             ADVICE,
+        )
+    })
+}
+
+/// Names the agents that gossip refuses, because a member has their name or node id.
+pub(super) fn duplicates(inputs: &Inputs) -> Option<Warning> {
+    inputs.raft_view.borrow().leader?;
+    let mut agents = Vec::new();
+    for refused in refused_agents(&inputs.gossip) {
+        let what = match refused.reason {
+            Reason::NameConflict => "name",
+            Reason::NodeIdConflict => "node id",
+            _ => continue,
+        };
+        agents.extend(
+            refused
+                .missing
+                .iter()
+                .map(|agent| format!("{agent} by its {what}")),
+        );
+    }
+    agents.sort();
+    (!agents.is_empty()).then(|| {
+        Warning::new(
+            format!("a running member keeps these agents out: {}", short_list(agents)),
+            "`quorate members` shows the machine that is in. Stop the wrong one. If both should run, give one \
+             its own `node_name`, and an empty data directory if that is a copy.",
         )
     })
 }

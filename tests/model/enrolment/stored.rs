@@ -1,12 +1,8 @@
-//! Tries everything that two machines and a cluster can have stored about two names, with the real
-//! decisions and the real replicated state. No history is assumed, so this covers whatever pruning,
-//! restores, images and lost disks leave behind.
+//! Tries everything that two machines and a cluster can have stored about two names. No history is
+//! assumed, so this covers whatever pruning, restores, images and lost disks leave behind.
 
+use super::proving::{Credentials, Occasion, proves};
 use super::*;
-use crate::state::enrolment::{Basis, Change, Replacement};
-use crate::state::{Applied, Command, EnrolmentCommand, State};
-
-const NAMES: [&str; 2] = ["a", "b"];
 
 /// A mistake that the search must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,37 +40,54 @@ struct World {
     is_successor: bool,
 }
 
-fn record(name: usize, key: u8, machine: usize) -> Admission {
-    Admission {
-        record: Record {
-            name: NAMES[name].parse().unwrap(),
-            public_key: vec![key],
-            // Each machine has a rule of its own, and a proof that its platform caches.
-            method: Method::Platform(machine.to_string()),
-            instance: machine.to_string(),
-            proofs: vec![[machine.try_into().unwrap(); 32]],
-            accessor: None,
-            renewed_ms: 0,
-            is_revoked: false,
-        },
-        basis: Basis::Verified,
-        token: None,
-        is_name_in_use: false,
+fn record(name: usize, key: u8, machine: usize) -> Record {
+    Record {
+        public_key: vec![key],
+        // Each machine has a rule of its own, and a proof that its platform caches.
+        method: Method::Platform(machine.to_string()),
+        instance: machine.to_string(),
+        proofs: vec![[machine.try_into().unwrap(); 32]],
+        ..record_of(NAMES[name], None)
     }
 }
 
+/// Decides about a machine whose verified proof leads to the record `new`.
+fn admit(
+    enrolment: &Enrolment,
+    new: &Record,
+    origin: Origin,
+    holder: &dyn Fn(&NodeName) -> Holder,
+) -> Result<Decision, Refusal> {
+    let situation = Situation {
+        enrolment,
+        rules: Vec::new(),
+        methods: Vec::new(),
+        lists: &Lists::new(),
+        holder,
+    };
+    let candidate = Candidate {
+        origin,
+        ..candidate(&new.name, &new.public_key, address(0))
+    };
+    let admitted = Admitted {
+        method: new.method.clone(),
+        instance: new.instance.clone(),
+        proof: new.proofs.first().copied(),
+    };
+    situation.admit(&candidate, Evidence::Verified(admitted))
+}
+
 impl World {
-    fn state(&self) -> State {
+    fn enrolment(&self) -> Enrolment {
         let named = self.records.iter().enumerate();
         let records = named.filter_map(|(name, it)| {
             let (key, machine, is_revoked) = (*it)?;
-            let record = record(name, key, machine).record;
             Some(Record {
                 is_revoked,
-                ..record
+                ..record(name, key, machine)
             })
         });
-        State::with_records(records)
+        Enrolment(records.collect())
     }
 
     fn member(&self, name: usize) -> Option<usize> {
@@ -132,18 +145,17 @@ impl World {
             Some(_) if flaw != Flaw::IgnoresLiveNodes => Holder::Other,
             _ => Holder::Nobody,
         };
-        let (mut state, mut admission) = (self.state(), record(name, key, at));
-        let mut replaced = admit(state.enrolment(), &mut admission, origin, holder).ok()?;
-        replaced.retain(|_| flaw != Flaw::RecordsNeverYield);
-        let change = Box::new(Change::Replace(Box::new(Replacement {
-            admission,
-            replaced,
-            server_cas: Vec::new(),
-        })));
-        let command = Command::Enrolment(EnrolmentCommand { now_ms: 0, change });
-        (state.apply(1, &command) == Applied::Done).then_some(())?;
+        let mut enrolment = self.enrolment();
+        let mut decision = admit(&enrolment, &record(name, key, at), origin, &holder).ok()?;
+        decision
+            .replaced
+            .retain(|_| flaw != Flaw::RecordsNeverYield);
+        let is_in_use = holder(&decision.record.name) == Holder::Other;
+        enrolment
+            .write(decision.record, &decision.replaced, is_in_use)
+            .then_some(())?;
         self.records = NAMES.map(|name| {
-            let it = state.enrolment().record(name)?;
+            let it = enrolment.record(name)?;
             Some((
                 it.public_key[0],
                 it.instance.parse().unwrap(),
@@ -307,13 +319,12 @@ fn search_finds_each_flaw() {
 
 #[test]
 fn record_that_is_its_nodes_only_way_in_does_not_yield_to_a_spent_or_weak_proof() {
-    let with = |method, name, key| {
-        let mut admission = record(name, key, 0);
-        admission.record.method = method;
-        admission
+    let with = |method, name, key| Record {
+        method,
+        ..record(name, key, 0)
     };
-    let state = State::with_records([with(Method::AutoConfig, 0, 1).record]);
-    for (mut admission, is_admitted) in [
+    let enrolment = Enrolment(vec![with(Method::AutoConfig, 0, 1)]);
+    for (new, is_admitted) in [
         (with(Method::AutoConfig, 0, 2), false),
         (with(Method::AutoConfig, 1, 2), false),
         (with(Method::AutoEncrypt, 0, 2), false),
@@ -321,8 +332,8 @@ fn record_that_is_its_nodes_only_way_in_does_not_yield_to_a_spent_or_weak_proof(
         (record(0, 2, 1), true),
     ] {
         let nobody = |_: &NodeName| Holder::Nobody;
-        let verdict = admit(state.enrolment(), &mut admission, Origin::Here, nobody);
-        assert_eq!(verdict.is_ok(), is_admitted, "{admission:?}");
+        let verdict = admit(&enrolment, &new, Origin::Here, &nobody);
+        assert_eq!(verdict.is_ok(), is_admitted, "{new:?}");
     }
 }
 

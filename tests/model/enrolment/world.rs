@@ -1,0 +1,420 @@
+//! Two disks, three addresses and the groups `web` and `db`, and what can happen to them.
+
+use std::sync::Arc;
+
+use super::*;
+
+pub(super) const GROUPS: [&str; 2] = ["web", "db"];
+pub(super) const SLOTS: usize = 3;
+
+/// A rule of version 0.7, which the search must find to be wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum OldRule {
+    /// A node that shows another group's token is judged by that group, even for a renewal.
+    TokenJudgesRenewal,
+    /// A name passes on as soon as its owner's agent has stopped.
+    NameIgnoresList,
+    /// A node is compared with its rule only if it asks for that, which needs a token.
+    OnlyClientAsksForReview,
+    /// Every record expires four days after its last renewal, and only a record can be revoked.
+    EveryRecordExpires,
+    /// A revoked disk under a new name is refused only if the rule has no list.
+    FormerKeyOnlyWithoutList,
+}
+
+/// What the rule of `web` demands. That of `db` always has a list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Demand {
+    /// The first two addresses.
+    Networks,
+    List,
+}
+
+/// The machine at one address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Slot {
+    /// The group whose list has it.
+    pub(super) group: Option<usize>,
+    pub(super) is_running: bool,
+    /// Whether it has replaced the first machine at this address.
+    pub(super) is_second: bool,
+}
+
+/// How the lists name a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ids {
+    Unique,
+    /// A replacement has the same id, and another serial number.
+    Reused,
+    Addresses,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Disk {
+    pub(super) slot: usize,
+    pub(super) name: usize,
+    /// The group whose token is in its file.
+    pub(super) token: Option<usize>,
+    /// The name and key of its credentials.
+    pub(super) stored: Option<(usize, u8)>,
+    /// Whether its agent is a member.
+    pub(super) is_member: bool,
+    /// Whether an operator has revoked it.
+    pub(super) is_barred: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct World {
+    pub(super) disks: [Disk; 2],
+    pub(super) slots: [Slot; SLOTS],
+    pub(super) ids: Ids,
+    pub(super) demand: Demand,
+    pub(super) are_lists_down: bool,
+    /// A record has `renewed_ms` 0 once it is old enough to expire.
+    pub(super) enrolment: Enrolment,
+    pub(super) old_rule: Option<OldRule>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Event {
+    /// The agent starts or renews.
+    Run(usize),
+    Stop(usize),
+    Rename(usize),
+    Wipe(usize),
+    Move(usize, usize),
+    /// The second disk becomes a copy of the first.
+    Copy,
+    Token(usize, Option<usize>),
+    Tag(usize, Option<usize>),
+    PowerOff(usize),
+    Replace(usize),
+    ChangeRule,
+    Outage,
+    MonthsPass,
+    Review,
+    Revoke(usize),
+}
+
+impl World {
+    pub(super) fn rules(&self) -> [TokenRule; 2] {
+        let mut web = rule("web", self.demand == Demand::List);
+        if self.demand == Demand::Networks {
+            web.networks = vec![address(0), address(1)];
+        }
+        [web, rule("db", true)]
+    }
+
+    pub(super) fn machine(&self, slot: usize) -> RunningMachine {
+        let generation = u8::from(self.slots[slot].is_second).to_string();
+        match self.ids {
+            Ids::Unique => running(&format!("{slot}-{generation}"), None),
+            Ids::Reused => running(&slot.to_string(), Some(&generation)),
+            Ids::Addresses => running(&address(slot).to_string(), None),
+        }
+    }
+
+    pub(super) fn lists(&self) -> Lists {
+        let list_of = |group| {
+            let mut list = MachineList {
+                is_complete: !self.are_lists_down,
+                ..MachineList::default()
+            };
+            for slot in (0..SLOTS)
+                .filter(|slot| !self.are_lists_down && self.slots[*slot].group == Some(group))
+            {
+                let machine = self.machine(slot);
+                let is_running = self.slots[slot].is_running;
+                if is_running {
+                    list.add_address(address(slot), &machine);
+                }
+                list.machines
+                    .insert(machine.machine.id.clone(), is_running.then_some(machine));
+            }
+            (GROUPS[group].to_owned(), Arc::new(list))
+        };
+        Lists::from([list_of(0), list_of(1)])
+    }
+
+    /// Calls the product's decision as the leader does for the agent on a disk.
+    fn with_situation<T>(
+        &self,
+        disk: usize,
+        lists: &Lists,
+        call: impl FnOnce(&Situation<'_>) -> T,
+    ) -> T {
+        let holder = |name: &NodeName| {
+            let has_name = |it: &Disk| it.is_member && NAMES[it.name] == name.as_str();
+            match self.disks.iter().position(has_name) {
+                Some(member) if member == disk => Holder::Joiner,
+                Some(_) => Holder::Other,
+                None => Holder::Nobody,
+            }
+        };
+        let rules = self.rules();
+        call(&Situation {
+            enrolment: &self.enrolment,
+            rules: rules.iter().collect(),
+            methods: Vec::new(),
+            lists,
+            holder: &holder,
+        })
+    }
+
+    /// The disk's record, if the servers accept its credentials.
+    pub(super) fn accepted(&self, disk: usize) -> Option<&Record> {
+        let it = self.disks[disk];
+        let (name, key) = it.stored.filter(|(name, _)| *name == it.name)?;
+        let record = self.enrolment.record(NAMES[name])?;
+        (record.public_key == [key] && !record.is_revoked).then_some(record)
+    }
+
+    pub(super) fn serves(&self, disk: usize) -> bool {
+        self.disks[disk].is_member && self.accepted(disk).is_some()
+    }
+
+    fn unused_key(&self) -> u8 {
+        let is_stored = |key: &u8| {
+            self.disks
+                .iter()
+                .any(|disk| disk.stored.is_some_and(|it| it.1 == *key))
+        };
+        (0..9)
+            .find(|key| !is_stored(key) && self.enrolment.of_key(&[*key]).count() == 0)
+            .unwrap()
+    }
+
+    /// What the leader decides if the agent on a disk calls now.
+    pub(super) fn decide(&self, disk: usize) -> Result<Decision, Refusal> {
+        let it = self.disks[disk];
+        let own = it.stored.filter(|(name, _)| *name == it.name);
+        let mut former = it
+            .stored
+            .filter(|_| own.is_none())
+            .map(|(old, key)| (name(old), [key]));
+        if self.old_rule == Some(OldRule::FormerKeyOnlyWithoutList) && self.demand == Demand::List {
+            former = None;
+        }
+        let (name, key) = (
+            name(it.name),
+            [own.map_or_else(|| self.unused_key(), |(_, key)| key)],
+        );
+        let candidate = Candidate {
+            former_key: former.as_ref().map(|(_, key)| key.as_slice()),
+            former_name: former.as_ref().map(|(name, _)| name),
+            now_ms: 1,
+            ..candidate(&name, &key, address(it.slot))
+        };
+        let shown = it.token.map(|group| GROUPS[group]);
+        let evidence = shown.map_or(Evidence::Nothing(Refusal::NoToken), |group| {
+            Evidence::Group(group.to_owned())
+        });
+        let decided = self.with_situation(disk, &self.lists(), |situation| {
+            let other = shown.filter(|group| {
+                self.accepted(disk)
+                    .is_some_and(|own| own.method.group() != Some(group))
+            });
+            match other.filter(|_| self.old_rule == Some(OldRule::TokenJudgesRenewal)) {
+                Some(group) if let Some(refusal) = situation.review(&candidate, group).refusal => {
+                    Err(refusal)
+                }
+                _ => situation.admit(&candidate, evidence),
+            }
+        });
+        if matches!(decided, Err(Refusal::OwnerRuns { .. }))
+            && self.old_rule == Some(OldRule::NameIgnoresList)
+        {
+            let mut forgotten = self.clone();
+            forgotten.enrolment.0.retain(|record| record.name != name);
+            let replaced = self
+                .enrolment
+                .0
+                .clone()
+                .into_iter()
+                .filter(|record| record.name == name)
+                .collect();
+            return forgotten.decide(disk).map(|decision| Decision {
+                replaced,
+                ..decision
+            });
+        }
+        decided
+    }
+
+    fn run(&mut self, disk: usize) {
+        let (it, other) = (self.disks[disk], self.disks[1 - disk]);
+        self.slots[it.slot].is_running = true;
+        let is_name_in_use = other.is_member && other.name == it.name;
+        // Gossip refuses a copy while its original runs, so the copy learns of no server.
+        if is_name_in_use && it.stored.is_some_and(|(name, _)| name == it.name) {
+            return;
+        }
+        let Ok(Decision {
+            record,
+            mut replaced,
+            superseded,
+            ..
+        }) = self.decide(disk)
+        else {
+            self.disks[disk].is_member = false;
+            return;
+        };
+        if let Some(owner) = superseded {
+            replaced.retain(|record| *record != owner);
+            assert!(
+                self.enrolment
+                    .write(owner.superseded().unwrap(), &[owner], false)
+            );
+        }
+        let key = record.public_key[0];
+        assert!(
+            self.enrolment.write(record, &replaced, is_name_in_use),
+            "{self:?}"
+        );
+        (self.disks[disk].stored, self.disks[disk].is_member) = (Some((it.name, key)), true);
+    }
+
+    /// Reviews every group once, and returns the disks that do not meet a rule.
+    pub(super) fn review(&mut self) -> Vec<usize> {
+        let (lists, mut reported) = (self.lists(), Vec::new());
+        for (number, group) in GROUPS.into_iter().enumerate() {
+            for disk in 0..2 {
+                let it = self.disks[disk];
+                let is_asked =
+                    it.token.is_some() || self.old_rule != Some(OldRule::OnlyClientAsksForReview);
+                let own = self
+                    .accepted(disk)
+                    .filter(|_| it.is_member && is_asked)
+                    .cloned();
+                let Some(own) =
+                    own.filter(|own| own.method.group() == Some(group) || it.token == Some(number))
+                else {
+                    continue;
+                };
+                let node = Candidate {
+                    now_ms: own.renewed_ms,
+                    ..candidate(&own.name, &own.public_key, address(it.slot))
+                };
+                let review =
+                    self.with_situation(disk, &lists, |situation| situation.review(&node, group));
+                reported.extend(
+                    review
+                        .refusal
+                        .filter(|it| !matches!(it, Refusal::NoList(_)))
+                        .map(|_| disk),
+                );
+                if let Some(Decision {
+                    record, replaced, ..
+                }) = review.change
+                {
+                    assert!(self.enrolment.write(record, &replaced, true), "{self:?}");
+                }
+            }
+            let absent: Vec<_> = self
+                .absent()
+                .filter(|record| record.method.group() == Some(group))
+                .collect();
+            let expired = match self.old_rule {
+                Some(OldRule::EveryRecordExpires) => absent,
+                _ => self.with_situation(0, &lists, |situation| situation.expired(group, &absent)),
+            };
+            let expired: Vec<_> = expired.into_iter().cloned().collect();
+            self.enrolment.0.retain(|record| !expired.contains(record));
+        }
+        reported
+    }
+
+    /// The records that are old enough to expire.
+    pub(super) fn absent(&self) -> impl Iterator<Item = &Record> {
+        let is_member = |record: &Record| {
+            self.disks
+                .iter()
+                .any(|it| it.is_member && name(it.name) == record.name)
+        };
+        self.enrolment.0.iter().filter(move |record| {
+            record.renewed_ms == 0 && !record.is_revoked && !is_member(record)
+        })
+    }
+
+    /// Revokes the record of a disk, or else the name with which it was last enrolled, with `-force`.
+    pub(super) fn revoke(&mut self, disk: usize) -> Option<()> {
+        let (name, key) = self.disks[disk].stored?;
+        let own = self
+            .enrolment
+            .of_key(&[key])
+            .next()
+            .map(|record| record.name.to_string());
+        let name = own.as_deref().unwrap_or(NAMES[name]);
+        if self.enrolment.record(name).is_none()
+            && self.old_rule != Some(OldRule::EveryRecordExpires)
+        {
+            self.enrolment.write(record_of(name, None), &[], false);
+        }
+        let mut records = self.enrolment.0.iter_mut();
+        records
+            .find(|record| record.name.as_str() == name)?
+            .is_revoked = true;
+        self.disks[disk].is_barred = true;
+        for member in self.disks.iter_mut().filter(|it| NAMES[it.name] == name) {
+            member.is_member = false;
+        }
+        Some(())
+    }
+
+    /// `None` if the event cannot happen now.
+    pub(super) fn after(&self, event: Event) -> Option<Self> {
+        let mut next = self.clone();
+        let is_off = |disk: usize| (!self.disks[disk].is_member).then_some(());
+        let is_idle = |slot| {
+            self.disks
+                .iter()
+                .all(|it| !it.is_member || it.slot != slot)
+                .then_some(())
+        };
+        match event {
+            Event::Run(disk) => next.run(disk),
+            Event::Stop(disk) => next.disks[disk].is_member = false,
+            Event::Rename(disk) => {
+                is_off(disk)?;
+                next.disks[disk].name ^= 1;
+            }
+            Event::Wipe(disk) => {
+                is_off(disk)?;
+                (next.disks[disk].stored, next.disks[disk].is_barred) = (None, false);
+            }
+            Event::Move(disk, slot) => {
+                is_off(disk)?;
+                next.disks[disk].slot = slot;
+            }
+            Event::Copy => {
+                is_off(1)?;
+                next.disks[1] = Disk {
+                    slot: self.disks[1].slot,
+                    is_member: false,
+                    ..self.disks[0]
+                };
+            }
+            Event::Token(disk, token) => next.disks[disk].token = token,
+            Event::Tag(slot, group) => next.slots[slot].group = group,
+            Event::PowerOff(slot) => {
+                is_idle(slot)?;
+                next.slots[slot].is_running = false;
+            }
+            Event::Replace(slot) => {
+                is_idle(slot)?;
+                next.slots[slot].is_second = true;
+            }
+            Event::ChangeRule if self.demand == Demand::List => next.demand = Demand::Networks,
+            Event::ChangeRule => next.demand = Demand::List,
+            Event::Outage => next.are_lists_down ^= true,
+            Event::MonthsPass => next
+                .enrolment
+                .0
+                .iter_mut()
+                .for_each(|record| record.renewed_ms = 0),
+            Event::Review => drop(next.review()),
+            Event::Revoke(disk) => next.revoke(disk)?,
+        }
+        Some(next)
+    }
+}
