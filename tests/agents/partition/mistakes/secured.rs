@@ -248,7 +248,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
             scene.configure(4, r#"services { name = "web" }"#);
             scene.enrol().await;
         }),
-        &[(4, &["acl-sync-denied", "does not grant service", "secure-join forget n4"])]),
+        &[(4, &["acl-sync-denied", "does not grant service", "with `-service=web` into"])]),
     row("64 open files", |scene| Box::pin(async move {
             scene.lane.wrapper = &["/usr/bin/prlimit", "--nofile=64"];
             scene.enrol().await;
