@@ -70,6 +70,8 @@ async fn follower_leaves_the_backup_to_a_leader_that_goes_on() {
     let site = Site::new();
     let mut servers = three_servers(&site, NEVER_DUE).await;
     servers[0].write("k", "1").await;
+    // A new server stores nothing, and serves no read, until it knows that its cluster awaits no restore.
+    servers[1].holds("k").await;
     let before = site.list().await;
     stop(&mut servers[2]).await;
     assert_eq!(site.list().await, before);
