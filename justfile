@@ -164,7 +164,7 @@ dist *ARGS:
 package *ARGS: (dist ARGS)
     config/debian/build "${CARGO_TARGET_DIR:-target}/dist/quorate" "${CARGO_TARGET_DIR:-target}/debian"
 
-# Build a static program, an archive, a Debian package and checksums into target/releases, and test them; src/docs/install.md lists the tools.
+# Build a static program, an archive, a Debian package and checksums into target/releases, and test them; docs/install.md lists the tools.
 release *ARGS:
     config/release/build {{ARGS}}
 

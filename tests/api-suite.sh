@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Runs the tests of Consul's own API client and of its package `watch`, unmodified, with Quorate as `consul`.
 #
-# tests/api-suite.sh PATH-TO-QUORATE [PATTERN] fails if a test fails. It leaves out the tests that src/docs/internals/compatibility.md lists
+# tests/api-suite.sh PATH-TO-QUORATE [PATTERN] fails if a test fails. It leaves out the tests that docs/internals/compatibility.md lists
 # with a reason; ALL=1 runs those too. It needs Go, and `unshare` and `ip` for a network that has only loopback.
 set -euo pipefail
 
 API=v1.32.1
 program=$(realpath "$1")
 pattern="${2:-.}"
-page=$(realpath "$(dirname "$0")/../src/docs/internals/compatibility.md")
+page=$(realpath "$(dirname "$0")/../docs/internals/compatibility.md")
 home="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/api-suite"
 
 download() { go mod download -json "$1" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p'; }

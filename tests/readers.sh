@@ -19,7 +19,7 @@ if [[ -z "${QUORATE_PROGRAMS_INSIDE:-}" ]]; then
 fi
 
 ip link set lo up
-page=$(realpath "$(dirname "$0")/../src/docs/programs.md")
+page=$(realpath "$(dirname "$0")/../docs/programs.md")
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"

@@ -20,7 +20,7 @@ fn pages_in(folder: &str) -> Vec<String> {
 
 /// The operators' manual, apart from the README.
 fn operators_pages() -> Vec<String> {
-    let pages = [pages_in("src/docs"), pages_in("providers")].concat();
+    let pages = [pages_in("docs"), pages_in("providers")].concat();
     assert!(pages.len() > 30, "{pages:?}");
     pages
 }
@@ -36,7 +36,7 @@ fn manual_has_at_most_50_000_words() {
     let words = words_in("README.md") + pages;
     assert!(
         words <= 50_000,
-        "{words} words: leave something out, or move it to src/docs/internals"
+        "{words} words: leave something out, or move it to docs/internals"
     );
 }
 
@@ -54,8 +54,8 @@ fn every_page_is_in_a_table_of_contents() {
     let mut missing = operators_pages();
     missing.retain(|page| !contents.contains(&format!("]({page})")));
 
-    let index = read("src/docs/internals/README.md");
-    missing.extend(pages_in("src/docs/internals").into_iter().filter(|page| {
+    let index = read("docs/internals/README.md");
+    missing.extend(pages_in("docs/internals").into_iter().filter(|page| {
         let name = page.rsplit('/').next().unwrap();
         name != "README.md" && !index.contains(&format!("]({name})"))
     }));
@@ -86,7 +86,7 @@ fn every_test_that_a_page_names_exists() {
     }
     let mut checked = 0;
     for page in ["one-cluster.md", "scenarios.md"] {
-        let text = std::fs::read_to_string(root.join("src/docs/internals").join(page)).unwrap();
+        let text = std::fs::read_to_string(root.join("docs/internals").join(page)).unwrap();
         // Every second part is between backticks. A name with several underscores is that of a
         // test.
         for quoted in text.split('`').skip(1).step_by(2) {
@@ -110,13 +110,13 @@ fn every_test_that_a_page_names_exists() {
 fn each_rule_of_backups_names_a_property_that_is_checked() {
     let checks =
         read("tests/model/restore/takeovers.rs") + &read("tests/simulation/src/rehearsal/forks.rs");
-    check_rules("src/docs/backups.md", "### The five rules", 5, &checks);
+    check_rules("docs/backups.md", "### The five rules", 5, &checks);
 }
 
 #[test]
 fn each_rule_of_enrolment_names_a_property_that_is_checked() {
     let checks = read("tests/model/enrolment/histories.rs");
-    check_rules("src/docs/secure-join.md", "## Life of a node", 6, &checks);
+    check_rules("docs/secure-join.md", "## Life of a node", 6, &checks);
 }
 
 /// Checks that the section with this heading has `count` rules, and that `checks` has their properties.
@@ -141,7 +141,7 @@ fn check_rules(page: &str, heading: &str, count: usize, checks: &str) {
 
 #[test]
 fn readme_repeats_only_figures_of_the_benchmarks_page() {
-    let (readme, page) = (read("README.md"), read("src/docs/benchmarks.md"));
+    let (readme, page) = (read("README.md"), read("docs/benchmarks.md"));
     let figures = readme.split("## Speed").nth(1).unwrap();
     let figures = figures.split("\n## ").next().unwrap();
     let rows: Vec<&str> = figures
@@ -187,9 +187,9 @@ fn links_between_pages_resolve() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let folders = [
         ".",
-        "src/docs",
-        "src/docs/internals",
-        "src/docs/internals/adr",
+        "docs",
+        "docs/internals",
+        "docs/internals/adr",
         "providers",
     ];
     let files = folders

@@ -15,7 +15,7 @@ source "$(dirname "$0")/../config/release/machine" "${1:?the path of the program
 read -r -d '' _ archive _ package < <("$(dirname "$0")/../config/release/pack" "$dir/stripped" "$out") || true
 
 # The manual's commands, in a folder with the files of this release alone.
-commands=$(sed -n '/^sha256sum /,/^```/p' "$(dirname "$0")/../src/docs/install.md" | sed "\$d; s|sudo ||; s|/usr/local/bin|$dir/installed|")
+commands=$(sed -n '/^sha256sum /,/^```/p' "$(dirname "$0")/../docs/install.md" | sed "\$d; s|sudo ||; s|/usr/local/bin|$dir/installed|")
 mkdir "$dir/download" && cd "$dir/download"
 ln -s "$out/$archive" "$out/$package" "$out/${archive%.tar.gz}.sha256" .
 bash -ec "$commands"
@@ -25,7 +25,7 @@ dpkg-deb --extract "$out/$package" package
 cmp quorate installed
 cmp quorate package/usr/bin/quorate
 diff --recursive manual package/usr/share/doc/quorate/manual
-[[ -f manual/providers/operator.md && -f manual/src/docs/recovery.md ]]
+[[ -f manual/providers/operator.md && -f manual/docs/recovery.md ]]
 
 # Addresses of this run's own, so that the default ports are free.
 net=127.$((100 + $$ / 256 % 100)).$(($$ % 256))

@@ -1,5 +1,5 @@
 # One of three servers that find each other in Alibaba Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: `ecs:DescribeInstances`; for a scaling group `ess:DescribeScalingInstances`, or else the whole region is listed.
 # Credentials: `access_key_id` and `access_key_secret`, or `ALIBABA_CLOUD_ACCESS_KEY_ID` and `ALIBABA_CLOUD_ACCESS_KEY_SECRET`; the role of the instance.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in any cloud, with a tag.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: those of the cloud's own provider.
 # Credentials: those of the cloud's own provider: the machine's identity in AWS, Azure, Google Cloud, Kubernetes, Oracle, Alibaba, Tencent and IBM; elsewhere a token, by that provider's variable.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in DigitalOcean.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: a token with the scopes `droplet:read` and `tag:read`.
 # Credentials: `api_token`, `api_token_file`, `DIGITALOCEAN_TOKEN`, `DIGITALOCEAN_ACCESS_TOKEN`.
 

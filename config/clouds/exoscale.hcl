@@ -1,5 +1,5 @@
 # One of three servers that find each other in Exoscale.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: the operations `list-instances` and `get-private-network`.
 # Credentials: `api_key` and `api_secret`, or `EXOSCALE_API_KEY` and `EXOSCALE_API_SECRET`.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in Google Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: `compute.instances.list`; with `instance_group` also `compute.instanceGroupManagers.list` and `compute.instanceGroupManagers.get`; with `zone_pattern`, the optional `compute.zones.list` avoids reading the other zones; a VM also needs the access scope `compute.readonly`.
 # Credentials: the file of `credentials_file` or `GOOGLE_APPLICATION_CREDENTIALS` (service account, user, workload identity, impersonation); gcloud's `application_default_credentials.json`; the metadata server.
 

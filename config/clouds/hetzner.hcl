@@ -1,5 +1,5 @@
 # One of three servers that find each other in Hetzner Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: a token with `Read`; for `role=robot` a user of the web service.
 # Credentials: `api_token`, `api_token_file`, `HCLOUD_TOKEN`; for `role=robot` `robot_user` with `robot_password` or `robot_password_file`.
 

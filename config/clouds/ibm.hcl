@@ -1,5 +1,5 @@
 # One of three servers that find each other in IBM Cloud VPC.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: the role `Viewer` on VPC Infrastructure Services.
 # Credentials: `api_key`, `api_key_file`, `IBMCLOUD_API_KEY`; the default trusted profile of the instance.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in Kubernetes.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: `list` on `pods`; for `source=endpointslice` on `endpointslices` of `discovery.k8s.io`; for `source=service_dns` and `source=ordinal` none.
 # Credentials: `token`, `token_file`; else from `kubeconfig`, `KUBECONFIG`, `~/.kube/config`: token, client certificate, password or credential plugin; else the pod's service account.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in Linode.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: a token with the scope `linodes:read_only`; the optional `ips:read_only` reads all addresses in VPCs with one request.
 # Credentials: `api_token`, `api_token_file`, `LINODE_TOKEN`.
 

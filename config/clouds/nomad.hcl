@@ -1,5 +1,5 @@
 # One of three servers that find each other in Nomad.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: `read-job` in the namespace.
 # Credentials: `token`, `token_file`, `NOMAD_TOKEN`; none without access control.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in Oracle Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: `read instances`, `inspect vnic-attachments` and `inspect vnics` in the compartment.
 # Credentials: the profile of `config_file`, `OCI_CLI_CONFIG_FILE` or `~/.oci/config`; the instance's own, if it is in a dynamic group.
 

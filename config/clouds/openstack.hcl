@@ -1,5 +1,5 @@
 # One of three servers that find each other in OpenStack.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: the role `reader` on the project.
 # Credentials: `application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables of an `openrc` file.
 

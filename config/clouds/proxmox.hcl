@@ -1,5 +1,5 @@
 # One of three servers that find each other in Proxmox.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: an API token with `VM.Audit` and, for virtual machines, `VM.GuestAgent.Audit` (before version 9 `VM.Monitor`).
 # Credentials: `api_token`, `api_token_file`, `PROXMOX_VE_API_TOKEN`.
 

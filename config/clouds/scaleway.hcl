@@ -1,5 +1,5 @@
 # One of three servers that find each other in Scaleway.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: a secret key with the permission sets `InstancesReadOnly` and, for private networks, `IPAMReadOnly`.
 # Credentials: `token`, `token_file`, `SCW_SECRET_KEY`.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in Tencent Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: `cvm:DescribeInstances`; for a scaling group also `as:DescribeAutoScalingInstances`.
 # Credentials: `access_key_id` and `access_key_secret`, or `TENCENTCLOUD_SECRET_ID` and `TENCENTCLOUD_SECRET_KEY`; the role of the instance.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in UpCloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: a token of an account with access to the servers.
 # Credentials: `api_token`, `api_token_file`, `UPCLOUD_TOKEN`.
 

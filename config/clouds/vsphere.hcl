@@ -1,5 +1,5 @@
 # One of three servers that find each other in vSphere.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: the role `Read-only` on the machines.
 # Credentials: `user` with `password` or `password_file`; `VSPHERE_USER` and `VSPHERE_PASSWORD`.
 

@@ -1,5 +1,5 @@
 # One of three servers that find each other in Vultr.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: an API key whose access control allows the addresses of the machines.
 # Credentials: `api_key`, `api_key_file`, `VULTR_API_KEY`.
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Starts a command of Quorate, or any other program, in a container. It takes the variables of
-# Consul's image; src/docs/containers.md lists them.
+# Consul's image; docs/containers.md lists them.
 set -eu
 
 data=${CONSUL_DATA_DIR:-/consul/data}

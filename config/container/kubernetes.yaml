@@ -1,5 +1,5 @@
 # Three servers on three nodes. Set the image to where you pushed it, and create the Secret
-# `quorate-config` as src/docs/kubernetes.md shows under "Without Helm": no pod starts without it. Then:
+# `quorate-config` as docs/kubernetes.md shows under "Without Helm": no pod starts without it. Then:
 #   sed '/# your namespace$/s/default/NAMESPACE/' config/container/kubernetes.yaml | kubectl apply -n NAMESPACE -f -
 #
 # Generated from config/helm by config/container/generate-manifest.

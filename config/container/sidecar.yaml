@@ -1,5 +1,5 @@
 # A program with a client beside it, which registers the service `web`. Set the images, the CA's
-# digest and the servers' namespace, and give the servers the rule in src/docs/kubernetes.md.
+# digest and the servers' namespace, and give the servers the rule in docs/kubernetes.md.
 
 apiVersion: v1
 kind: ServiceAccount

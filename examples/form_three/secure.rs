@@ -19,7 +19,7 @@ use super::{FORMATION_TIMEOUT, Failure, log};
 
 /// Makes this example act as the program `quorate`.
 pub(super) const AS_PROGRAM: &str = "FORM_THREE_IS_QUORATE";
-const PAGE: &str = include_str!("../../src/docs/deploy.md");
+const PAGE: &str = include_str!("../../docs/deploy.md");
 const RETRY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), Failure> {

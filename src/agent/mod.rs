@@ -8,7 +8,7 @@
 //! ```
 //!
 //! This module owns the clock, the randomness and the tasks. Most rules live in pure modules;
-//! `src/docs/internals/architecture.md` lists those that remain here. To embed an agent,
+//! `docs/internals/architecture.md` lists those that remain here. To embed an agent,
 //! call [`Agent::start`].
 
 mod common;

@@ -1,4 +1,4 @@
-//! Decides who may serve, restore and take over a store. `src/docs/backups.md` states the five rules.
+//! Decides who may serve, restore and take over a store. `docs/backups.md` states the five rules.
 //!
 //! The caller observes, carries out the [`Stage`], and observes again. It never trusts the answer to
 //! a write, only the head that it reads afterwards.

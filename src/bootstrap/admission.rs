@@ -44,7 +44,7 @@ pub enum Shut {
     #[error("this server is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// This server has refused the attempt to bootstrap the sender's cluster (rule 9 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     #[error("this server refused the bootstrap of cluster {0}")]
     Refused(ClusterId),
     /// The sender's cluster is not known to have committed an entry yet. Until that first commit,
@@ -62,7 +62,7 @@ pub enum Shut {
 /// Until a new cluster has committed its first entry, only its initial voters accept its messages.
 /// Each of those voters must have promised to support the bootstrap, and must not have withdrawn
 /// that support since. Other servers accept the messages only after that commit (rules 8 and 9 of
-/// `src/docs/internals/one-cluster.md`).
+/// `docs/internals/one-cluster.md`).
 pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admission {
     match ledger.seat() {
         Seat::Member(cluster) if *cluster == speech.cluster => Admission::Open,

@@ -46,7 +46,7 @@ pub fn answer(view: &View, message: &Message) -> Step {
 }
 
 /// Handles `Prepare`: promises to support the bootstrap proposal, or declines with a reason. A
-/// server holds at most one promise at a time (rule 7 of `src/docs/internals/one-cluster.md`).
+/// server holds at most one promise at a time (rule 7 of `docs/internals/one-cluster.md`).
 fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
     let cluster = proposal.cluster;
     let yes = Says::Yes {
@@ -141,7 +141,7 @@ fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
 }
 
 /// Reports what this server knows about a proposal for a new cluster (rule 9 of
-/// `src/docs/internals/one-cluster.md`).
+/// `docs/internals/one-cluster.md`).
 ///
 /// Answering can abort the proposal, because a proposal needs the agreement of every proposed
 /// voter. If this server is a proposed voter and has not agreed yet, it records that it will never
@@ -191,7 +191,7 @@ fn may_abort(view: &View, proposal: &Proposal) -> bool {
 
 /// Handles `Over`, which announces that a bootstrap attempt was aborted. Frees this server to take
 /// part in another attempt. Does nothing if the new cluster has already committed an entry on this
-/// server (rules 8 and 9 of `src/docs/internals/one-cluster.md`).
+/// server (rules 8 and 9 of `docs/internals/one-cluster.md`).
 fn over(view: &View, ballot: Ballot) -> Option<Ledger> {
     let bound = view.ledger.bound()?;
     let is_concerned =

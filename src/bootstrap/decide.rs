@@ -28,16 +28,16 @@ pub enum Decision {
     /// [`Ledger::wiped`].
     Wipe(ClusterId),
     /// Call raft's `initialize` with exactly the voters in this proposal (rule 8 of
-    /// `src/docs/internals/one-cluster.md`). The proposal is already on disk, so the step is
+    /// `docs/internals/one-cluster.md`). The proposal is already on disk, so the step is
     /// retried after a crash.
     Initialize(Proposal),
     /// Query these servers, then decide again with their responses.
     Ask(Vec<Question>),
-    /// Propose a new cluster (rule 6 of `src/docs/internals/one-cluster.md`). The caller generates
+    /// Propose a new cluster (rule 6 of `docs/internals/one-cluster.md`). The caller generates
     /// a cluster id, then starts a [`Tally`](super::Tally) to count the servers that agree.
     Propose(Draft),
     /// Do not bootstrap; wait until the leader of the given cluster adds this server (rule 1 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Join(ClusterId),
     /// The bootstrap is complete: run as a member of this cluster.
     Serve(ClusterId),
@@ -49,19 +49,19 @@ pub enum Decision {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Change {
     /// This server learned that another server already belongs to this cluster (rule 1 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Heard(ClusterId),
     /// This cluster has committed its first entry.
     Committed(ClusterId),
     /// This server withdrew its support for the proposed cluster, because the proposing server
-    /// stopped responding (rule 9 of `src/docs/internals/one-cluster.md`).
+    /// stopped responding (rule 9 of `docs/internals/one-cluster.md`).
     Refused(ClusterId),
     /// This server supports the proposed cluster again. It had withdrawn its support to abort the
     /// bootstrap, but aborting is no longer possible (rule 9 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Lifted(ClusterId),
     /// The proposed cluster can never form, so this server stops taking part in that bootstrap
-    /// attempt (rule 9 of `src/docs/internals/one-cluster.md`).
+    /// attempt (rule 9 of `docs/internals/one-cluster.md`).
     Released(ClusterId),
 }
 
@@ -139,7 +139,7 @@ fn lost(view: &View) -> Option<Decision> {
 }
 
 /// Records on disk that a cluster exists, so that this server never bootstraps a second cluster
-/// (rule 1 of `src/docs/internals/one-cluster.md`).
+/// (rule 1 of `docs/internals/one-cluster.md`).
 ///
 /// The record is permanent, so it is written only after a report from one of the cluster's own
 /// servers. Indirect evidence of a cluster also prevents a bootstrap, but is not saved.
@@ -155,7 +155,7 @@ fn remember(view: &View) -> Option<Decision> {
 }
 
 /// Picks the next step if the bootstrap state on disk already determines it (rules 8 and 9 of
-/// `src/docs/internals/one-cluster.md`). A cluster member keeps serving. A server whose bootstrap
+/// `docs/internals/one-cluster.md`). A cluster member keeps serving. A server whose bootstrap
 /// was aborted deletes its raft state. A server whose proposal was accepted initialises raft.
 fn resume(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
@@ -171,7 +171,7 @@ fn resume(view: &View) -> Option<Decision> {
 }
 
 /// Joins the known cluster if there is exactly one. If several are known, joins none (rule 1 of
-/// `src/docs/internals/one-cluster.md`).
+/// `docs/internals/one-cluster.md`).
 fn join(view: &View) -> Option<Decision> {
     let clusters: Vec<ClusterId> = view.clusters().into_keys().collect();
     match clusters.as_slice() {
@@ -182,7 +182,7 @@ fn join(view: &View) -> Option<Decision> {
 }
 
 /// Waits if neither `bootstrap_expect` nor `-bootstrap` is set (rule 3 of
-/// `src/docs/internals/one-cluster.md`). Such a server never proposes a cluster, but another server
+/// `docs/internals/one-cluster.md`). Such a server never proposes a cluster, but another server
 /// may still choose it as an initial voter.
 fn not_asked(view: &View) -> Option<Decision> {
     let is_set = view.own.expectation.is_set();
@@ -204,7 +204,7 @@ fn ask(view: &View) -> Option<Decision> {
 }
 
 /// Waits while servers have different `bootstrap_expect` values (rule 3 of
-/// `src/docs/internals/one-cluster.md`). As in Consul, a peer started with `-bootstrap` also counts
+/// `docs/internals/one-cluster.md`). As in Consul, a peer started with `-bootstrap` also counts
 /// as a mismatch. The check is skipped if this server was started with `-bootstrap` (rule 10).
 fn mismatch(view: &View) -> Option<Decision> {
     let own = view.own.expectation;
@@ -220,7 +220,7 @@ fn mismatch(view: &View) -> Option<Decision> {
 }
 
 /// Delays the bootstrap while any live server fails to answer, because that server may already be
-/// in a cluster (rule 4 of `src/docs/internals/one-cluster.md`).
+/// in a cluster (rule 4 of `docs/internals/one-cluster.md`).
 fn silent(view: &View) -> Option<Decision> {
     let silent: Vec<NodeName> = view
         .alive()
@@ -235,7 +235,7 @@ fn silent(view: &View) -> Option<Decision> {
 }
 
 /// Waits while another live server takes part in a bootstrap attempt (rule 11 of
-/// `src/docs/internals/one-cluster.md`). That attempt may have collected its promises before its
+/// `docs/internals/one-cluster.md`). That attempt may have collected its promises before its
 /// servers knew the others, so a majority of blank servers does not prove that it will fail. The
 /// servers that take part complete or end it (rule 9).
 fn in_progress(view: &View) -> Option<Decision> {
@@ -252,7 +252,7 @@ fn in_progress(view: &View) -> Option<Decision> {
 }
 
 /// Waits until at least `bootstrap_expect` servers are available as initial members (rule 2 of
-/// `src/docs/internals/one-cluster.md`).
+/// `docs/internals/one-cluster.md`).
 fn too_few(view: &View) -> Option<Decision> {
     let Expectation::Servers(expect) = view.own.expectation else {
         return None;
@@ -265,7 +265,7 @@ fn too_few(view: &View) -> Option<Decision> {
 /// Waits until a majority of servers report that they are [in no cluster or bootstrap
 /// attempt](Standing::Blank). By default, each unreached `retry_join` address counts towards the
 /// total, because it may be a server. [`Safety::Strict`](super::Safety::Strict) requires all
-/// servers instead of a majority. See rule 5 of `src/docs/internals/one-cluster.md`.
+/// servers instead of a majority. See rule 5 of `docs/internals/one-cluster.md`.
 fn too_few_blank(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {
         return None;
@@ -285,7 +285,7 @@ fn too_few_blank(view: &View) -> Option<Decision> {
 
 /// Waits if another server is supposed to propose the cluster. Among the servers with
 /// `bootstrap_expect`, the server with the lowest node id proposes (rule 6 of
-/// `src/docs/internals/one-cluster.md`).
+/// `docs/internals/one-cluster.md`).
 fn stand_by(view: &View) -> Option<Decision> {
     let proposer = with_same_setting(view).into_iter().next()?;
     (proposer != &view.own.server).then(|| {
@@ -300,7 +300,7 @@ fn stand_by(view: &View) -> Option<Decision> {
 /// With `bootstrap_expect = N`, the voters are the first `N` servers from `candidates`, so servers
 /// with the same view choose the same voters. Every peer that is [in no cluster or bootstrap
 /// attempt](Standing::Blank) is asked, even if it will not be a voter (rule 6 of
-/// `src/docs/internals/one-cluster.md`).
+/// `docs/internals/one-cluster.md`).
 ///
 /// With `-bootstrap`, there is one voter and no peer is asked (rule 10).
 fn propose(view: &View) -> Decision {

@@ -39,7 +39,7 @@ pub struct Ledger {
     seat: Seat,
     /// Clusters that are known to exist, because one of their servers said so. While this set has
     /// an entry, this server does not bootstrap a new cluster (rule 1 of
-    /// `src/docs/internals/one-cluster.md`). Cleared when this server joins a cluster.
+    /// `docs/internals/one-cluster.md`). Cleared when this server joins a cluster.
     heard: BTreeSet<ClusterId>,
     /// For each proposer, the round number of its latest aborted bootstrap attempt. That proposer's
     /// earlier attempts count as aborted too.
@@ -60,23 +60,23 @@ pub enum Seat {
     #[default]
     Blank,
     /// This server has proposed a new cluster and is waiting for other servers to agree (rule 6 of
-    /// `src/docs/internals/one-cluster.md`). A restart aborts the proposal: see
+    /// `docs/internals/one-cluster.md`). A restart aborts the proposal: see
     /// [`Ledger::restarted`].
     Preparing(Proposal),
     /// This server has promised to support another server's proposal for a new cluster (rule 7 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Promised {
         /// The proposal that this server supports. It need not list this server as a voter.
         proposal: Proposal,
         /// Whether this server withdrew its support because the proposer stopped responding (rule 9
-        /// of `src/docs/internals/one-cluster.md`). Only a proposed voter can withdraw. This server
+        /// of `docs/internals/one-cluster.md`). Only a proposed voter can withdraw. This server
         /// then rejects the new cluster's raft messages until the other voters have committed an
         /// entry.
         refused: bool,
     },
     /// Raft has started for the proposed cluster, but no entry is known to be committed. The
     /// proposer enters this state before it calls raft's `initialize` (rule 8 of
-    /// `src/docs/internals/one-cluster.md`). The other voters enter it when they receive their
+    /// `docs/internals/one-cluster.md`). The other voters enter it when they receive their
     /// first raft message.
     Founding(Proposal),
     /// The bootstrap proposal was aborted after raft had started. Its raft state must be deleted
@@ -162,7 +162,7 @@ impl Ledger {
     ///
     /// A restart aborts any cluster proposal for which this server was still collecting responses,
     /// because those responses were held only in memory (rule 9 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     pub fn restarted(&self) -> Option<Self> {
         match &self.seat {
             Seat::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
@@ -201,7 +201,7 @@ impl Ledger {
     }
 
     /// Records that `cluster` is known to exist already, so that this server does not bootstrap a
-    /// second one (rule 1 of `src/docs/internals/one-cluster.md`). Returns `None` if the cluster is
+    /// second one (rule 1 of `docs/internals/one-cluster.md`). Returns `None` if the cluster is
     /// already recorded or the list is full.
     pub fn with_heard(&self, cluster: ClusterId) -> Option<Self> {
         let is_new = self.heard.len() < KNOWN_CLUSTERS_MAX && !self.heard.contains(&cluster);
@@ -222,7 +222,7 @@ impl Ledger {
     }
 
     /// Starts a bootstrap proposal by this server, with the next round number (rule 6 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     pub(super) fn with_proposal(
         &self,
         own: RaftId,
@@ -242,7 +242,7 @@ impl Ledger {
     }
 
     /// Records that this server promises to support `proposal` (rule 7 of
-    /// `src/docs/internals/one-cluster.md`). Any earlier proposal that the server supported must
+    /// `docs/internals/one-cluster.md`). Any earlier proposal that the server supported must
     /// already be aborted.
     pub(super) fn with_promise(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Promised {
@@ -252,7 +252,7 @@ impl Ledger {
     }
 
     /// Sets whether this server has withdrawn its support from a proposed cluster (rule 9 of
-    /// `src/docs/internals/one-cluster.md`). Has no effect unless the state is `Promised`.
+    /// `docs/internals/one-cluster.md`). Has no effect unless the state is `Promised`.
     pub(super) fn with_refusal(&self, refused: bool) -> Self {
         match &self.seat {
             Seat::Promised { proposal, .. } => self.with_seat(Seat::Promised {
@@ -264,7 +264,7 @@ impl Ledger {
     }
 
     /// Records that this server may start raft for the proposed cluster, which has no committed
-    /// entry yet (rule 8 of `src/docs/internals/one-cluster.md`).
+    /// entry yet (rule 8 of `docs/internals/one-cluster.md`).
     pub(super) fn with_founding(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Founding(proposal.clone()))
     }

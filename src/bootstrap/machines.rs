@@ -1,6 +1,6 @@
 //! Turns the addresses that join sources list into the machines that have not answered. Each of those
 //! may be a server, and counts towards the majority that a bootstrap needs (rule 5 of
-//! `src/docs/internals/one-cluster.md`).
+//! `docs/internals/one-cluster.md`).
 //!
 //! A machine has several addresses, and its agent may listen on only one. Counting too few machines
 //! could create a second cluster, so an address is left out only on evidence of whose it is.

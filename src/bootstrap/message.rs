@@ -15,16 +15,16 @@ pub enum Message {
     /// Asks for the receiver's bootstrap state.
     Ask,
     /// Asks a proposed voter what became of this proposal for a new cluster (rule 9 of
-    /// `src/docs/internals/one-cluster.md`). If the voter has not agreed to the proposal yet, it
+    /// `docs/internals/one-cluster.md`). If the voter has not agreed to the proposal yet, it
     /// records that it will never agree, and responds with [`Fate::Dead`].
     AskAbout(Proposal),
     /// Asks the receiver to support this proposal for a new cluster. By agreeing, the receiver
     /// promises to decline competing proposals (rules 6 and 7 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Prepare(Proposal),
     /// Announces that this bootstrap attempt was aborted and can never form a cluster. The same
     /// holds for the proposer's earlier attempts (rules 8 and 9 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Over(Ballot),
 }
 
@@ -104,7 +104,7 @@ pub enum Says {
         cluster: ClusterId,
         /// The responder's estimate of how many servers may exist, including `retry_join` addresses
         /// that the responder has not reached. The proposer uses this total to work out how many
-        /// servers must agree (rule 5 of `src/docs/internals/one-cluster.md`).
+        /// servers must agree (rule 5 of `docs/internals/one-cluster.md`).
         electorate: u64,
     },
     /// The server declines a `Prepare`.
@@ -116,7 +116,7 @@ pub enum Says {
     },
 }
 
-/// Why a server declines a [`Message::Prepare`] (rule 7 of `src/docs/internals/one-cluster.md`).
+/// Why a server declines a [`Message::Prepare`] (rule 7 of `docs/internals/one-cluster.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum No {
     /// The bootstrap proposal is malformed.
@@ -135,7 +135,7 @@ pub enum No {
     /// The server is already in a cluster.
     #[error("it is in cluster {0}")]
     InCluster(ClusterId),
-    /// The server knows of an existing cluster (rule 1 of `src/docs/internals/one-cluster.md`).
+    /// The server knows of an existing cluster (rule 1 of `docs/internals/one-cluster.md`).
     #[error("it knows of cluster {0}")]
     Heard(ClusterId),
     /// The server's bootstrap setting, such as `bootstrap_expect`, does not match the size of the

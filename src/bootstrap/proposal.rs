@@ -42,7 +42,7 @@ pub struct Ballot {
 
 /// One attempt to create a cluster. The proposal is immutable, and is sent to all servers that are
 /// [in no cluster or bootstrap attempt](super::Standing::Blank). See rule 6 of
-/// `src/docs/internals/one-cluster.md`.
+/// `docs/internals/one-cluster.md`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
     /// The id of the new cluster, unique to this proposal.
@@ -95,7 +95,7 @@ impl Proposal {
     }
 
     /// Returns how many proposed voters must withdraw their support so that no quorum remains, for
-    /// example two of three (rule 9 of `src/docs/internals/one-cluster.md`).
+    /// example two of three (rule 9 of `docs/internals/one-cluster.md`).
     pub const fn blocking(&self) -> usize {
         self.members.len().saturating_sub(self.quorum()) + 1
     }

@@ -28,7 +28,7 @@ pub struct Tally {
 pub enum Verdict {
     /// More responses are needed.
     Pending,
-    /// Enough servers agreed to create the cluster (rule 8 of `src/docs/internals/one-cluster.md`).
+    /// Enough servers agreed to create the cluster (rule 8 of `docs/internals/one-cluster.md`).
     /// The caller must sync this bootstrap state to disk. `decide` will then tell it to initialise
     /// raft.
     Found(Ledger),
@@ -172,7 +172,7 @@ impl Tally {
 
     /// Returns a reason to abort the proposal, if there is one: a cluster already exists, a
     /// proposed voter declined, or too few servers could still agree (rules 1 and 8 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     fn failure(&self, view: &View) -> Option<Aborted> {
         if let Some(cluster) = view.clusters().into_keys().next() {
             return Some(Aborted::Heard(cluster));
@@ -193,7 +193,7 @@ impl Tally {
         })
     }
 
-    /// Returns whether the cluster may be created (rule 8 of `src/docs/internals/one-cluster.md`).
+    /// Returns whether the cluster may be created (rule 8 of `docs/internals/one-cluster.md`).
     /// All proposed voters must have agreed. In addition, a majority of all servers that may exist
     /// must have agreed. `Safety::Strict` requires every server instead of a majority.
     fn is_enough(&self, view: &View) -> bool {
@@ -218,7 +218,7 @@ impl Tally {
     /// that sees only two of five servers could mistake those two for a majority.
     ///
     /// With [`Safety::Open`] or `-bootstrap`, only this server's count is used (rules 5 and 10 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     fn electorate(&self, view: &View) -> u64 {
         let own = view.electorate();
         let asks_nobody =

@@ -31,7 +31,7 @@ impl Unseen {
     }
 
     /// Why no majority is enough. An unread part of a list may hold any number of servers (rule 5
-    /// of `src/docs/internals/one-cluster.md`). A machine that is starting may hold a cluster, and
+    /// of `docs/internals/one-cluster.md`). A machine that is starting may hold a cluster, and
     /// will soon be able to say so (rule 12).
     pub(crate) fn obstacle(&self, view: &View) -> Option<Waiting> {
         let partial = view.open_sources.intersection(&self.partial_sources);

@@ -23,14 +23,14 @@ pub struct View {
     pub ledger: Ledger,
     /// The other servers in this datacenter's gossip member list, including those that failed or
     /// left. The caller must not take this copy while gossip is midway through merging another
-    /// agent's member list (rule 0 of `src/docs/internals/one-cluster.md`).
+    /// agent's member list (rule 0 of `docs/internals/one-cluster.md`).
     pub peers: BTreeMap<NodeId, Peer>,
     /// One address for each machine from `retry_join` that this server has not reached, including
-    /// those it has not tried yet. See rule 5 of `src/docs/internals/one-cluster.md`.
+    /// those it has not tried yet. See rule 5 of `docs/internals/one-cluster.md`.
     pub unreached: BTreeSet<Address>,
     /// The `retry_join` entries for which no address lookup has fully succeeded yet. Each could
     /// still lead to an unknown server, so it counts like one more address in `unreached` (rule 5
-    /// of `src/docs/internals/one-cluster.md`).
+    /// of `docs/internals/one-cluster.md`).
     pub open_sources: BTreeSet<String>,
     /// Clusters that this server learned of through direct contact with one of their agents.
     ///
@@ -45,7 +45,7 @@ pub struct View {
     pub fates: BTreeMap<RaftId, Option<Fate>>,
     /// Whether the current bootstrap attempt is taking so long that this server should ask the
     /// proposed voters for the outcome. Set only after the proposer itself would have timed out
-    /// (rule 9 of `src/docs/internals/one-cluster.md`).
+    /// (rule 9 of `docs/internals/one-cluster.md`).
     pub is_overdue: bool,
 }
 
@@ -95,19 +95,19 @@ pub enum Contact {
 pub enum Expectation {
     /// Neither `bootstrap_expect` nor `-bootstrap` is set. The server never proposes a cluster. It
     /// waits to be included in another server's cluster (rule 3 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     #[default]
     Nothing,
     /// `bootstrap_expect`: create a cluster of this many servers, including this server. The
     /// maximum is [`MEMBERS_MAX`](super::MEMBERS_MAX). Zero is treated as unset.
     Servers(u32),
     /// `-bootstrap` or `-dev`: create a cluster alone (rule 10 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Alone,
 }
 
 /// The `bootstrap_safety` setting: whether unreachable servers can block the bootstrap (rule 5 of
-/// `src/docs/internals/one-cluster.md`).
+/// `docs/internals/one-cluster.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Safety {
     /// Any unreached `retry_join` address blocks the bootstrap. So does any failed server, even if
@@ -209,7 +209,7 @@ impl View {
     }
 
     /// Estimates how many servers exist. At least a majority of them must agree to create a cluster
-    /// (rule 5 of `src/docs/internals/one-cluster.md`). The estimate counts this server and its
+    /// (rule 5 of `docs/internals/one-cluster.md`). The estimate counts this server and its
     /// peers. Depending on `bootstrap_safety`, each unreached `retry_join` address counts too.
     ///
     /// With `-bootstrap`, only this server counts (rule 10).
@@ -246,7 +246,7 @@ impl View {
     /// agree, including this server. `electorate` estimates how many servers exist.
     ///
     /// More than half must agree, or all with `Safety::Strict`. `-bootstrap` needs no other server
-    /// (rules 5, 8 and 10 of `src/docs/internals/one-cluster.md`).
+    /// (rules 5, 8 and 10 of `docs/internals/one-cluster.md`).
     pub(super) fn is_enough(&self, consent: u64, electorate: u64) -> bool {
         match (self.own.expectation, self.own.safety) {
             (Expectation::Servers(_), Safety::Strict) => consent >= electorate,
@@ -285,7 +285,7 @@ impl Expectation {
 
 impl Peer {
     /// The server's current reported state; `None` if it has not answered (rule 4 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     pub fn standing(&self) -> Option<Standing> {
         match self.contact {
             Contact::Answered => self.last_said,

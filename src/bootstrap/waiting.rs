@@ -12,7 +12,7 @@ use super::Expectation;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Waiting {
     /// This server has neither `bootstrap_expect` nor `-bootstrap` (rule 3 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     NotAsked,
     /// The server has raft data, but no record of which cluster the data belongs to.
     LedgerLost,
@@ -21,7 +21,7 @@ pub enum Waiting {
         /// The clusters, in ascending order.
         clusters: Vec<ClusterId>,
     },
-    /// Servers have different bootstrap settings (rule 3 of `src/docs/internals/one-cluster.md`).
+    /// Servers have different bootstrap settings (rule 3 of `docs/internals/one-cluster.md`).
     Mismatch {
         /// This server's setting.
         own: Expectation,
@@ -30,7 +30,7 @@ pub enum Waiting {
     },
     /// Some servers or `retry_join` addresses do not respond. This server waits, because it cannot
     /// rule out that they already belong to a cluster (rules 4 and 5 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     UnknownPeers {
         /// Servers that were discovered through gossip but did not respond.
         silent: Vec<NodeName>,
@@ -40,7 +40,7 @@ pub enum Waiting {
         sources: Vec<String>,
     },
     /// Fewer than `bootstrap_expect` servers are available to form a cluster (rule 2 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Servers {
         /// Names of the available servers, including this server.
         here: Vec<NodeName>,
@@ -48,7 +48,7 @@ pub enum Waiting {
         expect: u32,
     },
     /// Another server is about to propose a new cluster (rule 6 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     StandBy {
         /// The server that will propose.
         proposer: NodeName,
@@ -62,7 +62,7 @@ pub enum Waiting {
     },
     /// A bootstrap attempt is stuck. Some of the proposed voters do not respond. Without them, the
     /// other voters can neither complete nor abort the attempt (rule 9 of
-    /// `src/docs/internals/one-cluster.md`).
+    /// `docs/internals/one-cluster.md`).
     Blocked {
         /// The id of the proposed cluster.
         cluster: ClusterId,

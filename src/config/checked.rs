@@ -350,7 +350,7 @@ words! {
     BootstrapSafety {
         /// More than half of all possible servers must agree to bootstrap. A listed server counts
         /// as possible even if it has not responded (rule 5 of
-        /// `src/docs/internals/one-cluster.md`).
+        /// `docs/internals/one-cluster.md`).
         Majority = "majority",
         /// All listed addresses must answer.
         Strict = "strict",

@@ -1,5 +1,5 @@
 //! Limits the lookups of a whole fleet of clients
-//! (see `src/docs/internals/adr/0043-a-budget-for-the-fleet.md`).
+//! (see `docs/internals/adr/0043-a-budget-for-the-fleet.md`).
 //!
 //! Clients that gossip with each other need only one of them to find a server, so they share the
 //! work. Servers have no budget: they are few, and nothing works without them.

@@ -1,4 +1,4 @@
-//! The rules that keep one program with a bug from harming the cluster. `src/docs/quota.md` states
+//! The rules that keep one program with a bug from harming the cluster. `docs/quota.md` states
 //! them for operators, and ADR 54 gives the reasons.
 //!
 //! A request has a [`Caller`] and a [`Class`], and may be refused by a [`Rule`]. This module has no

@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn every_code_is_in_the_manual() {
-        let page = include_str!("../docs/codes.md");
+        let page = include_str!("../../docs/codes.md");
         for code in WarningCode::ALL {
             let code = code.as_str();
             let is_listed = page.contains(&format!("\n- `{code}`: "));

@@ -46,7 +46,7 @@ fn nothing_cites_a_document_outside_the_repository() {
             wrong.extend(found.map(|found| format!("{}: {found}", path.display())));
         }
     };
-    for folder in ["config", "examples", "providers", "src", "tests"] {
+    for folder in ["config", "docs", "examples", "providers", "src", "tests"] {
         walk(&root.join(folder), &mut check);
     }
     for entry in fs::read_dir(root).unwrap() {

@@ -1,7 +1,7 @@
 //! The tree keeps its promises: a module knows lower modules only, and pure modules stay pure.
 //!
 //! Reads the sources as text, without comments and string literals. The levels are those of the
-//! architecture page (`src/docs/internals/`). A module that is not in the table fails the test, so
+//! architecture page (`docs/internals/`). A module that is not in the table fails the test, so
 //! that a new one gets its level by decision.
 
 // Tells clippy that the helpers below are tests too; without it they could not `unwrap`.

@@ -43,7 +43,7 @@ fn page() -> String {
 
 #[test]
 fn codes_page_is_up_to_date() {
-    let path: PathBuf = [env!("CARGO_MANIFEST_DIR"), "src", "docs", "codes.md"]
+    let path: PathBuf = [env!("CARGO_MANIFEST_DIR"), "docs", "codes.md"]
         .iter()
         .collect();
     let wanted = page();

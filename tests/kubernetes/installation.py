@@ -24,7 +24,7 @@ class Failure(Exception):
 
 def example(heading: str, text: str) -> str:
     """The block of code that contains this text, in a section of the page."""
-    page = (ROOT / "src/docs/kubernetes.md").read_text()
+    page = (ROOT / "docs/kubernetes.md").read_text()
     section = page.split(f"\n## {heading}\n")[1].split("\n## ")[0]
     blocks: list[str] = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)
     (block,) = [block for block in blocks if text in block]

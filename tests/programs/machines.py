@@ -39,7 +39,7 @@ FAILURES = (Failed, OSError, http.client.HTTPException)
 
 def block(page: str, text: str) -> str:
     """The first code block of a page of the manual that contains the text."""
-    content = (HERE / "../../src/docs" / page).read_text()
+    content = (HERE / "../../docs" / page).read_text()
     for code in re.findall(r"```\w+\n(.*?) *```", content, re.DOTALL):
         if text in code:
             return textwrap.dedent(code)

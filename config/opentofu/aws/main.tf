@@ -1,5 +1,5 @@
 # Servers that come back with their data after all of them are lost, and a group of clients.
-# src/docs/aws.md has the steps.
+# docs/aws.md has the steps.
 
 terraform {
   required_version = ">= 1.8"

@@ -243,7 +243,7 @@ fn file((place, name, string): Row, about: &About) -> String {
     let string = string.replace('"', "\\\"");
     format!(
         "# One of three servers that find each other in {place}.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is src/docs/bootstrap-by-tag.md.
+# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
 # Least permission: {}.
 # Credentials: {}.
 

@@ -8,8 +8,8 @@ use crate::{PROVIDERS, Provider};
 
 const BEGIN: &str = "<!-- features: made from the providers' answers -->\n";
 const END: &str = "<!-- end of the features -->\n";
-const HEAD: &str = "| provider | admits clients by | instance id | [zone](../src/docs/cloud.md#zones) \
-    | [notices](../src/docs/cloud.md#notices) | [unattended restore](../src/docs/backups.md#restore-at-bootstrap) |\n\
+const HEAD: &str = "| provider | admits clients by | instance id | [zone](../docs/cloud.md#zones) \
+    | [notices](../docs/cloud.md#notices) | [unattended restore](../docs/backups.md#restore-at-bootstrap) |\n\
     |---|---|---|---|---|---|\n";
 const LIST: &str = "lasting token and list";
 

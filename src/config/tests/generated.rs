@@ -13,7 +13,7 @@ static PAGES: Mutex<()> = Mutex::new(());
 pub(crate) fn check(page: &str, source: &str, wanted: &str) {
     let _one_at_a_time = PAGES.lock().unwrap_or_else(PoisonError::into_inner);
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("src/docs")
+        .join("docs")
         .join(page);
     let begin = format!("<!-- made from {source} -->\n");
     let text = fs::read_to_string(&path).unwrap();

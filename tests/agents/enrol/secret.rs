@@ -11,7 +11,7 @@ use crate::support::{Clock, SOON, our_program};
 pub(crate) const FILE: &str = "/etc/consul.d/cluster.secret";
 
 pub(crate) fn page(name: &str) -> String {
-    std::fs::read_to_string(format!("{}/src/docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+    std::fs::read_to_string(format!("{}/docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
 /// The page's cluster: servers 1 to 3, and client 4 with the service `web`. The servers also have a

@@ -6,7 +6,7 @@ use super::lost_quorum::{data, has_data, three_with_data};
 use crate::agents::tls::{Pki, flag};
 use crate::support::{Agent, World, eventually, make_leader, quorate, throughout, vote};
 
-const PAGE: &str = include_str!("../../../src/docs/recovery.md");
+const PAGE: &str = include_str!("../../../docs/recovery.md");
 /// Longer than a client takes to follow: a look for a successor, and two for its own leader.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(7);
 

@@ -11,7 +11,7 @@ use super::world::{Knowledge, Lie, Setup};
 
 /// One broken rule.
 pub(super) struct Broken {
-    /// The rule or invariant, as numbered in `src/docs/internals/one-cluster.md`.
+    /// The rule or invariant, as numbered in `docs/internals/one-cluster.md`.
     pub(super) rule: &'static str,
     /// The faulty behaviour that replaces the rule.
     pub(super) instead: &'static str,
@@ -300,7 +300,7 @@ pub(super) const PROMISE_OF_A_MEMBER: Broken = row(
 );
 
 /// The cases that the rules do not protect against, worded as in
-/// `src/docs/internals/one-cluster.md`.
+/// `docs/internals/one-cluster.md`.
 pub(super) const LIMITS: [(&str, Setup); 4] = [
     (
         "an even cut, `majority`",

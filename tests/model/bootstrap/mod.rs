@@ -1,7 +1,7 @@
 //! Model checker for the bootstrap: explores every interleaving of the real decisions with lost,
 //! duplicated and late messages, stale views, partitions, crashes and lost disks.
 //!
-//! Rules and invariants (I1 to I8, P1 and P2) are numbered as in `src/docs/internals/one-cluster.md`. Each run
+//! Rules and invariants (I1 to I8, P1 and P2) are numbered as in `docs/internals/one-cluster.md`. Each run
 //! bounds the number of servers and proposals, and is searched exhaustively. That page explains the
 //! limits of the model, and the tests check its tables against their results.
 
@@ -33,7 +33,7 @@ use runs::{LARGE, SMALL};
 use search::search;
 use world::Setup;
 
-const PAGE: &str = include_str!("../../../src/docs/internals/one-cluster.md");
+const PAGE: &str = include_str!("../../../docs/internals/one-cluster.md");
 
 /// Searches with one rule broken. Returns the violation and the steps that lead to it.
 fn notices(broken: &Broken) -> Option<(String, Vec<String>)> {

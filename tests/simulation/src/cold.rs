@@ -4,7 +4,7 @@
 //!
 //! There are *enough* servers when three conditions hold: `bootstrap_expect` servers are running,
 //! their join sources connect them, and they are a majority of all listed addresses (rule 5 in
-//! `src/docs/internals/one-cluster.md`). If that stays true, a leader must be elected within
+//! `docs/internals/one-cluster.md`). If that stays true, a leader must be elected within
 //! [`LED_MS`].
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Checks the invariants of `src/docs/internals/one-cluster.md` throughout a run, as far as they
+//! Checks the invariants of `docs/internals/one-cluster.md` throughout a run, as far as they
 //! are visible on disks, in member lists and in raft configurations.
 
 use std::collections::{BTreeMap, BTreeSet};

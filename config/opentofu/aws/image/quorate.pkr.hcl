@@ -1,4 +1,4 @@
-# The module's image: Debian with Quorate's package. src/docs/aws.md has the steps.
+# The module's image: Debian with Quorate's package. docs/aws.md has the steps.
 
 packer {
   required_plugins {

@@ -1,11 +1,11 @@
-//! Pointers to the manual, which is the Markdown files in `src/docs` of the repository.
+//! Pointers to the manual, which is the Markdown files in `docs` of the repository.
 //!
 //! The pages link to each other as files, which rustdoc cannot follow. These modules keep the
 //! released paths; a new page needs none.
 
 macro_rules! pages {
     ($($name:ident: $file:literal,)+) => {$(
-        #[doc = concat!("See `src/docs/", $file, "`.")]
+        #[doc = concat!("See `docs/", $file, "`.")]
         pub mod $name {}
     )+};
 }
@@ -35,7 +35,7 @@ pages! {
     benchmarks: "benchmarks.md",
 }
 
-/// Decisions, one page each in `src/docs/internals/adr`.
+/// Decisions, one page each in `docs/internals/adr`.
 pub mod adr {
     pages! {
         adr_0001_two_packages: "internals/adr/0001-two-packages.md",
