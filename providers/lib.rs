@@ -60,6 +60,18 @@
 //! Providers in other crates do the same and are added to a [`Registry`]. The suite is the module
 //! `conformance`, behind the feature of that name.
 
+#![warn(
+    missing_debug_implementations,
+    missing_docs,
+    unnameable_types,
+    rustdoc::private_intra_doc_links,
+    clippy::len_without_is_empty,
+    clippy::missing_errors_doc,
+    clippy::missing_panics_doc,
+    clippy::new_without_default,
+    clippy::return_self_not_must_use
+)]
+
 mod common;
 #[cfg(test)]
 mod tests;

@@ -6,22 +6,22 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
-use tracing::warn;
-
-use super::NodeError;
-use crate::acl::{
+use quorate_base::acl::{
     self, ApiCaller, Authorizer, DefaultPolicy, Denial, Grant, Kind, Object, Secret, TokenSetting,
 };
-use crate::host::{LogLimiter, lock};
-use crate::state::acl::Scope;
-use crate::telemetry::series;
-use crate::types::ClusterId;
+use quorate_base::host::{LogLimiter, lock};
+use quorate_base::log::warn;
+use quorate_base::telemetry::series;
+use quorate_base::types::ClusterId;
+use quorate_state::acl::Scope;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::NodeError;
 
 /// How an agent finds the rights of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Resolution {
+pub enum Resolution {
     /// From a server's state, or from a client's cache.
     Cached,
     /// Like `Cached`, but hardly waits for a server, because diagnosis must work without one.
@@ -33,7 +33,7 @@ pub(crate) enum Resolution {
 
 /// A change of ACL objects, as the leader gets it. It is sent between agents.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum Edit {
+pub enum Edit {
     /// Creates or updates an object. The leader fills in missing ids and secrets, and parses rules.
     Put {
         object: Box<Object>,
@@ -60,7 +60,7 @@ pub(crate) enum Edit {
 
 /// An operator's request about replication from the primary datacenter. It is sent between agents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Replication {
+pub enum Replication {
     Status,
     /// Lets the cluster for which replication is held replace the stored objects.
     Accept,
@@ -70,31 +70,31 @@ pub(crate) enum Replication {
 
 /// What the leader knows about replication. It is sent between agents.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct ReplicationStatus {
+pub struct ReplicationStatus {
     /// `None` unless this is a secondary datacenter.
-    pub(crate) primary: Option<String>,
-    pub(crate) is_running: bool,
+    pub primary: Option<String>,
+    pub is_running: bool,
     /// What the settings ask for.
-    pub(crate) scope: Scope,
+    pub scope: Scope,
     /// The primary's index at the last whole copy.
-    pub(crate) index: u64,
+    pub index: u64,
     /// Milliseconds since 1970.
-    pub(crate) last_success_ms: Option<u64>,
-    pub(crate) last_error_ms: Option<u64>,
-    pub(crate) last_error: String,
+    pub last_success_ms: Option<u64>,
+    pub last_error_ms: Option<u64>,
+    pub last_error: String,
     /// The primary's new cluster, and how many stored objects it would delete or overwrite.
-    pub(crate) held: Option<(ClusterId, usize)>,
+    pub held: Option<(ClusterId, usize)>,
 }
 
 type Pending<'a, T> = BoxFuture<'a, Result<T, NodeError>>;
 
 /// The ACLs of an agent. Except in `identify`, a caller has been through `identify`.
-pub(crate) trait AccessControl: Send + Sync {
+pub trait AccessControl: Send + Sync {
     /// `None` if ACLs are switched off at this agent.
     fn default_policy(&self) -> Option<DefaultPolicy>;
 
     /// Whether another server enforces ACLs, if this agent knows that.
-    fn is_enforced_at(&self, server: crate::types::NodeId) -> Option<bool>;
+    fn is_enforced_at(&self, server: quorate_base::types::NodeId) -> Option<bool>;
 
     /// Gives a caller without a token the agent's token for it.
     fn identify(&self, caller: &ApiCaller) -> ApiCaller;
@@ -116,7 +116,7 @@ pub(crate) trait AccessControl: Send + Sync {
 }
 
 /// Runs a permission check.
-pub(crate) fn enforce(
+pub fn enforce(
     authorizer: &Authorizer,
     check: impl Fn(&Authorizer) -> Result<(), Denial>,
 ) -> Result<(), NodeError> {
@@ -132,7 +132,7 @@ pub(crate) fn enforce(
 }
 
 /// Under the default policy `allow`, counts and logs what `deny` would refuse.
-pub(crate) fn rehearse(authorizer: &Authorizer, check: impl Fn(&Authorizer) -> Result<(), Denial>) {
+pub fn rehearse(authorizer: &Authorizer, check: impl Fn(&Authorizer) -> Result<(), Denial>) {
     static LOGGED: LazyLock<Mutex<LogLimiter<Denial>>> = LazyLock::new(Mutex::default);
     let Some(Err(denial)) = authorizer.under_deny().map(|strict| check(&strict)) else {
         return;

@@ -10,11 +10,10 @@ use std::io::{self, BufWriter, Read, Write};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use quorate_base::host::{Counter, Hashed};
+use quorate_state::State;
 use ring::digest::{Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
-
-use crate::host::{Counter, Hashed};
-use crate::state::State;
 
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
@@ -30,32 +29,32 @@ const BLOCK_BYTES: usize = 512;
 /// The content of `meta.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct ArchiveMeta {
+pub struct ArchiveMeta {
     #[serde(rename = "ID")]
-    pub(crate) id: String,
+    pub id: String,
     /// The length of `state.bin`.
-    pub(crate) size: usize,
-    pub(crate) index: u64,
-    pub(crate) term: u64,
-    pub(crate) version: u8,
+    pub size: usize,
+    pub index: u64,
+    pub term: u64,
+    pub version: u8,
 }
 
 impl ArchiveMeta {
     /// When the snapshot was taken. Consul's ids end with that time too.
-    pub(crate) fn taken_ms(&self) -> Option<u64> {
+    pub fn taken_ms(&self) -> Option<u64> {
         self.id.rsplit('-').next()?.parse().ok()
     }
 }
 
 /// An archive whose checksums match, with what was made of its `state.bin`.
-pub(crate) struct Archive<T = ()> {
-    pub(crate) meta: ArchiveMeta,
-    pub(crate) state: T,
+pub struct Archive<T = ()> {
+    pub meta: ArchiveMeta,
+    pub state: T,
 }
 
 impl Archive {
     /// Writes a state as an archive.
-    pub(crate) fn pack(state: &State, term: u64, now_ms: u64, to: impl Write) -> io::Result<()> {
+    pub fn pack(state: &State, term: u64, now_ms: u64, to: impl Write) -> io::Result<()> {
         // tar needs a file's size first. Encoding twice is cheaper than holding a copy.
         let mut size = Counter::default();
         state.export(&mut size)?;
@@ -94,7 +93,7 @@ impl Archive {
 
     /// Reads an archive and verifies its checksums. `read` gets the content of `state.bin` before
     /// it is verified, and need not read all of it.
-    pub(crate) fn unpack<T>(
+    pub fn unpack<T>(
         packed: impl Read,
         read: impl FnOnce(&mut dyn Read) -> io::Result<T>,
     ) -> io::Result<Archive<T>> {
@@ -102,7 +101,7 @@ impl Archive {
     }
 
     /// Like [`Self::unpack`], for an archive that is not compressed.
-    pub(crate) fn read_tar<T>(
+    pub fn read_tar<T>(
         plain: impl Read,
         read: impl FnOnce(&mut dyn Read) -> io::Result<T>,
     ) -> io::Result<Archive<T>> {

@@ -4,17 +4,17 @@ use serde::{Deserialize, Serialize};
 
 /// A request that an agent has carried out or refused by itself.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct AgentChange {
+pub struct AgentChange {
     /// Such as `check.fail`. The server puts `agent.` in front, so that no report can pass for a
     /// line of its own.
-    pub(crate) operation: String,
-    pub(crate) object: Option<String>,
-    pub(crate) details: Vec<String>,
-    pub(crate) outcome: AgentOutcome,
+    pub operation: String,
+    pub object: Option<String>,
+    pub details: Vec<String>,
+    pub outcome: AgentOutcome,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) enum AgentOutcome {
+pub enum AgentOutcome {
     /// The caller hung up, or the agent is about to end.
     #[default]
     Unknown,

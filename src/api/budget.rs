@@ -2,15 +2,16 @@
 
 use std::sync::{Arc, Mutex};
 
+use quorate_base::host::lock;
+use quorate_base::types::bytes::format;
+use quorate_state::limits::Rule;
+use quorate_state::limits::budget::{Budget, Held};
+
 use super::{NodeError, refusals};
-use crate::host::lock;
-use crate::limits::Rule;
-use crate::limits::budget::{Budget, Held};
-use crate::types::bytes::format;
 
 /// Allocates the buffer of a response. Unlike [`Vec::with_capacity`], this does not abort the agent
 /// if a resource limit leaves no room for it.
-pub(crate) fn allocate(bytes: usize) -> Result<Vec<u8>, NodeError> {
+pub fn allocate(bytes: usize) -> Result<Vec<u8>, NodeError> {
     let mut buffer = Vec::new();
     let lack = |_| {
         refusals::error(
@@ -24,7 +25,7 @@ pub(crate) fn allocate(bytes: usize) -> Result<Vec<u8>, NodeError> {
 
 /// Bytes that count as held until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Reservation {
+pub struct Reservation {
     pub(super) budget: Arc<Mutex<Budget>>,
     pub(super) held: Held,
 }
@@ -47,7 +48,7 @@ impl Drop for Reservation {
 mod tests {
     use super::*;
 
-    use crate::api::ErrorKind;
+    use crate::ErrorKind;
 
     #[test]
     fn buffer_that_cannot_be_allocated_is_refused() {

@@ -8,6 +8,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use quorate_autojoin::why::Warning;
+use quorate_base::host::lock;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -15,8 +17,6 @@ use tokio_util::task::AbortOnDropHandle;
 use super::sharing::SlotKey;
 use super::upstream::Upstream;
 use super::{ErrorKind, NodeError, Options, Reading};
-use crate::host::lock;
-use crate::why::Warning;
 
 /// Maximum number of entries. Each keeps a blocking read open at a server.
 const ENTRIES_MAX: usize = 4_096;
@@ -274,10 +274,10 @@ async fn next_reading(upstream: &Upstream, latest: &watch::Sender<Latest>) -> Op
 mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::{BoxFuture, pending};
+    use quorate_state::Answer;
 
     use super::*;
-    use crate::api::{ApiCaller, Data, Outcome, Reader, Select, Selected, Source, Workers, query};
-    use crate::state::Answer;
+    use crate::{ApiCaller, Data, Outcome, Reader, Select, Selected, Source, Workers, query};
 
     /// Answers the first read with 10 KiB, and the first refresh with `grown_kib`, if any.
     struct Growing {

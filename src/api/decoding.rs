@@ -4,10 +4,10 @@
 //! dozens of times as much. So the decoder counts while it reads, and stops at the limit.
 
 use postcard::de_flavors::{Flavor, Slice};
+use quorate_base::types::bytes::format;
 use serde::de::DeserializeOwned;
 
 use super::NodeError;
-use crate::types::bytes::format;
 
 /// One result may take a third of the memory, because its encodings need room too.
 const MEMORY_DIVISOR: usize = 3;
@@ -17,7 +17,7 @@ const FIELD_BYTES: usize = 32;
 const ALLOCATION_BYTES: usize = 32;
 
 /// Refuses a result of this many `bytes` if it is too large for an agent with this much `memory`.
-pub(crate) fn check_result_size(bytes: usize, memory: usize) -> Result<(), NodeError> {
+pub fn check_result_size(bytes: usize, memory: usize) -> Result<(), NodeError> {
     if bytes <= memory / MEMORY_DIVISOR {
         return Ok(());
     }
@@ -85,7 +85,7 @@ impl<'de> Flavor<'de> for Counting<'de> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::ErrorKind;
+    use crate::ErrorKind;
 
     #[test]
     fn long_texts_fit_where_a_tenth_as_many_bytes_of_short_ones_do_not() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Operation {
+pub enum Operation {
     /// Lists the node CAs, and creates the first one.
     Roots,
     RotateCa,
@@ -32,7 +32,7 @@ pub(crate) enum Operation {
         uses: u32,
         name: String,
         is_prefix: bool,
-        rights: crate::acl::NodeRights,
+        rights: quorate_base::acl::NodeRights,
     },
     /// Asks which of these nodes get their gossip keys from the servers. Since version 0.5.
     GettingKeys(Vec<String>),
@@ -50,19 +50,19 @@ pub(crate) enum Operation {
     /// version 0.5.
     Verify {
         platform: String,
-        bearer: crate::acl::Secret,
+        bearer: quorate_base::acl::Secret,
         challenge: String,
         name: String,
     },
     /// From a server: an enrolment of a client that cannot reach the leader. Since version 0.5.
-    Relay(crate::acl::Secret),
+    Relay(quorate_base::acl::Secret),
     /// Like `Revoke`, also if the name has no record. Since version 0.8.
     RevokeName(String),
 }
 
 impl Operation {
     /// The result where enrolment does not exist: no CAs, and otherwise an error.
-    pub(crate) fn unsupported(&self, reason: &str) -> Result<serde_json::Value, super::NodeError> {
+    pub fn unsupported(&self, reason: &str) -> Result<serde_json::Value, super::NodeError> {
         match self {
             Self::Roots => {
                 Ok(serde_json::json!({ "ActiveRootID": "", "TrustDomain": "", "Roots": [] }))
@@ -72,14 +72,14 @@ impl Operation {
     }
 
     /// What a new join token grants.
-    pub(crate) const fn rights(&self) -> Option<&crate::acl::NodeRights> {
+    pub const fn rights(&self) -> Option<&quorate_base::acl::NodeRights> {
         match self {
             Self::CreateGrantingToken { rights, .. } => Some(rights),
             _ => None,
         }
     }
 
-    pub(crate) const fn is_change(&self) -> bool {
+    pub const fn is_change(&self) -> bool {
         !matches!(
             self,
             Self::Roots

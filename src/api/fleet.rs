@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_autojoin::why::{ListedWarning, WarningCode};
+use quorate_base::types::{FleetInterval, NodeId, NodeName, Reason};
 use serde::{Deserialize, Serialize};
 
-use crate::types::{FleetInterval, NodeId, NodeName, Reason};
-use crate::why::{ListedWarning, WarningCode};
-
 /// How often an agent repeats an unchanged report.
-pub(crate) const REPORT_INTERVAL: FleetInterval = FleetInterval {
+pub const REPORT_INTERVAL: FleetInterval = FleetInterval {
     least: Duration::from_secs(10),
     per_second: 100,
 };
@@ -25,17 +24,17 @@ const NAMES_MAX: usize = 3;
 
 /// The warnings of one agent, and the reason if it is not ready.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeReport {
-    pub(crate) node_id: NodeId,
-    pub(crate) name: NodeName,
+pub struct NodeReport {
+    pub node_id: NodeId,
+    pub name: NodeName,
     /// A report says nothing about a later process of that node.
-    pub(crate) generation: u64,
-    pub(crate) warnings: Vec<ListedWarning>,
+    pub generation: u64,
+    pub warnings: Vec<ListedWarning>,
 }
 
 impl NodeReport {
     /// Cuts the report down to its limits, and to one warning for each known code.
-    pub(crate) fn bounded(self) -> Self {
+    pub fn bounded(self) -> Self {
         let mut bytes_left = REPORT_BYTES_MAX;
         let mut warnings: Vec<ListedWarning> = Vec::new();
         for warning in self.warnings.iter().take(WARNINGS_MAX) {
@@ -68,40 +67,40 @@ fn shorten(text: &str, bytes_left: &mut usize) -> String {
 /// The running agents that a caller may read.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Fleet {
-    pub(crate) agents: usize,
+pub struct Fleet {
+    pub agents: usize,
     /// The number of agents for each version.
-    pub(crate) versions: BTreeMap<String, usize>,
+    pub versions: BTreeMap<String, usize>,
     /// The agents without a current report.
-    pub(crate) unknown: Unreported,
-    pub(crate) warnings: Vec<WarningGroup>,
+    pub unknown: Unreported,
+    pub warnings: Vec<WarningGroup>,
     /// Whether ACLs hide further agents.
-    pub(crate) filtered: bool,
+    pub filtered: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Unreported {
-    pub(crate) count: usize,
+pub struct Unreported {
+    pub count: usize,
     /// The first few names.
-    pub(crate) nodes: Vec<String>,
+    pub nodes: Vec<String>,
 }
 
 /// The agents that report one code. The texts are those of the first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct WarningGroup {
-    pub(crate) code: String,
-    pub(crate) count: usize,
+pub struct WarningGroup {
+    pub code: String,
+    pub count: usize,
     /// The first few names.
-    pub(crate) nodes: Vec<String>,
-    pub(crate) message: String,
-    pub(crate) hint: String,
+    pub nodes: Vec<String>,
+    pub message: String,
+    pub hint: String,
 }
 
 impl Fleet {
     /// Counts an agent. `warnings` is `None` if it has not reported.
-    pub(crate) fn add(&mut self, node: &str, version: &str, warnings: Option<&[ListedWarning]>) {
+    pub fn add(&mut self, node: &str, version: &str, warnings: Option<&[ListedWarning]>) {
         self.agents += 1;
         *self.versions.entry(version.to_owned()).or_default() += 1;
         let Some(warnings) = warnings else {
@@ -134,8 +133,9 @@ fn add_name(names: &mut Vec<String>, name: &str) {
 
 #[cfg(test)]
 mod tests {
+    use quorate_autojoin::why::Warning;
+
     use super::*;
-    use crate::why::Warning;
 
     #[test]
     fn report_is_cut_to_its_limits_and_to_known_codes() {

@@ -3,23 +3,22 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
+use quorate_base::acl::{Authorizer, Level, Resource};
+use quorate_base::types::bytes;
+use quorate_state::limits::callers::{Activity, Addition};
+use quorate_state::limits::quota::Thresholds;
+use quorate_state::operator_limits::{EACH, Subject};
+use quorate_state::parts::Part;
 use serde::{Deserialize, Serialize};
-
-use crate::acl::{Authorizer, Level, Resource};
-use crate::limits::callers::{Activity, Addition};
-use crate::limits::quota::Thresholds;
-use crate::state::limits::{EACH, Subject};
-use crate::state::parts::Part;
-use crate::types::bytes;
 
 /// Replaces a name that the reader has no right to see.
 const HIDDEN: &str = "<hidden>";
 
 /// The header in which the answer to a restore carries a [`quota_warning`].
-pub(crate) const WARNING_HEADER: &str = "x-quorate-warning";
+pub const WARNING_HEADER: &str = "x-quorate-warning";
 
 /// The warning for a state that is so large that the servers refuse writes. Both sizes are in bytes.
-pub(crate) fn quota_warning(used: usize, quota: usize) -> Option<String> {
+pub fn quota_warning(used: usize, quota: usize) -> Option<String> {
     let refused = Thresholds::new(quota).refused_at(used)?;
     Some(format!(
         "Warning: the state takes {} and the quota is {}, so {refused}. To raise the quota, \
@@ -31,7 +30,7 @@ pub(crate) fn quota_warning(used: usize, quota: usize) -> Option<String> {
 
 /// Whose report is asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Scope {
+pub enum Scope {
     /// That of all servers, added up.
     Cluster,
     /// The memory and the callers of the server that is asked.
@@ -41,40 +40,40 @@ pub(crate) enum Scope {
 /// Who uses the servers, and which limits apply.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Report {
-    pub(crate) quota: usize,
+pub struct Report {
+    pub quota: usize,
     /// Whether an operator has set the quota. Otherwise it follows the servers' memory.
-    pub(crate) quota_is_set: bool,
+    pub quota_is_set: bool,
     /// The bytes that the smallest server may use.
-    pub(crate) memory: usize,
-    pub(crate) smallest_server: String,
-    pub(crate) bytes: usize,
-    pub(crate) parts: Vec<Share>,
-    pub(crate) prefixes: Vec<Prefix>,
+    pub memory: usize,
+    pub smallest_server: String,
+    pub bytes: usize,
+    pub parts: Vec<Share>,
+    pub prefixes: Vec<Prefix>,
     /// The busiest callers of the last five to ten minutes.
-    pub(crate) callers: Vec<Activity>,
+    pub callers: Vec<Activity>,
     /// The callers that have added the most in that time.
-    pub(crate) additions: Vec<Addition>,
-    pub(crate) rates: Vec<Rate>,
+    pub additions: Vec<Addition>,
+    pub rates: Vec<Rate>,
     /// The servers whose callers are missing, because they did not answer.
-    pub(crate) silent_servers: Vec<String>,
+    pub silent_servers: Vec<String>,
     /// Whether the server that reports writes an audit log.
-    pub(crate) is_audited: bool,
+    pub is_audited: bool,
 }
 
 /// A folder or a single key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Prefix {
+pub struct Prefix {
     #[serde(rename = "Prefix")]
-    pub(crate) name: String,
-    pub(crate) keys: usize,
-    pub(crate) bytes: usize,
+    pub name: String,
+    pub keys: usize,
+    pub bytes: usize,
 }
 
 impl Prefix {
     /// Keeps an operator from deleting `jobs/` in place of `/jobs/`.
-    pub(crate) fn slash_note(&self) -> Option<&'static str> {
+    pub fn slash_note(&self) -> Option<&'static str> {
         self.name.starts_with('/').then_some(
             "`quorate kv` drops a leading slash, so give a prefix that has one with one more: \
              //a/ for /a/.",
@@ -85,38 +84,38 @@ impl Prefix {
 /// The bytes that one part of the state takes, and the most that it may take beside the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Share {
-    pub(crate) part: Part,
-    pub(crate) bytes: usize,
-    pub(crate) limit: usize,
+pub struct Share {
+    pub part: Part,
+    pub bytes: usize,
+    pub limit: usize,
 }
 
 /// The body of `GET /v1/operator/limits`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct AgentReport {
+pub struct AgentReport {
     #[serde(flatten)]
-    pub(crate) servers: Report,
+    pub servers: Report,
     /// What the agent that was asked has lately refused itself, by rule.
     #[serde(default)]
-    pub(crate) refused_by_agent: BTreeMap<String, usize>,
+    pub refused_by_agent: BTreeMap<String, usize>,
 }
 
 /// The limit of a token or a node, in requests per second at each server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Rate {
-    pub(crate) subject: Subject,
-    pub(crate) name: String,
+pub struct Rate {
+    pub subject: Subject,
+    pub name: String,
     #[serde(rename = "ReadRate")]
-    pub(crate) reads: Option<NonZeroU32>,
+    pub reads: Option<NonZeroU32>,
     #[serde(rename = "WriteRate")]
-    pub(crate) writes: Option<NonZeroU32>,
+    pub writes: Option<NonZeroU32>,
 }
 
 impl Report {
     /// Replaces the names that `reader` may not read.
-    pub(crate) fn hide(&mut self, reader: &Authorizer) {
+    pub fn hide(&mut self, reader: &Authorizer) {
         let hide = |resource, name: &mut String| {
             let subject = if resource == Resource::Acl {
                 ""

@@ -11,16 +11,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use serde::{Deserialize, Serialize};
-
-use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
-use crate::gossip::{KeyChange, MemberKeys};
-use crate::services::Services;
-use crate::state::{Answer, Applied, Command, Query, SessionEntry};
-use crate::types::{
+use quorate_autojoin::why::{Details, Report, ServerWord};
+use quorate_base::types::{
     Announcement, ClusterId, Coordinate, ErrorKind, Member, MemberStatus, NodeId, RaftId, SessionId,
 };
-use crate::why::{Details, Report, ServerWord};
+use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
+use quorate_gossip::{KeyChange, MemberKeys};
+use quorate_services::Services;
+use quorate_state::{Answer, Applied, Command, Query, SessionEntry};
+use serde::{Deserialize, Serialize};
 
 /// Why a request failed. These messages are sent to API clients, so they match Consul's wording
 /// wherever Consul has the same error.
@@ -45,7 +44,8 @@ pub enum NodeError {
 
 impl NodeError {
     /// The kind, from which callers choose a status, a retry or advice.
-    pub(crate) fn kind(&self) -> ErrorKind {
+    #[doc(hidden)]
+    pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoLeader => ErrorKind::NoLeader,
             Self::NoServers => ErrorKind::NoServers,
@@ -56,25 +56,26 @@ impl NodeError {
     }
 
     /// Whether the caller's token is unknown or lacks a permission.
-    pub(crate) fn is_refusal(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_refusal(&self) -> bool {
         self.kind().is_refusal()
     }
 
     /// Whether a rate or a server's load has held the request back, so that it can be repeated.
-    pub(crate) fn is_limit(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_limit(&self) -> bool {
         matches!(self.kind(), ErrorKind::RateLimited | ErrorKind::Overloaded)
     }
-}
 
-impl ErrorKind {
     /// An error of this kind. `detail` follows the kind's words, and brings its own punctuation.
-    pub(crate) fn error(self, detail: &str) -> NodeError {
-        match self {
-            Self::NoLeader => NodeError::NoLeader,
-            Self::NoServers => NodeError::NoServers,
-            Self::NotFound => NodeError::NotFound(detail.to_owned()),
-            Self::Invalid => NodeError::Invalid(detail.to_owned()),
-            _ => NodeError::Failed(self.message(detail)),
+    #[doc(hidden)]
+    pub fn of_kind(kind: ErrorKind, detail: &str) -> Self {
+        match kind {
+            ErrorKind::NoLeader => Self::NoLeader,
+            ErrorKind::NoServers => Self::NoServers,
+            ErrorKind::NotFound => Self::NotFound(detail.to_owned()),
+            ErrorKind::Invalid => Self::Invalid(detail.to_owned()),
+            _ => Self::Failed(kind.message(detail)),
         }
     }
 }

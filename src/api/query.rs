@@ -4,40 +4,41 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::selection::{Data, Owners, Subject};
-use super::{Criteria, Selection, Usage};
-use crate::acl::Object;
-use crate::state::acl::Lookup;
-use crate::state::{
+use quorate_base::acl::Object;
+use quorate_base::types::Coordinate;
+use quorate_state::acl::Lookup;
+use quorate_state::{
     AclObjects, Answer, Applied, AutopilotEntry, CatalogNode, CheckEntry, ChecksOf, Instance,
     LockedEntry, NodeItems, PreparedAnswer, PreparedRead, PreparedRequest, Query, ServiceSummary,
     SessionEntry, SessionsOf, TxnOp, UserEvent,
 };
-use crate::types::Coordinate;
+
+use super::selection::{Data, Owners, Subject};
+use super::{Criteria, Selection, Usage};
 
 /// Extracts a typed result; `None` if a server sent the result of another query.
 pub(super) type Pick<T> = fn(&Data) -> Option<&T>;
 
 /// A selection whose result is a `T`.
-pub(crate) struct Typed<T> {
+pub struct Typed<T> {
     pub(super) selection: Selection,
     pub(super) pick: Pick<T>,
 }
 
 impl<T> Typed<T> {
-    #[cfg(test)]
-    pub(crate) fn into_selection(self) -> Selection {
+    /// The selection without the type of its answer, for tests.
+    pub fn into_selection(self) -> Selection {
         self.selection
     }
 
     /// Leaves out the outputs of the instances' checks. Call this before [`Self::with`].
-    pub(crate) fn without_outputs(mut self) -> Self {
+    pub fn without_outputs(mut self) -> Self {
         self.selection = Selection::new(Subject::WithoutOutputs(self.selection.query()));
         self
     }
 
     /// Selects and orders the items.
-    pub(crate) fn with(mut self, criteria: Criteria) -> Self {
+    pub fn with(mut self, criteria: Criteria) -> Self {
         Arc::make_mut(&mut self.selection.0).criteria = criteria;
         self
     }
@@ -55,7 +56,7 @@ macro_rules! queries {
     ($($name:ident($($arg:ident: $type:ty),*) -> $result:ty {
         $subject:expr, $data:pat => $value:expr
     })*) => {$(
-        pub(crate) fn $name($($arg: $type),*) -> Typed<$result> {
+        pub fn $name($($arg: $type),*) -> Typed<$result> {
             Typed {
                 selection: Selection::new($subject.into()),
                 pick: |data| match data {

@@ -3,36 +3,30 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_base::host::lock;
+use quorate_state::limits::CallerId;
+use quorate_state::limits::queue::{Claim, FirstRequest, Queue, Waiter};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::host::lock;
-use crate::limits::CallerId;
-use crate::limits::queue::{Claim, FirstRequest, Queue, Waiter};
-
 /// A handle to a queue. Clones share it.
 #[derive(Debug, Clone)]
-pub(crate) struct FairQueue(Arc<Mutex<Queue<oneshot::Sender<Turn>>>>);
+pub struct FairQueue(Arc<Mutex<Queue<oneshot::Sender<Turn>>>>);
 
 /// Counts a request as in progress until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub struct Turn {
     queue: FairQueue,
     claim: Option<Claim>,
 }
 
 impl FairQueue {
-    pub(crate) fn new(capacity: usize, first_request: FirstRequest) -> Self {
+    pub fn new(capacity: usize, first_request: FirstRequest) -> Self {
         Self(Arc::new(Queue::new(capacity, first_request).into()))
     }
 
     /// Waits until the request may start. Returns `None` if that takes longer than `wait`.
-    pub(crate) async fn enter(
-        &self,
-        caller: CallerId,
-        cost: usize,
-        wait: Duration,
-    ) -> Option<Turn> {
+    pub async fn enter(&self, caller: CallerId, cost: usize, wait: Duration) -> Option<Turn> {
         let claim = Claim {
             caller,
             cost: cost.max(1),
@@ -76,9 +70,9 @@ impl Drop for Turn {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt as _;
+    use quorate_state::limits::WAIT_MAX;
 
     use super::*;
-    use crate::limits::WAIT_MAX;
 
     #[tokio::test(start_paused = true)]
     async fn requests_that_give_up_pass_their_turn_on() {

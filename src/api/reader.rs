@@ -7,6 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, TryFutureExt as _};
+use quorate_base::acl::Authorizer;
+use quorate_gossip::{KeyChange, KeyringReport};
+use quorate_state::PreparedAnswer;
 
 use super::cache::Cache;
 use super::fleet::Fleet;
@@ -18,27 +21,24 @@ use super::wan::{FailedOver, Failover, Wan};
 use super::{
     AccessControl, ApiCaller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
 };
-use crate::acl::Authorizer;
-use crate::gossip::{KeyChange, KeyringReport};
-use crate::state::PreparedAnswer;
 
 /// How to read.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Options {
-    pub(crate) consistency: Consistency,
+pub struct Options {
+    pub consistency: Consistency,
     /// How old a stale or cached result may be. An older one is replaced by a read at the leader.
-    pub(crate) max_stale: Option<Duration>,
+    pub max_stale: Option<Duration>,
     /// If set, the read blocks until the result differs from the one at this index.
-    pub(crate) min_index: Option<u64>,
+    pub min_index: Option<u64>,
     /// The timeout of a blocking read.
-    pub(crate) wait: Duration,
+    pub wait: Duration,
     /// Whether the agent's cache may answer.
-    pub(crate) is_cached: bool,
+    pub is_cached: bool,
 }
 
 /// Reads the cluster's state on behalf of one caller.
 #[derive(Clone)]
-pub(crate) struct Reader {
+pub struct Reader {
     caller: ApiCaller,
     source: Arc<dyn Source>,
     slots: Slots,
@@ -53,7 +53,7 @@ impl fmt::Debug for Reader {
 
 impl Reader {
     /// The reader for the anonymous caller.
-    pub(crate) fn new(source: Arc<dyn Source>) -> Self {
+    pub fn new(source: Arc<dyn Source>) -> Self {
         Self {
             caller: ApiCaller::default(),
             source,
@@ -63,7 +63,7 @@ impl Reader {
     }
 
     /// The reader of the same agent for another caller.
-    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
+    pub fn for_caller(&self, caller: ApiCaller) -> Self {
         Self {
             caller,
             ..self.clone()
@@ -71,17 +71,17 @@ impl Reader {
     }
 
     /// The agent's ACLs; `None` if its backend knows none.
-    pub(crate) fn access(&self) -> Option<&dyn AccessControl> {
+    pub fn access(&self) -> Option<&dyn AccessControl> {
         self.source.access()
     }
 
     /// The agent's way to other datacenters; `None` if its backend has none.
-    pub(crate) fn wan(&self) -> Option<&dyn Wan> {
+    pub fn wan(&self) -> Option<&dyn Wan> {
         self.source.wan()
     }
 
     /// The reader of the same caller for another datacenter.
-    pub(crate) fn in_datacenter(&self, name: &str) -> Self {
+    pub fn in_datacenter(&self, name: &str) -> Self {
         self.for_caller(self.caller.clone().in_datacenter(name))
     }
 
@@ -90,7 +90,7 @@ impl Reader {
     ///
     /// # Errors
     /// A limit has kept the query from a datacenter, and no other has instances.
-    pub(crate) async fn fail_over(
+    pub async fn fail_over(
         &self,
         query: &str,
         found: &ReadResult<PreparedAnswer>,
@@ -110,18 +110,18 @@ impl Reader {
     }
 
     /// The caller as it sent its request.
-    pub(crate) const fn sender(&self) -> &ApiCaller {
+    pub const fn sender(&self) -> &ApiCaller {
         &self.caller
     }
 
     /// The caller, with the agent's token for it if it has none of its own.
-    pub(crate) fn caller(&self) -> ApiCaller {
+    pub fn caller(&self) -> ApiCaller {
         let identified = self.access().map(|access| access.identify(&self.caller));
         identified.unwrap_or_else(|| self.caller.clone())
     }
 
     /// The caller's rights, for requests that no server sees.
-    pub(crate) async fn authorizer(&self, how: Resolution) -> Result<Arc<Authorizer>, NodeError> {
+    pub async fn authorizer(&self, how: Resolution) -> Result<Arc<Authorizer>, NodeError> {
         match self.access() {
             Some(access) => access.authorizer(self.caller(), how).await,
             None => Ok(Authorizer::unrestricted()),
@@ -129,12 +129,12 @@ impl Reader {
     }
 
     /// The threads for this caller's large work.
-    pub(crate) fn workers(&self) -> Workers {
+    pub fn workers(&self) -> Workers {
         self.source.workers().for_caller(&self.caller)
     }
 
     /// Carries out an operation on enrolment.
-    pub(crate) async fn enrolment(
+    pub async fn enrolment(
         &self,
         operation: super::enrolment::Operation,
     ) -> Result<serde_json::Value, NodeError> {
@@ -142,57 +142,57 @@ impl Reader {
     }
 
     /// Reports the quota and the heaviest callers.
-    pub(crate) async fn limits(&self) -> Result<super::limits::Report, NodeError> {
+    pub async fn limits(&self) -> Result<super::limits::Report, NodeError> {
         self.source.limits(&self.caller).await
     }
 
     /// Sums up the warnings of all agents, or of one.
-    pub(crate) async fn fleet(&self, only: Option<String>) -> Result<Fleet, NodeError> {
+    pub async fn fleet(&self, only: Option<String>) -> Result<Fleet, NodeError> {
         self.source.fleet(&self.caller, only).await
     }
 
     /// Lists the leader's warnings.
-    pub(crate) async fn leader_warnings(
+    pub async fn leader_warnings(
         &self,
-    ) -> Result<Vec<crate::why::ListedWarning>, NodeError> {
+    ) -> Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError> {
         self.source.leader_warnings(&self.caller).await
     }
 
     /// Tells a server about a change by [`Self::sender`], for its audit log.
-    pub(crate) async fn audit(&self, change: super::audit::AgentChange) -> Result<(), NodeError> {
+    pub async fn audit(&self, change: super::audit::AgentChange) -> Result<(), NodeError> {
         self.source.audit(self.caller.clone(), change).await
     }
 
     /// See [`Source::show_restore`].
-    pub(crate) fn show_restore(&self, taken_ms: Option<u64>) {
+    pub fn show_restore(&self, taken_ms: Option<u64>) {
         self.source.show_restore(taken_ms);
     }
 
     /// Reports the leader's scheduled backups.
-    pub(crate) async fn backups(&self) -> Result<super::backups::Report, NodeError> {
+    pub async fn backups(&self) -> Result<super::backups::Report, NodeError> {
         self.source.backups(&self.caller).await
     }
 
     /// See [`Source::replace_from_backup`].
-    pub(crate) async fn replace_from_backup(
+    pub async fn replace_from_backup(
         &self,
-        replacement: crate::api::backups::Replacement,
-    ) -> Result<Option<crate::api::backups::Replaced>, NodeError> {
+        replacement: crate::backups::Replacement,
+    ) -> Result<Option<crate::backups::Replaced>, NodeError> {
         self.source.replace_from_backup(replacement).await
     }
 
     /// Lists or changes the gossip keys of the members.
-    pub(crate) async fn keyring(&self, change: Option<KeyChange>) -> KeyringReport {
+    pub async fn keyring(&self, change: Option<KeyChange>) -> KeyringReport {
         self.source.keyring(&self.caller, change).await
     }
 
     /// The warning about cached results that cannot be refreshed, if there are any.
-    pub(crate) fn cache_warning(&self) -> Option<crate::why::Warning> {
+    pub fn cache_warning(&self) -> Option<quorate_autojoin::why::Warning> {
         self.cache.warning()
     }
 
     /// Performs a read.
-    pub(crate) fn read<T>(
+    pub fn read<T>(
         &self,
         query: Typed<T>,
         options: Options,
@@ -224,12 +224,12 @@ impl Reader {
 }
 
 /// The result of a [`Typed<T>`].
-pub(crate) struct ReadResult<T> {
-    pub(crate) reading: Reading,
+pub struct ReadResult<T> {
+    pub reading: Reading,
     /// On a cache hit, how long the result may have been out of date.
-    pub(crate) cache_age: Option<Duration>,
+    pub cache_age: Option<Duration>,
     /// Whether ACLs hid something. A caller without a token is never told.
-    pub(crate) is_filtered: bool,
+    pub is_filtered: bool,
     pick: Pick<T>,
 }
 
@@ -238,13 +238,13 @@ impl<T: 'static> ReadResult<T> {
     ///
     /// # Errors
     /// A server sent the result of another query.
-    pub(crate) fn value(&self) -> Result<&T, NodeError> {
+    pub fn value(&self) -> Result<&T, NodeError> {
         (self.pick)(&self.reading.data.data).ok_or_else(mismatch)
     }
 
     /// Encodes the result once for all callers that pass the same closure and `variant`. So what
     /// the closure returns may depend on nothing else but the result.
-    pub(crate) async fn encode(
+    pub async fn encode(
         &self,
         workers: &Workers,
         variant: bool,

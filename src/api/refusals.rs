@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use quorate_autojoin::why::Warning;
+use quorate_base::host::lock;
+use quorate_state::limits::Rule;
+use quorate_state::limits::callers::PERIOD;
 use tokio::time::Instant;
 
 use super::{ErrorKind, NodeError};
-use crate::host::lock;
-use crate::limits::Rule;
-use crate::limits::callers::PERIOD;
-use crate::why::Warning;
 
 /// The error for a request that was not run because of `why`.
-pub(crate) fn overloaded(why: &str) -> NodeError {
-    ErrorKind::Overloaded.error(&format!(": {why}; retry later"))
+pub fn overloaded(why: &str) -> NodeError {
+    NodeError::of_kind(ErrorKind::Overloaded, &format!(": {why}; retry later"))
 }
 
 /// What one agent has refused. Clones share the counts.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Refusals(Arc<Mutex<BTreeMap<Rule, Count>>>);
+pub struct Refusals(Arc<Mutex<BTreeMap<Rule, Count>>>);
 
 #[derive(Debug)]
 struct Count {
@@ -28,12 +28,12 @@ struct Count {
 
 impl Refusals {
     /// Counts a refusal, and returns its error.
-    pub(crate) fn refuse(&self, rule: Rule, why: &str) -> NodeError {
+    pub fn refuse(&self, rule: Rule, why: &str) -> NodeError {
         self.note(rule);
         error(rule, why)
     }
 
-    pub(crate) fn note(&self, rule: Rule) {
+    pub fn note(&self, rule: Rule) {
         let mut counts = lock(&self.0);
         let requests = counts.get(&rule).map_or(0, |count| count.requests) + 1;
         counts.insert(
@@ -47,7 +47,7 @@ impl Refusals {
 
     /// The refusals by the name of their rule. A rule that has refused nothing for five minutes is
     /// forgotten.
-    pub(crate) fn recent(&self) -> BTreeMap<String, usize> {
+    pub fn recent(&self) -> BTreeMap<String, usize> {
         let mut counts = lock(&self.0);
         counts.retain(|_, count| count.latest.elapsed() < PERIOD);
         counts
@@ -56,7 +56,7 @@ impl Refusals {
             .collect()
     }
 
-    pub(crate) fn warning(&self) -> Option<Warning> {
+    pub fn warning(&self) -> Option<Warning> {
         let counts: Vec<_> = self
             .recent()
             .iter()
@@ -76,8 +76,10 @@ impl Refusals {
 pub(super) fn error(rule: Rule, why: &str) -> NodeError {
     let why = format!("{why} (rule: {})", rule.name());
     match rule {
-        Rule::Quota | Rule::TopWriter => ErrorKind::QuotaExceeded.error(&format!(": {why}")),
-        Rule::Rate => ErrorKind::RateLimited.error(&format!(": {why}")),
+        Rule::Quota | Rule::TopWriter => {
+            NodeError::of_kind(ErrorKind::QuotaExceeded, &format!(": {why}"))
+        }
+        Rule::Rate => NodeError::of_kind(ErrorKind::RateLimited, &format!(": {why}")),
         Rule::Queue | Rule::Memory | Rule::Connections => overloaded(&why),
     }
 }

@@ -5,16 +5,16 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::acl::{Authorizer, Kind, Object, Rule};
+use quorate_base::host::lock;
+use quorate_base::types::{bytes::format, encoded_len};
+use quorate_state::acl::View;
+use quorate_state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_of, memory_up_to};
 use tokio::sync::OnceCell;
 
 use super::budget::Reservation;
 use super::selection::Data;
 use super::{INLINE_BYTES_MAX, NodeError, ROW_BYTES, Selection, Workers, allocate};
-use crate::acl::{Authorizer, Kind, Object, Rule};
-use crate::host::lock;
-use crate::state::acl::View;
-use crate::state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_of, memory_up_to};
-use crate::types::{bytes::format, encoded_len};
 
 /// How long a large encoding is kept for further callers. The watchers of one change arrive within
 /// this time; afterwards a result that is only watched holds no large buffer.
@@ -28,11 +28,11 @@ type Cell = Arc<OnceCell<Bytes>>;
 
 /// The result of a [`Selection`].
 #[derive(Debug)]
-pub(crate) struct Selected {
+pub struct Selected {
     pub(super) data: Data,
     is_filtered: bool,
     /// A rule that would have shown more. It is not sent to other agents.
-    pub(crate) missing: Option<Rule>,
+    pub missing: Option<Rule>,
     /// The size of `data` on the wire. Measuring a result that is too large would take long.
     size: OnceLock<usize>,
     /// About how much memory `data` takes.
@@ -72,7 +72,7 @@ impl Selected {
     ///
     /// # Errors
     /// Those of [`Selection::run`]; the result is too large, or those of other reads leave no room.
-    pub(crate) fn compute(
+    pub fn compute(
         selection: &Selection,
         state: &State,
         authorizer: Option<&Authorizer>,
@@ -122,7 +122,7 @@ impl Selected {
     }
 
     /// The same result with the addresses for other datacenters.
-    pub(crate) fn translated(self: Arc<Self>) -> Arc<Self> {
+    pub fn translated(self: Arc<Self>) -> Arc<Self> {
         let is_filtered = self.is_filtered;
         let mut data = Arc::try_unwrap(self).map_or_else(|it| it.data.clone(), |it| it.data);
         if let Data::Answer(answer) = &mut data {
@@ -132,7 +132,7 @@ impl Selected {
     }
 
     /// The same result without expired tokens, which may be stored for days (ADR 37).
-    pub(crate) fn without_expired(self: Arc<Self>, now_ms: impl FnOnce() -> u64) -> Arc<Self> {
+    pub fn without_expired(self: Arc<Self>, now_ms: impl FnOnce() -> u64) -> Arc<Self> {
         let Data::Answer(Answer::Acl(AclObjects(all))) = &self.data else {
             return self;
         };
@@ -147,12 +147,12 @@ impl Selected {
     }
 
     /// Whether ACLs hid something.
-    pub(crate) const fn is_filtered(&self) -> bool {
+    pub const fn is_filtered(&self) -> bool {
         self.is_filtered
     }
 
     /// A copy of the result of a plain query.
-    pub(crate) fn answer(&self) -> Option<Answer> {
+    pub fn answer(&self) -> Option<Answer> {
         match &self.data {
             Data::Answer(answer) => Some(answer.clone()),
             _ => None,
@@ -160,7 +160,7 @@ impl Selected {
     }
 
     /// The index of the first key in the result, if there is one.
-    pub(crate) fn modify_index(&self) -> Option<u64> {
+    pub fn modify_index(&self) -> Option<u64> {
         match &self.data {
             Data::Answer(Answer::Locked(keys)) => Some(keys.first()?.entry.modify_index.max(1)),
             _ => None,
@@ -168,7 +168,7 @@ impl Selected {
     }
 
     /// The size on the wire, in bytes.
-    pub(crate) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         *self.size.get_or_init(|| encoded_len(&self.data))
     }
 
@@ -181,13 +181,13 @@ impl Selected {
     }
 
     /// Whether the result is an empty list, or nothing. That takes two tags and a zero.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.size() <= 3
     }
 
     /// Whether `stricter`, the same read with fewer rights, is emptied or refused, or lacks all
     /// services of a node or a result of a transaction. A list that only gets shorter does not count.
-    pub(crate) fn is_lost_in(&self, stricter: &Self) -> bool {
+    pub fn is_lost_in(&self, stricter: &Self) -> bool {
         let count = |it: &Self| match &it.data {
             Data::Answer(Answer::Txn(Applied::Txn(done))) => done.results.len(),
             Data::Answer(Answer::Prepared(PreparedAnswer(Ok(found)))) => {
@@ -209,7 +209,7 @@ impl Selected {
     }
 
     /// Decodes the result of [`Self::to_wire`] on an agent with this much `memory`.
-    pub(crate) fn from_wire(bytes: &[u8], memory: usize) -> Result<Arc<Self>, NodeError> {
+    pub fn from_wire(bytes: &[u8], memory: usize) -> Result<Arc<Self>, NodeError> {
         let ((data, is_filtered), data_bytes) = super::decoding::decode(bytes, memory)?;
         let new = Self::new(data, is_filtered);
         new.data_bytes.get_or_init(|| data_bytes);
@@ -217,7 +217,7 @@ impl Selected {
     }
 
     /// Encodes the result for another agent.
-    pub(crate) async fn to_wire(self: &Arc<Self>, workers: &Workers) -> Result<Bytes, NodeError> {
+    pub async fn to_wire(self: &Arc<Self>, workers: &Workers) -> Result<Bytes, NodeError> {
         let (size, is_filtered) = (self.size(), self.is_filtered);
         let encode = move |data: &Data| {
             let encoded = postcard::to_extend(&(data, is_filtered), allocate(size + 1)?);
@@ -300,12 +300,13 @@ fn too_large(selection: &Selection, most: usize) -> NodeError {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::Health;
+    use quorate_state::operator_limits::{Change, LimitsCommand};
+    use quorate_state::testing::{after, check, on_node, service, set};
+    use quorate_state::{ChecksOf, Command, Query};
+
     use super::*;
-    use crate::api::ErrorKind;
-    use crate::state::limits::{Change, LimitsCommand};
-    use crate::state::tests::{after, check, on_node, service, set};
-    use crate::state::{ChecksOf, Command, Query};
-    use crate::types::Health;
+    use crate::ErrorKind;
 
     /// A state with this many keys below `app/k/`.
     fn keys(count: usize) -> State {

@@ -7,28 +7,28 @@ use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use quorate_base::acl::{Authorizer, Denial, Level, Resource};
+use quorate_base::types::{Check, Coordinate, Health, Service};
+use quorate_state::acl::View;
+use quorate_state::{
+    Answer, CatalogNode, CheckEntry, ChecksOf, Instance, PreparedAnswer, PreparedRead,
+    PreparedRequest, Query, State,
+};
 use serde::{Deserialize, Serialize};
 
 use super::filter::{self, fields};
 use super::{NodeError, Selected};
-use crate::acl::{Authorizer, Denial, Level, Resource};
-use crate::state::acl::View;
-use crate::state::{
-    Answer, CatalogNode, CheckEntry, ChecksOf, Instance, PreparedAnswer, PreparedRead,
-    PreparedRequest, Query, State,
-};
-use crate::types::{Check, Coordinate, Health, Service};
 
 /// How many names a reverse lookup returns of each kind. DNS uses the first that is a valid name.
 const OWNERS_MAX: usize = 8;
 
 /// What a read asks for. It is shared, because every layer of a waiting read holds it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Selection(pub(super) Arc<Terms>);
+pub struct Selection(pub(super) Arc<Terms>);
 
 /// A subject, and the criteria that select and order its items.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Terms {
+pub struct Terms {
     subject: Subject,
     pub(super) criteria: Criteria,
 }
@@ -63,23 +63,23 @@ pub(super) enum Subject {
 
 /// The query parameters that select and order items. A subject ignores those that do not apply.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Criteria {
+pub struct Criteria {
     /// A filter expression; empty for none.
-    pub(crate) filter: String,
+    pub filter: String,
     /// An item's node has all of these pairs.
-    pub(crate) node_meta: Vec<(String, String)>,
+    pub node_meta: Vec<(String, String)>,
     /// An instance has all of these tags, in any case.
-    pub(crate) tags: Vec<String>,
+    pub tags: Vec<String>,
     /// All checks of an instance pass.
-    pub(crate) is_passing: bool,
+    pub is_passing: bool,
     /// Sorts by the estimated round-trip time from this node.
-    pub(crate) near: Option<String>,
+    pub near: Option<String>,
 }
 
 /// The result for each [`Subject`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "it is always inside an `Arc`")]
-pub(crate) enum Data {
+pub enum Data {
     Answer(Answer),
     ServiceTags(BTreeMap<String, Vec<String>>),
     Owners(Owners),
@@ -88,19 +88,19 @@ pub(crate) enum Data {
 
 /// The first few names of nodes and of services that have an address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Owners {
-    pub(crate) nodes: Vec<String>,
-    pub(crate) services: Vec<String>,
+pub struct Owners {
+    pub nodes: Vec<String>,
+    pub services: Vec<String>,
 }
 
 /// The size of the catalog.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Usage {
-    pub(crate) nodes: usize,
+pub struct Usage {
+    pub nodes: usize,
     /// The number of instances by service name and kind.
-    pub(crate) instances: BTreeMap<(String, String), usize>,
+    pub instances: BTreeMap<(String, String), usize>,
     /// The number of instances with `Connect.Native`.
-    pub(crate) native: usize,
+    pub native: usize,
 }
 
 /// The results of the queries that a selection is made from.
@@ -121,17 +121,17 @@ impl Selection {
     }
 
     /// What a plain read asks for.
-    pub(crate) fn plain(query: Query) -> Self {
+    pub fn plain(query: Query) -> Self {
         Self::new(Subject::Plain(query))
     }
 
     /// Whether the result leaves out the outputs of checks.
-    pub(crate) fn omits_outputs(&self) -> bool {
+    pub fn omits_outputs(&self) -> bool {
         matches!(self.subject, Subject::WithoutOutputs(_))
     }
 
     /// The same selection with whole checks, which servers before version 0.6 understand too.
-    pub(crate) fn with_outputs(mut self) -> Self {
+    pub fn with_outputs(mut self) -> Self {
         if self.omits_outputs() {
             Arc::make_mut(&mut self.0).subject = Subject::Query(self.query());
         }
@@ -139,7 +139,7 @@ impl Selection {
     }
 
     /// Checks that `authorizer` may read this at all. `guards_lists` is `acl.enable_key_list_policy`.
-    pub(crate) fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
+    pub fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
         match &self.subject {
             Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
                 query.permit(authorizer, guards_lists)
@@ -153,7 +153,7 @@ impl Selection {
     }
 
     /// Checks that `authorizer` could see anything in this list.
-    pub(crate) fn check_visible(&self, authorizer: &Authorizer) -> Result<(), Denial> {
+    pub fn check_visible(&self, authorizer: &Authorizer) -> Result<(), Denial> {
         let query = self.query();
         let mut filters = query.filters().into_iter().flatten();
         filters.try_for_each(|(resource, name)| match name {
@@ -163,7 +163,7 @@ impl Selection {
     }
 
     /// Returns `authorizer` if the result for it can differ from that without ACLs.
-    pub(crate) fn filtering<'a>(&self, authorizer: &'a Authorizer) -> Option<&'a Authorizer> {
+    pub fn filtering<'a>(&self, authorizer: &'a Authorizer) -> Option<&'a Authorizer> {
         let is_filtered = authorizer.is_enforced()
             && match &self.subject {
                 Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
@@ -176,7 +176,7 @@ impl Selection {
     }
 
     /// The name or id of the prepared query that this runs.
-    pub(crate) fn executes(&self) -> Option<&str> {
+    pub fn executes(&self) -> Option<&str> {
         match self.plain_query()? {
             Query::Prepared(PreparedRequest(PreparedRead::Execute { name, .. })) => Some(name),
             _ => None,
@@ -184,17 +184,17 @@ impl Selection {
     }
 
     /// Whether this reads ACL objects.
-    pub(crate) fn is_acl(&self) -> bool {
+    pub fn is_acl(&self) -> bool {
         matches!(self.plain_query(), Some(Query::Acl(_)))
     }
 
     /// Whether this is a transaction, whose errors name the caller.
-    pub(crate) fn is_txn(&self) -> bool {
+    pub fn is_txn(&self) -> bool {
         matches!(self.plain_query(), Some(Query::Txn(_)))
     }
 
     /// The query, unless this selection derives its items from one.
-    pub(crate) fn plain_query(&self) -> Option<&Query> {
+    pub fn plain_query(&self) -> Option<&Query> {
         match &self.subject {
             Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
                 Some(query)
@@ -204,7 +204,7 @@ impl Selection {
     }
 
     /// The query whose result holds the items.
-    pub(crate) fn query(&self) -> Query {
+    pub fn query(&self) -> Query {
         match &self.subject {
             Subject::Query(query) | Subject::Plain(query) | Subject::WithoutOutputs(query) => {
                 query.clone()
@@ -221,7 +221,7 @@ impl Selection {
     }
 
     /// The queries whose indexes cover every change of the result.
-    pub(crate) fn dependencies(&self) -> impl Iterator<Item = Query> + use<> {
+    pub fn dependencies(&self) -> impl Iterator<Item = Query> + use<> {
         let (main, has_nodes) = match &self.subject {
             Subject::ServiceTags => (Query::ServiceNames, !self.is_unfiltered()),
             Subject::Owners(_) | Subject::Usage => (Query::ServiceNames, true),
@@ -231,7 +231,7 @@ impl Selection {
     }
 
     /// The version of the result: it increases whenever the items change, and may also without.
-    pub(crate) fn index(&self, state: &State) -> u64 {
+    pub fn index(&self, state: &State) -> u64 {
         if let Subject::Query(query) | Subject::WithoutOutputs(query) = &self.subject
             && !self.needs_nodes()
         {
@@ -244,7 +244,7 @@ impl Selection {
 
     /// Whether a blocking read returns at every write in its scope, even if the result stays the
     /// same. Programs watch the names under a prefix to learn that a value has changed.
-    pub(crate) fn wakes_at_every_write(&self) -> bool {
+    pub fn wakes_at_every_write(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::KvKeys { .. }) | Subject::Plain(_)
@@ -253,7 +253,7 @@ impl Selection {
 
     /// If this reads an empty prefix, the folder that contains it. The root does not count, because
     /// every write is below it.
-    pub(crate) fn parent_if_empty(&self, state: &State) -> Option<Query> {
+    pub fn parent_if_empty(&self, state: &State) -> Option<Query> {
         let query = self.plain_query()?;
         let (Query::Tree { prefix } | Query::KvKeys { prefix, .. } | Query::KvList { prefix }) =
             query
@@ -268,12 +268,12 @@ impl Selection {
 
     /// Whether two results with the same index are equal. Distances change without the index, and
     /// tokens expire.
-    pub(crate) fn is_versioned(&self) -> bool {
+    pub fn is_versioned(&self) -> bool {
         self.criteria.near.is_none() && !self.is_acl()
     }
 
     /// Whether [`Self::index`] has to visit every key under a prefix.
-    pub(crate) fn is_prefix(&self) -> bool {
+    pub fn is_prefix(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::Tree { .. } | Query::KvKeys { .. } | Query::HeldKeys { .. })
@@ -282,7 +282,7 @@ impl Selection {
     }
 
     /// Whether this reads one key.
-    pub(crate) fn is_key(&self) -> bool {
+    pub fn is_key(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::Key { .. })
@@ -296,12 +296,12 @@ impl Selection {
     }
 
     /// Whether computing the result again costs less than finding callers to share it with.
-    pub(crate) fn is_single(&self) -> bool {
+    pub fn is_single(&self) -> bool {
         self.is_key() || self.is_txn()
     }
 
     /// Whether this is the plain lookup of one service, which DNS repeats all the time.
-    pub(crate) fn is_lookup(&self) -> bool {
+    pub fn is_lookup(&self) -> bool {
         let is_service = matches!(
             self.subject,
             Subject::Query(Query::Instances { service: Some(_) })
@@ -311,12 +311,7 @@ impl Selection {
     }
 
     /// Estimates the rows that [`Self::run`] visits, counting no further than about `limit`.
-    pub(crate) fn rows(
-        &self,
-        state: &State,
-        authorizer: Option<&Authorizer>,
-        limit: usize,
-    ) -> usize {
+    pub fn rows(&self, state: &State, authorizer: Option<&Authorizer>, limit: usize) -> usize {
         let view = View::new(authorizer);
         let sees_nodes = view.shows_all(Resource::Node);
         let mut rows = match &self.subject {
@@ -351,7 +346,7 @@ impl Selection {
     ///
     /// # Errors
     /// `Invalid`, for a wrong filter.
-    pub(crate) fn run(
+    pub fn run(
         &self,
         state: &State,
         authorizer: Option<&Authorizer>,

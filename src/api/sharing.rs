@@ -6,12 +6,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use quorate_base::host::lock;
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{NodeError, Outcome, Selected};
-use crate::host::lock;
 
 /// How long a batch waits for the previous one. Without a limit, a read that is held for lack of a
 /// leader would double the wait of the next one.
@@ -21,7 +21,7 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) type SlotKey = Arc<[u8]>;
 
 /// A result after its index.
-pub(crate) type Versioned = (u64, Arc<Selected>);
+pub type Versioned = (u64, Arc<Selected>);
 
 /// The index that a blocking read waits at, or `None` for a batch.
 type Joinable = (Option<u64>, Weak<Flight>);
@@ -30,11 +30,11 @@ type SlotMap = Mutex<HashMap<SlotKey, Weak<Slot>>>;
 
 /// One [`Slot`] for each distinct read that is in progress.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Slots(Arc<SlotMap>);
+pub struct Slots(Arc<SlotMap>);
 
 impl Slots {
     /// The slot of the reads that are equal in `key`. It exists while someone holds it.
-    pub(crate) fn get(&self, key: &impl Serialize) -> Arc<Slot> {
+    pub fn get(&self, key: &impl Serialize) -> Arc<Slot> {
         // Encoding into a `Vec` cannot fail.
         let key = postcard::to_extend(key, Vec::with_capacity(64)).unwrap_or_default();
         let mut slots = lock(&self.0);
@@ -55,7 +55,7 @@ impl Slots {
 
 /// What equal reads share.
 #[derive(Debug)]
-pub(crate) struct Slot {
+pub struct Slot {
     key: SlotKey,
     slots: Slots,
     latest: Mutex<Option<Versioned>>,
@@ -84,13 +84,13 @@ impl Slot {
     }
 
     /// The newest result, with its index.
-    pub(crate) fn latest(&self) -> Option<Versioned> {
+    pub fn latest(&self) -> Option<Versioned> {
         lock(&self.latest).clone()
     }
 
     /// Records a result unless a newer one is known. If the index is that of the latest result,
     /// returns that result, which may already be encoded.
-    pub(crate) fn record(&self, index: u64, data: Arc<Selected>) -> Arc<Selected> {
+    pub fn record(&self, index: u64, data: Arc<Selected>) -> Arc<Selected> {
         let mut latest = lock(&self.latest);
         match &*latest {
             Some((at, same)) if *at == index => Arc::clone(same),
@@ -106,7 +106,7 @@ impl Slot {
 
     /// Runs `read` once for all callers that arrive while the previous batch runs. It begins after
     /// each of them has arrived, so sharing makes no result older.
-    pub(crate) fn batch<F>(self: &Arc<Self>, read: impl FnOnce() -> F) -> Arc<Flight>
+    pub fn batch<F>(self: &Arc<Self>, read: impl FnOnce() -> F) -> Arc<Flight>
     where
         F: Future<Output = Outcome> + Send + 'static,
     {
@@ -170,13 +170,13 @@ impl Slot {
 
 /// A read that several callers wait for. It is cancelled when the last of them has gone.
 #[derive(Debug)]
-pub(crate) struct Flight {
+pub struct Flight {
     outcome: watch::Receiver<Option<Outcome>>,
     _task: AbortOnDropHandle<()>,
 }
 
 impl Flight {
-    pub(crate) async fn outcome(self: Arc<Self>) -> Outcome {
+    pub async fn outcome(self: Arc<Self>) -> Outcome {
         let mut outcome = self.outcome.clone();
         let done = outcome.wait_for(Option::is_some).await;
         let done = done.ok().and_then(|done| done.clone());

@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use quorate_base::types::encoded_len;
+use quorate_gossip::{KeyChange, KeyringReport};
+use quorate_state::acl::View;
+use quorate_state::{Answer, Query};
 use serde::{Deserialize, Serialize};
 
 use super::audit::AgentChange;
@@ -17,39 +21,35 @@ use super::{
     AccessControl, ApiCaller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers,
     filter,
 };
-use crate::gossip::{KeyChange, KeyringReport};
-use crate::state::acl::View;
-use crate::state::{Answer, Query};
-use crate::types::encoded_len;
 
 /// A read, as a server gets it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Select {
-    pub(crate) selection: Selection,
-    pub(crate) consistency: Consistency,
+pub struct Select {
+    pub selection: Selection,
+    pub consistency: Consistency,
     /// If set, the read blocks until the result differs from the one at this index.
-    pub(crate) min_index: Option<u64>,
+    pub min_index: Option<u64>,
     /// The timeout of a blocking read.
-    pub(crate) wait: Duration,
+    pub wait: Duration,
     /// The index of a result that the sender already has.
-    pub(crate) known_index: Option<u64>,
+    pub known_index: Option<u64>,
 }
 
 /// A result with its index and staleness.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Reading<D = Arc<Selected>> {
-    pub(crate) data: D,
+pub struct Reading<D = Arc<Selected>> {
+    pub data: D,
     /// The raft index of the data; never below 1.
-    pub(crate) index: u64,
+    pub index: u64,
     /// Whether the responding server knows a leader.
-    pub(crate) known_leader: bool,
+    pub known_leader: bool,
     /// Milliseconds since the responding server's last contact with the quorum.
-    pub(crate) last_contact_ms: u64,
+    pub last_contact_ms: u64,
 }
 
 impl<D> Reading<D> {
     /// The same index and staleness with other data.
-    pub(crate) const fn with<T>(&self, data: T) -> Reading<T> {
+    pub const fn with<T>(&self, data: T) -> Reading<T> {
         Reading {
             data,
             index: self.index,
@@ -61,10 +61,10 @@ impl<D> Reading<D> {
 
 /// The response to a [`Select`]. It has no data if the sender knows it already: a blocking read
 /// timed out, or the index is `known_index`.
-pub(crate) type Outcome = Result<Reading<Option<Arc<Selected>>>, NodeError>;
+pub type Outcome = Result<Reading<Option<Arc<Selected>>>, NodeError>;
 
 /// Answers reads.
-pub(crate) trait Source: Send + Sync + 'static {
+pub trait Source: Send + Sync + 'static {
     /// Performs a read. A blocking read may fail with `NoLeader` as soon as its server cannot go on.
     fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome>;
 
@@ -89,7 +89,7 @@ pub(crate) trait Source: Send + Sync + 'static {
     fn leader_warnings<'a>(
         &'a self,
         _caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
+    ) -> BoxFuture<'a, Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError>> {
         std::future::ready(Ok(Vec::new())).boxed()
     }
 
@@ -127,8 +127,8 @@ pub(crate) trait Source: Send + Sync + 'static {
     /// Returns `None`, and does nothing, on any other agent.
     fn replace_from_backup(
         &self,
-        _replacement: crate::api::backups::Replacement,
-    ) -> BoxFuture<'_, Result<Option<crate::api::backups::Replaced>, NodeError>> {
+        _replacement: crate::backups::Replacement,
+    ) -> BoxFuture<'_, Result<Option<crate::backups::Replaced>, NodeError>> {
         std::future::ready(Ok(None)).boxed()
     }
 
@@ -183,7 +183,7 @@ impl Source for (Arc<dyn Node>, Workers) {
 
 /// Performs a read with plain queries, and applies its criteria here. This serves servers before
 /// version 0.3, and backends that implement only the public traits.
-pub(crate) async fn select_by_queries<F: Future<Output = Result<Found, NodeError>>>(
+pub async fn select_by_queries<F: Future<Output = Result<Found, NodeError>>>(
     select: Select,
     workers: &Workers,
     read: impl Fn(Read) -> F,

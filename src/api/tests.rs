@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_base::types::{Coordinate, Health, Real, Service};
+use quorate_state::testing::{after, check, on_node, service};
+use quorate_state::{Answer, ChecksOf, Command, State};
+
 use super::*;
-use crate::state::tests::{after, check, on_node, service};
-use crate::state::{Answer, ChecksOf, Command, State};
-use crate::types::{Coordinate, Health, Real, Service};
 
 fn catalog() -> Vec<Command> {
     let at = |node: &str, x: f64| {

@@ -3,45 +3,45 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use quorate_autojoin::peers::datacenters::Listed;
+use quorate_base::types::{Datacenter, Member};
+use quorate_state::{Answer, CatalogNode, Instance, ServiceEntry};
 use serde::{Deserialize, Serialize};
 
 use super::{ApiCaller, Consistency, NodeError};
-use crate::peers::datacenters::Listed;
-use crate::state::{Answer, CatalogNode, Instance, ServiceEntry};
-use crate::types::{Datacenter, Member};
 
 type Pending<'a, T> = BoxFuture<'a, Result<T, NodeError>>;
 
 /// The error for a datacenter that the servers do not know, in Consul's words.
-pub(crate) fn no_path() -> NodeError {
+pub fn no_path() -> NodeError {
     NodeError::NotFound("No path to datacenter".to_owned())
 }
 
 /// Asks a server to run a prepared query in the datacenters of its `Failover`. It is sent between
 /// agents.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Failover {
+pub struct Failover {
     /// The name or id of the query.
-    pub(crate) query: String,
-    pub(crate) consistency: Consistency,
+    pub query: String,
+    pub consistency: Consistency,
     /// The index of the empty result. The server's definition of the query must be as new.
-    pub(crate) index: u64,
+    pub index: u64,
 }
 
 /// The result of a [`Failover`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct FailedOver {
+pub struct FailedOver {
     /// The last datacenter that answered.
-    pub(crate) datacenter: Option<Datacenter>,
+    pub datacenter: Option<Datacenter>,
     /// How many were asked.
-    pub(crate) count: u32,
-    pub(crate) instances: Vec<Instance>,
+    pub count: u32,
+    pub instances: Vec<Instance>,
     /// Whether ACLs hid something.
-    pub(crate) is_filtered: bool,
+    pub is_filtered: bool,
 }
 
 /// An agent's way to other datacenters.
-pub(crate) trait Wan: Send + Sync {
+pub trait Wan: Send + Sync {
     /// `translate_wan_addrs`.
     fn translates(&self) -> bool;
 
@@ -72,7 +72,7 @@ pub(super) fn translate(answer: &mut Answer) {
     }
 }
 
-pub(crate) fn translate_instance(instance: &mut Instance) {
+pub fn translate_instance(instance: &mut Instance) {
     translate_node(Arc::make_mut(&mut instance.node));
     translate_service(&mut instance.service);
 }
@@ -113,8 +113,9 @@ fn translate_service(entry: &mut ServiceEntry) {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::{Service, ServiceAddress};
+
     use super::*;
-    use crate::types::{Service, ServiceAddress};
 
     #[test]
     fn service_gets_the_first_wan_address_that_is_not_its_own() {

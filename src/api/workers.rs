@@ -4,22 +4,22 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::host::{Host, Real, lock, run_blocking};
+use quorate_state::limits::budget::{Budget, Form};
+use quorate_state::limits::queue::FirstRequest;
+use quorate_state::limits::{CallerId, Rule, WAIT_MAX, WRITES_CAPACITY, queue_wait};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::budget::Reservation;
 use super::{ApiCaller, ErrorKind, FairQueue, NodeError, Refusals, Turn, overloaded, refusals};
-use crate::host::{Host, Real, lock, run_blocking};
-use crate::limits::budget::{Budget, Form};
-use crate::limits::queue::FirstRequest;
-use crate::limits::{CallerId, Rule, WAIT_MAX, WRITES_CAPACITY, queue_wait};
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
-pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
+pub const INLINE_BYTES_MAX: usize = 64 << 10;
 /// Work on more bytes than this has its own threads, so that it does not keep out
 /// ordinary lists.
 const MEDIUM_BYTES_MAX: usize = 16 << 20;
 /// What visiting one row of the state counts as.
-pub(crate) const ROW_BYTES: usize = 256;
+pub const ROW_BYTES: usize = 256;
 /// The budget for large values is the agent's memory divided by this.
 const MEMORY_PER_BUDGET: usize = 4;
 /// How often a request that waits for memory tries again.
@@ -27,7 +27,7 @@ const MEMORY_POLL: Duration = Duration::from_millis(50);
 
 /// A handle to an agent's capacity, for one caller. Clones share the capacity.
 #[derive(Debug, Clone)]
-pub(crate) struct Workers {
+pub struct Workers {
     shared: Arc<Shared>,
     caller: CallerId,
     queue_wait: Duration,
@@ -55,9 +55,9 @@ impl Default for Workers {
 
 impl Workers {
     /// Rows beyond this number make no difference to [`Self::run`].
-    pub(crate) const ROWS_MAX: usize = MEDIUM_BYTES_MAX / ROW_BYTES + 1;
+    pub const ROWS_MAX: usize = MEDIUM_BYTES_MAX / ROW_BYTES + 1;
 
-    pub(crate) fn of(host: &dyn Host) -> Self {
+    pub fn of(host: &dyn Host) -> Self {
         Self::new(host.cores().max(1), host.memory())
     }
 
@@ -85,7 +85,7 @@ impl Workers {
     }
 
     /// The same workers for one caller.
-    pub(crate) fn for_caller(&self, caller: &ApiCaller) -> Self {
+    pub fn for_caller(&self, caller: &ApiCaller) -> Self {
         Self {
             caller: CallerId::of(caller),
             queue_wait: queue_wait(caller),
@@ -94,7 +94,7 @@ impl Workers {
     }
 
     /// The same workers for a step that can be left out, such as compression.
-    pub(crate) fn optional(&self) -> Self {
+    pub fn optional(&self) -> Self {
         Self {
             is_optional: true,
             ..self.clone()
@@ -102,16 +102,16 @@ impl Workers {
     }
 
     /// The bytes that this agent may use.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         self.shared.memory
     }
 
-    pub(crate) fn refusals(&self) -> &Refusals {
+    pub fn refusals(&self) -> &Refusals {
         &self.shared.refusals
     }
 
     /// The queue for this caller's writes.
-    pub(crate) fn write_queue(&self, caller: &ApiCaller) -> &FairQueue {
+    pub fn write_queue(&self, caller: &ApiCaller) -> &FairQueue {
         if caller.datacenter.is_some() {
             &self.shared.remote_writes
         } else {
@@ -126,7 +126,7 @@ impl Workers {
     ///
     /// # Panics
     /// If `work` panics.
-    pub(crate) async fn run<T: Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         &self,
         bytes: usize,
         work: impl FnOnce() -> Result<T, NodeError> + Send + 'static,
@@ -138,7 +138,7 @@ impl Workers {
     }
 
     /// Like [`Self::run`], for work that reserves memory. It is repeated while there is none.
-    pub(crate) async fn run_reserving<T: Send + 'static>(
+    pub async fn run_reserving<T: Send + 'static>(
         &self,
         bytes: usize,
         work: impl FnOnce() -> Result<T, NodeError> + Clone + Send + 'static,
@@ -172,7 +172,7 @@ impl Workers {
     }
 
     /// Refuses a read whose `steps` have not ended at the `deadline`.
-    pub(crate) async fn until<T>(
+    pub async fn until<T>(
         &self,
         deadline: Instant,
         steps: impl Future<Output = Result<T, NodeError>>,
@@ -195,7 +195,7 @@ impl Workers {
     }
 
     /// Like [`Self::reserve`], but waits for room.
-    pub(crate) async fn wait_for_memory(&self, bytes: usize) -> Result<Reservation, NodeError> {
+    pub async fn wait_for_memory(&self, bytes: usize) -> Result<Reservation, NodeError> {
         let began = Instant::now();
         loop {
             match self.reserve(bytes) {
@@ -209,7 +209,7 @@ impl Workers {
     ///
     /// # Errors
     /// [`overloaded`], if too much is held already.
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, NodeError> {
+    pub fn reserve(&self, bytes: usize) -> Result<Reservation, NodeError> {
         self.reserve_as(Form::Response, bytes, None)
     }
 
@@ -244,7 +244,7 @@ impl Workers {
     ///
     /// # Errors
     /// Those of [`Self::run`] and [`Self::reserve`].
-    pub(crate) async fn encode(
+    pub async fn encode(
         &self,
         bytes: usize,
         encode: impl FnOnce() -> Result<Vec<u8>, NodeError> + Send + 'static,

@@ -1,8 +1,9 @@
 //! Says on standard error what Consul's terse answers leave out: that ACLs may have hidden results,
 //! why a token is unknown, and how to get one.
 
+use quorate_http::Seen;
+
 use super::{Failure, Out};
-use crate::http::Seen;
 
 const GET_TOKEN: &str = "Pass a token with -token-file or QUORATE_HTTP_TOKEN. On a server with a \
     secret file, `quorate secure-join show management-token FILE` prints the management token.";

@@ -1,16 +1,18 @@
 //! `agent`: runs an agent until it receives a signal or stops by itself.
 
 use clap::ArgMatches;
+use quorate_agent::{Reloader, as_client, await_interfaces, report_failed_start};
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{is_disk_full, raise_descriptor_limit};
+use quorate_base::telemetry::{self, Format, Level, Outputs};
+use quorate_base::types::chain;
+use quorate_config::{
+    self as config, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode, Unchecked,
+};
 use quorate_providers::Query;
 use tracing::warn;
 
 use super::{Failure, World};
-use crate::agent::{Reloader, as_client, await_interfaces, report_failed_start};
-use crate::config::{self, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode, Unchecked};
-use crate::datadir::DataDir;
-use crate::host::{is_disk_full, raise_descriptor_limit};
-use crate::telemetry::{self, Format, Level, Outputs};
-use crate::types::chain;
 
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.
@@ -72,7 +74,7 @@ async fn load_and_run(
         set_log_level: Box::new(move |to| log_level.set(level(to))),
     };
     let mode = config.mode;
-    let agent = Box::pin(crate::agent::run_agent(config, reload));
+    let agent = Box::pin(quorate_agent::run_agent(config, reload));
     let ended = if mode == Mode::Server {
         agent.await
     } else {

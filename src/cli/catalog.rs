@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use quorate_http::{Client, ClientError, Got};
 use serde::{Deserialize, Serialize};
 
 use super::connect::{AgentOptions, ReadOptions};
 use super::format::{Format, print_json};
 use super::table::columns;
 use super::{Failure, World};
-use crate::http::{Client, ClientError, Got};
 
 /// Printed if a list is empty.
 const NO_NODES: &str = "No nodes match the given query - try expanding your search.";

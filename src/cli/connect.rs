@@ -9,11 +9,11 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{StringValueParser, TypedValueParser as _};
+use quorate_base::tls::Caller;
+use quorate_config::parse_switch;
+use quorate_http::{Access, Client, Token};
 
 use super::Failure;
-use crate::config::parse_switch;
-use crate::http::{Access, Client, Token};
-use crate::tls::Caller;
 
 /// Maximum size of a token file in bytes; far more than a UUID or a JWT needs.
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
@@ -218,7 +218,7 @@ fn token_in(path: &Path) -> Result<Token, String> {
     let token = token.trim_start_matches('\u{feff}').trim();
     // This is no error, because scripts also name a file where no token is needed.
     if token.is_empty() {
-        crate::http::Seen::note_empty_file();
+        quorate_http::Seen::note_empty_file();
     }
     Ok(Token::new(token.to_owned()))
 }

@@ -13,13 +13,13 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use quorate_config::parse_duration;
+use quorate_http::Client;
 use tokio::time::{sleep, timeout};
 
 use super::connect::AgentOptions;
 use super::process::Interrupt;
 use super::{Failure, World};
-use crate::config::parse_duration;
-use crate::http::Client;
 
 /// Minimum interval between two samples of the metrics. Sampling faster would add load on the agent
 /// without showing anything new.

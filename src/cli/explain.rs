@@ -2,13 +2,13 @@
 //! flag or default supplied that value.
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
+use quorate_config as config;
 use serde_json::json;
 
 use super::agent::{check_query, config_failure};
 use super::format::{Format, print_json};
 use super::table::columns;
 use super::{Failure, World};
-use crate::config;
 
 /// Builds the `config` command. Its `explain` subcommand accepts all flags of `agent`.
 pub(super) fn command() -> Command {

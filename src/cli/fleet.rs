@@ -1,8 +1,8 @@
 //! The rows of `status` about all agents: their versions, and their warnings by cause.
 
-use crate::api::fleet::{Fleet, WarningGroup};
-use crate::types::short_list;
-use crate::why::ListedWarning;
+use quorate_api::fleet::{Fleet, WarningGroup};
+use quorate_autojoin::why::ListedWarning;
+use quorate_base::types::short_list;
 
 /// A label, and the text beside it.
 pub(super) type Row = (&'static str, String);

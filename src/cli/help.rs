@@ -1,8 +1,7 @@
 //! The first page of the help, and what a mistyped command is told.
 
 use clap::Command;
-
-use crate::config::nearest;
+use quorate_config::nearest;
 
 /// The commands, in the groups and the order in which `quorate -help` lists them.
 pub(super) const GROUPS: [(&str, &str); 6] = [

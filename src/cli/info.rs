@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WarnedWhyJson};
 use serde::de::DeserializeOwned;
 
 use super::connect::AgentOptions;
@@ -9,7 +10,6 @@ use super::format::{Format, print_json};
 use super::live::{Frame, watch};
 use super::screen::Part;
 use super::{DONE, Failure, NOT_READY, World, why};
-use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WarnedWhyJson};
 
 const SELF: &str = "/v1/agent/self";
 /// The endpoint that reports why an agent is not ready.

@@ -1,12 +1,12 @@
 //! `join`: tells an agent to join other agents.
 
 use bytes::Bytes;
+use quorate_base::types::ErrorKind;
+use quorate_http::ClientError;
 
 use super::connect::AgentOptions;
 use super::live::wait_for;
 use super::{Failure, World};
-use crate::http::ClientError;
-use crate::types::ErrorKind;
 
 /// Tell the agent to join the cluster of another agent
 ///

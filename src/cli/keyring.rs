@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quorate_http::{Client, ClientError, KeyringJson};
 use reqwest::Method;
 
 use super::connect::AgentOptions;
 use super::{Failure, World};
-use crate::http::{Client, ClientError, KeyringJson};
 
 const PATH: &str = "/v1/operator/keyring";
 

@@ -4,15 +4,15 @@
 use std::path::PathBuf;
 
 use data_encoding::HEXLOWER;
+use quorate_base::tls::sha256;
+use quorate_base::types::JoinTokenText;
+use quorate_config::{CaDigests, JoinRule, JoinSource, TokenRule};
 use quorate_providers::Query;
 use serde_json::{Value, json};
 
 use super::secret_file::{Place, save};
 use super::secure_join::Grants;
 use super::{Failure, World};
-use crate::config::{CaDigests, JoinRule, JoinSource, TokenRule};
-use crate::tls::sha256;
-use crate::types::JoinTokenText;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LastingToken {

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::types::Reason;
+use quorate_http::{Client, ClientError, MemberJson, WhyJson};
 
 use super::connect::AgentOptions;
 use super::{Failure, World};
-use crate::http::{Client, ClientError, MemberJson, WhyJson};
-use crate::types::Reason;
 
 /// How often a leaving agent is polled for its progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

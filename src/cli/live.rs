@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_http::Seen;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::out::sanitize_line;
 use super::screen::{END_LINE, Part, screen};
 use super::{Failure, World, acl_notes};
-use crate::http::Seen;
 
 /// How often the agent is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,15 +5,15 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{StringValueParser, TypedValueParser as _};
+use quorate_api::login::{Credentials, Signer};
+use quorate_base::acl::Secret;
 use quorate_providers::{AwsSource, Io, aws_region, detect_cloud};
+use quorate_server::enrol::proof::{aws_credentials, read_token};
 use reqwest::Url;
 use serde_json::{Value, json};
 
 use super::connect::{AgentOptions, ServerOptions};
 use super::{Failure, World};
-use crate::acl::Secret;
-use crate::enrol::proof::{aws_credentials, read_token};
-use crate::login::{Credentials, Signer};
 
 /// Exchange a JWT or a cloud identity for an ACL token
 ///
@@ -201,7 +201,7 @@ impl Aws {
             region,
             sts_endpoint: self.sts_endpoint.clone(),
             server_id: self.server_id.clone(),
-            now_ms: crate::host::Host::now_ms(&crate::host::Real),
+            now_ms: quorate_base::host::Host::now_ms(&quorate_base::host::Real),
         };
         let bearer = if self.includes_entity {
             signer.bearer_with_entity().await

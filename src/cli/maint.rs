@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_base::types::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use serde::Deserialize;
 
 use super::connect::AgentOptions;
 use super::{Failure, World};
-use crate::types::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 /// Show or change the maintenance mode of the agent's node and services
 #[derive(Debug, clap::Args)]

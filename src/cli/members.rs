@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use quorate_http::{Client, MemberJson};
 use regex_lite::Regex;
 
 use super::connect::AgentOptions;
@@ -10,7 +11,6 @@ use super::live::{Frame, watch};
 use super::screen::Part;
 use super::table::columns;
 use super::{DONE, Failure, NOTHING, World};
-use crate::http::{Client, MemberJson};
 
 /// The names of the member statuses, indexed by the API's numeric status code.
 const STATUSES: [&str; 5] = ["none", "alive", "leaving", "left", "failed"];

@@ -125,7 +125,7 @@ impl World {
     fn time_of_day() -> String {
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         let seconds = since.as_secs().saturating_mul(1_000);
-        crate::telemetry::rfc3339(seconds).replace(".000Z", "Z")
+        quorate_base::telemetry::rfc3339(seconds).replace(".000Z", "Z")
     }
 }
 
@@ -265,7 +265,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
         }
         (_, Ok(command)) => {
             let running = Box::pin(command.run(as_consul, world));
-            let (ended, seen) = crate::http::noting_acls(running).await;
+            let (ended, seen) = quorate_http::noting_acls(running).await;
             acl_notes::explain(ended, seen, &mut world.out)
         }
         (_, Err(error)) => Err(Failure::new(error.to_string())),
@@ -300,7 +300,7 @@ fn command() -> clap::Command {
 /// Adds the commands that take an agent's flags, and completes the definition.
 fn with_agent(root: clap::Command) -> clap::Command {
     let mut root = root
-        .subcommand(crate::config::command())
+        .subcommand(quorate_config::command())
         .subcommand(explain::command());
     // Make clap compute each subcommand's full name, such as `quorate kv get`, for usage messages.
     root.build();

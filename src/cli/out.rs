@@ -115,7 +115,7 @@ impl Out {
     /// Prints a line on standard error, replacing control characters as [`Out::line`] does. Write
     /// errors are ignored, because there is nowhere left to report them.
     pub fn problem(&mut self, line: impl fmt::Display) {
-        let line = sanitize(&crate::types::hide_secrets(&line.to_string()));
+        let line = sanitize(&quorate_base::types::hide_secrets(&line.to_string()));
         drop(writeln!(self.stderr, "{line}"));
     }
 

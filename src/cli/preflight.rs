@@ -1,14 +1,14 @@
-//! `preflight`: prints what [`crate::preflight`] finds for an agent's flags.
+//! `preflight`: prints what [`quorate_agent::preflight`] finds for an agent's flags.
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
+use quorate_agent::preflight::{self, Check, CheckResult, Outcome};
+use quorate_base::types::hide_secrets;
+use quorate_config::{self as config, AgentConfig, Mode, Unchecked};
 use serde_json::{Value, json};
 
 use super::agent::check_query;
 use super::format::{Format, print_json};
 use super::{DONE, FAILED, Failure, World};
-use crate::config::{self, AgentConfig, Mode, Unchecked};
-use crate::preflight::{self, Check, CheckResult, Outcome};
-use crate::types::hide_secrets;
 
 pub(super) const NAME: &str = "preflight";
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -9,7 +9,7 @@ use super::Failure;
 /// true, the words are joined into one shell script.
 pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {
     if uses_shell {
-        let mut command = Command::new(crate::services::shell());
+        let mut command = Command::new(quorate_services::shell());
         command.arg("-c").arg(words.join(" "));
         return command;
     }

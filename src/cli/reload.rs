@@ -1,11 +1,11 @@
 //! `reload`: tells an agent to reload its settings.
 
 use bytes::Bytes;
+use quorate_http::Client;
 use serde_json::Value;
 
 use super::connect::AgentOptions;
 use super::{Failure, World};
-use crate::http::Client;
 
 /// Tell the agent to reload its settings
 ///

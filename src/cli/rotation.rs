@@ -3,12 +3,13 @@
 
 use std::error::Error;
 
+use quorate_base::tls::Stage;
+use quorate_base::types::short_list;
+use quorate_http::{Client, ClientError};
+use quorate_server::enrol::Status;
+
 use super::connect::AgentOptions;
 use super::{Failure, World, table};
-use crate::enrol::Status;
-use crate::http::{Client, ClientError};
-use crate::tls::Stage;
-use crate::types::short_list;
 
 const STATUS: &str = "/v1/secure-join/status";
 /// How much of a digest is shown: `sha256:` and 12 digits.

@@ -1,11 +1,11 @@
 //! `rtt`: estimates the round-trip time between two nodes from their network coordinates.
 
+use quorate_base::types::Coordinate;
+use quorate_http::{Client, ClientError, NodeCoordinateJson, SelfJson};
 use serde::Deserialize;
 
 use super::connect::AgentOptions;
 use super::{Failure, World};
-use crate::http::{Client, ClientError, NodeCoordinateJson, SelfJson};
-use crate::types::Coordinate;
 
 /// Estimate the round-trip time between two nodes
 ///

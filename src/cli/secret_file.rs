@@ -5,11 +5,11 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use quorate_base::tls::{ClusterSecret, Rotation};
 use tempfile::NamedTempFile;
 
 use super::connect::AgentOptions;
 use super::{Failure, World, rotation};
-use crate::tls::{ClusterSecret, Rotation};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum SecretFile {

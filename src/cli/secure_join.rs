@@ -5,6 +5,10 @@ use std::error::Error;
 
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
+use quorate_base::types::short_list;
+use quorate_http::{Client, ClientError};
+use quorate_state::Version;
+use quorate_state::enrolment::SINCE_0_8;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
@@ -12,10 +16,6 @@ use super::format::{Format, print_json};
 use super::lasting_token::LastingToken;
 use super::secret_file::SecretFile;
 use super::{Failure, World, rotation, table};
-use crate::http::{Client, ClientError};
-use crate::state::Version;
-use crate::state::enrolment::SINCE_0_8;
-use crate::types::short_list;
 
 /// How many characters of a token's digest a table shows: `sha256:` and eight digits.
 const DIGEST_SHOWN: usize = 15;

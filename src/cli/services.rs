@@ -5,12 +5,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use quorate_base::types::{Loose, is_same_field};
+use quorate_config as config;
 use serde_json::{Value, json};
 
 use super::connect::{AgentOptions, ServerOptions};
 use super::{Failure, World};
-use crate::config;
-use crate::types::{Loose, is_same_field};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Services {

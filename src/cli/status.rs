@@ -2,6 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_api::backups::{Destination, Report};
+use quorate_api::fleet::Fleet;
+use quorate_autojoin::why::ListedWarning;
+use quorate_base::types::ErrorKind;
+use quorate_http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -13,11 +18,6 @@ use super::fleet::{self, Row};
 use super::format::{Format, print_json};
 use super::out::sanitize_line;
 use super::{DONE, Failure, NOT_READY, World, why};
-use crate::api::backups::{Destination, Report};
-use crate::api::fleet::Fleet;
-use crate::http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
-use crate::types::ErrorKind;
-use crate::why::ListedWarning;
 
 /// How many failing checks are listed, and how many characters of each one's output.
 const CHECKS_SHOWN: usize = 10;
@@ -286,7 +286,7 @@ async fn until<T>(
             ClientError::Status { status: 403, .. } if !Seen::so_far().has_token => {
                 "no token".to_owned()
             }
-            ClientError::Status { status: 403, body, .. } if body == ErrorKind::UnknownToken.error("").to_string() => {
+            ClientError::Status { status: 403, body, .. } if body == ErrorKind::UnknownToken.message("") => {
                 "the servers do not know this token; an agent's recovery token shows only that agent".to_owned()
             }
             ClientError::Status { body, .. } if !body.is_empty() => body,

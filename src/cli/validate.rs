@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{Host as _, Real, open_regular};
+use quorate_base::tls::{ClusterSecret, Expiry, Settings};
+use quorate_config::{self as config, Mode};
+use quorate_server::enrol::Rules;
+
 use super::agent::check_query;
 use super::{Failure, World};
-use crate::config::{self, Mode};
-use crate::datadir::DataDir;
-use crate::enrol::Rules;
-use crate::host::{Host as _, Real, open_regular};
-use crate::tls::{ClusterSecret, Expiry, Settings};
 
 /// Check configuration files or directories without starting an agent
 #[derive(Debug, clap::Args)]

@@ -1,10 +1,10 @@
 //! `version`: prints the version.
 
+use quorate_base::types::CONSUL_VERSION;
 use serde_json::json;
 
 use super::format::{Format, print_json};
 use super::{Failure, World};
-use crate::types::CONSUL_VERSION;
 
 /// Version of the program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -4,14 +4,14 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use quorate_base::definition::{Question, Seen, Watched};
+use quorate_http::Client;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 
 use super::connect::{AgentOptions, ReadOptions};
 use super::process::program_command;
 use super::{Failure, World};
-use crate::definition::{Question, Seen, Watched};
-use crate::http::Client;
 
 /// Delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -158,7 +158,7 @@ impl Watch {
         client: &Client,
         question: &Question,
         index: u64,
-    ) -> Result<(u64, Value), crate::http::ClientError> {
+    ) -> Result<(u64, Value), quorate_http::ClientError> {
         let known = index.to_string();
         let mut params = self.read.params();
         if index > 0 {

@@ -1,6 +1,6 @@
 //! Prints why an agent is not ready to serve requests.
 
-use crate::http::{SourceJson, WarnedWhyJson, WhyJson};
+use quorate_http::{SourceJson, WarnedWhyJson, WhyJson};
 
 /// Width of the label column in the output of `info -why`, including padding.
 pub(super) const INDENT: usize = 11;

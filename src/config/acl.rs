@@ -2,37 +2,37 @@
 
 use std::time::Duration;
 
-use crate::acl::{AgentTokens, DefaultPolicy, Secret};
+use quorate_base::acl::{AgentTokens, DefaultPolicy, Secret};
 
 /// The block `acl`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub(crate) struct AclConfig {
-    pub(crate) enabled: bool,
-    pub(crate) default: DefaultPolicy,
+pub struct AclConfig {
+    pub enabled: bool,
+    pub default: DefaultPolicy,
     /// Whether the operator chose the policy, by naming one or by switching ACLs off.
-    pub(crate) is_stated: bool,
-    pub(crate) down_policy: DownPolicy,
-    pub(crate) token_ttl: Duration,
-    pub(crate) policy_ttl: Duration,
-    pub(crate) role_ttl: Duration,
+    pub is_stated: bool,
+    pub down_policy: DownPolicy,
+    pub token_ttl: Duration,
+    pub policy_ttl: Duration,
+    pub role_ttl: Duration,
     /// `acl.enable_key_list_policy`.
-    pub(crate) guards_key_lists: bool,
+    pub guards_key_lists: bool,
     /// `acl.enable_token_persistence`.
-    pub(crate) persists_tokens: bool,
+    pub persists_tokens: bool,
     /// `primary_datacenter`, in lower case.
-    pub(crate) primary: Option<String>,
+    pub primary: Option<String>,
     /// `acl.enable_token_replication`.
-    pub(crate) replicates_tokens: bool,
-    pub(crate) initial_management: Option<Secret>,
+    pub replicates_tokens: bool,
+    pub initial_management: Option<Secret>,
     /// Whether `initial_management` comes from a secret file. Only its digest is stored then, so that
     /// neither another management token nor a restored copy gives away the key of the backups.
-    pub(crate) hides_initial_management: bool,
+    pub hides_initial_management: bool,
     /// From the secret file: the tokens that servers accept from each other, this server's first.
-    pub(crate) server_tokens: Vec<Secret>,
+    pub server_tokens: Vec<Secret>,
     /// From the secret file: former management tokens, which the leader deletes.
-    pub(crate) retired_tokens: Vec<Secret>,
-    pub(crate) tokens: AgentTokens,
+    pub retired_tokens: Vec<Secret>,
+    pub tokens: AgentTokens,
 }
 
 impl Default for AclConfig {
@@ -60,14 +60,14 @@ impl Default for AclConfig {
 
 impl AclConfig {
     /// `None` if ACLs are switched off.
-    pub(crate) fn default_policy(&self) -> Option<DefaultPolicy> {
+    pub fn default_policy(&self) -> Option<DefaultPolicy> {
         self.enabled.then_some(self.default)
     }
 }
 
 /// What a client does with a token while no server answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DownPolicy {
+pub enum DownPolicy {
     /// Uses the cache whatever its age. Other tokens get the default policy.
     ExtendCache,
     /// Like `ExtendCache`, and never waits to refresh a cached token.

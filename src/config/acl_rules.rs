@@ -2,22 +2,23 @@
 //!
 //! Every error names its line, as `At 3:1` or `in line 3`. The web page marks that line.
 
+use quorate_base::acl::{Level, Resource, Rule};
+
 use super::syntax::{Entry, Format, Tree};
-use crate::acl::{Level, Resource, Rule};
 
 /// The result of parsing a policy.
 #[derive(Debug, Default)]
-pub(crate) struct AclRules {
-    pub(crate) rules: Vec<Rule>,
+pub struct AclRules {
+    pub rules: Vec<Rule>,
     /// One line for each part that has no effect, such as a misspelled kind of rule.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// The error for an attribute that is set twice. A new policy must not have one. Old policies of
     /// Consul may, and there the last value counts.
-    pub(crate) repetition: Option<String>,
+    pub repetition: Option<String>,
 }
 
 impl AclRules {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let entries = Format::Hcl.parse(text).map_err(|error| {
             let (line, column) = (error.pos.line, error.pos.column);
             failed(&format!("At {line}:{column}: {}", error.why))

@@ -4,10 +4,10 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use clap::ArgMatches;
+use quorate_base::tls::{Tls, TlsError};
 use serde_json::{Map, Value};
 
 use super::{AclConfig, ApiPort, Config, ConfigErrors, QueryCheck, SETTINGS, Setting};
-use crate::tls::{Tls, TlsError};
 
 /// All settings of an agent, including ACLs and secure join. It dereferences to its [`Config`].
 ///
@@ -15,42 +15,56 @@ use crate::tls::{Tls, TlsError};
 /// literals in other crates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentConfig {
-    pub(crate) base: Config,
+    #[doc(hidden)]
+    pub base: Config,
     /// Whether the operator set `retry_interval`, even if to its default.
-    pub(crate) has_retry_interval: bool,
-    pub(crate) dns_cache: DnsCache,
-    pub(crate) gossip_lan: GossipLan,
-    pub(crate) wan: WanConfig,
-    pub(crate) enrolment: super::EnrolmentConfig,
-    pub(crate) acl: AclConfig,
-    pub(crate) secret: super::secret::SecretConfig,
-    pub(crate) rates: super::RateConfig,
-    pub(crate) audit: super::limits::AuditConfig,
-    pub(crate) cloud: CloudConfig,
-    pub(crate) backup: super::BackupConfig,
+    #[doc(hidden)]
+    pub has_retry_interval: bool,
+    #[doc(hidden)]
+    pub dns_cache: DnsCache,
+    #[doc(hidden)]
+    pub gossip_lan: GossipLan,
+    #[doc(hidden)]
+    pub wan: WanConfig,
+    #[doc(hidden)]
+    pub enrolment: super::EnrolmentConfig,
+    #[doc(hidden)]
+    pub acl: AclConfig,
+    #[doc(hidden)]
+    pub secret: super::secret::SecretConfig,
+    #[doc(hidden)]
+    pub rates: super::RateConfig,
+    #[doc(hidden)]
+    pub audit: super::limits::AuditConfig,
+    #[doc(hidden)]
+    pub cloud: CloudConfig,
+    #[doc(hidden)]
+    pub backup: super::BackupConfig,
     /// Sentences that name the settings that have no effect, and what they lack.
-    pub(crate) without_effect: Vec<String>,
+    #[doc(hidden)]
+    pub without_effect: Vec<String>,
     /// Whether a list of addresses leaves out an interface that had no address when it was read.
-    pub(crate) lacks_interface: bool,
+    #[doc(hidden)]
+    pub lacks_interface: bool,
 }
 
 /// The settings that concern the machine's place and its cloud.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CloudConfig {
-    pub(crate) enabled: bool,
-    pub(crate) provider: Option<String>,
-    pub(crate) azure_scheduled_events: bool,
+pub struct CloudConfig {
+    pub enabled: bool,
+    pub provider: Option<String>,
+    pub azure_scheduled_events: bool,
     /// `locality.region`.
-    pub(crate) region: Option<String>,
+    pub region: Option<String>,
     /// `locality.zone`.
-    pub(crate) zone: Option<String>,
+    pub zone: Option<String>,
     /// `advertise_reconnect_timeout`.
-    pub(crate) reconnect_timeout: Option<Duration>,
-    pub(crate) provider_dir: Option<std::path::PathBuf>,
+    pub reconnect_timeout: Option<Duration>,
+    pub provider_dir: Option<std::path::PathBuf>,
     /// `dns_config.prefer_zone`.
-    pub(crate) prefers_zone: bool,
+    pub prefers_zone: bool,
     /// `dns_config.prefer_zone_min`.
-    pub(crate) preferred_min: usize,
+    pub preferred_min: usize,
 }
 
 impl Default for CloudConfig {
@@ -71,22 +85,22 @@ impl Default for CloudConfig {
 
 /// The cache for DNS lookups.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct DnsCache {
+pub struct DnsCache {
     /// `dns_config.use_cache`.
-    pub(crate) enabled: bool,
+    pub enabled: bool,
     /// `dns_config.cache_max_age`. Zero means no limit.
-    pub(crate) max_age: Duration,
+    pub max_age: Duration,
 }
 
 /// The block `gossip_lan`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct GossipLan {
-    pub(crate) probe_interval: Duration,
-    pub(crate) probe_timeout: Duration,
-    pub(crate) suspicion_mult: u32,
-    pub(crate) gossip_interval: Duration,
-    pub(crate) gossip_nodes: usize,
-    pub(crate) retransmit_mult: u32,
+pub struct GossipLan {
+    pub probe_interval: Duration,
+    pub probe_timeout: Duration,
+    pub suspicion_mult: u32,
+    pub gossip_interval: Duration,
+    pub gossip_nodes: usize,
+    pub retransmit_mult: u32,
 }
 
 impl Default for GossipLan {
@@ -104,15 +118,15 @@ impl Default for GossipLan {
 
 /// The settings for other datacenters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct WanConfig {
+pub struct WanConfig {
     /// `ports.serf_wan`; `None` closes the server to other datacenters.
-    pub(crate) port: Option<u16>,
-    pub(crate) retry_join: super::Texts,
-    pub(crate) start_join: super::Texts,
-    pub(crate) retry_interval: Duration,
-    pub(crate) reconnect_timeout: Duration,
+    pub port: Option<u16>,
+    pub retry_join: super::Texts,
+    pub start_join: super::Texts,
+    pub retry_interval: Duration,
+    pub reconnect_timeout: Duration,
     /// `translate_wan_addrs`.
-    pub(crate) translates: bool,
+    pub translates: bool,
 }
 
 impl Default for WanConfig {
@@ -178,13 +192,15 @@ impl AgentConfig {
     }
 
     /// Whether the HTTPS port is served with a certificate that the cluster issues.
-    pub(crate) fn awaits_https_certificate(&self) -> bool {
+    #[doc(hidden)]
+    pub fn awaits_https_certificate(&self) -> bool {
         let is_issued = self.enrolment.proof_kind().is_some() || self.secret.is_set();
         is_issued && self.tls_of_https().cert_file.is_none()
     }
 
     /// Loads the certificates of the HTTPS port.
-    pub(crate) fn load_https(&self) -> Result<Tls, TlsError> {
+    #[doc(hidden)]
+    pub fn load_https(&self) -> Result<Tls, TlsError> {
         if self.awaits_https_certificate() && self.https_port.is_some() {
             return Tls::load_awaiting(&self.tls.of_https(&self.tls_extras), true);
         }
@@ -192,13 +208,15 @@ impl AgentConfig {
     }
 
     /// The listeners of the API, including an HTTPS port that awaits its certificate.
-    pub(crate) fn api_ports(&self) -> Vec<ApiPort> {
+    #[doc(hidden)]
+    pub fn api_ports(&self) -> Vec<ApiPort> {
         let has_certificate = self.tls_of_https().cert_file.is_some();
         self.api_ports_with(has_certificate || self.awaits_https_certificate())
     }
 
     /// Like [`Config::describe`], with the values of the newer settings.
-    pub(crate) fn describe(&self) -> Value {
+    #[doc(hidden)]
+    pub fn describe(&self) -> Value {
         let mut shown = Map::new();
         for setting in SETTINGS {
             if let Some(show) = setting.show {
@@ -209,7 +227,8 @@ impl AgentConfig {
     }
 
     /// Like [`Config::differences`], including the newer settings.
-    pub(crate) fn differences(&self, other: &Self) -> Vec<&'static Setting> {
+    #[doc(hidden)]
+    pub fn differences(&self, other: &Self) -> Vec<&'static Setting> {
         let differs = |setting: &&Setting| {
             (setting.differs)(self, other)
                 || setting.show.is_some_and(|show| show(self) != show(other))

@@ -2,22 +2,23 @@
 
 use std::time::Duration;
 
+use quorate_autojoin::backup::Location;
+
 use super::GossipKey;
-use crate::backup::Location;
 
 /// The block `backup`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct BackupConfig {
+pub struct BackupConfig {
     pub(crate) url: Option<Location>,
-    pub(crate) interval: Duration,
-    pub(crate) retain: usize,
-    pub(crate) key: Option<GossipKey>,
-    pub(crate) old_keys: Vec<GossipKey>,
+    pub interval: Duration,
+    pub retain: usize,
+    pub key: Option<GossipKey>,
+    pub old_keys: Vec<GossipKey>,
     /// `backup.restore_at_bootstrap`.
-    pub(crate) restores: bool,
+    pub restores: bool,
     pub(crate) of_consul: Destinations,
     /// Why destinations of `snapshot_agent` get no backups.
-    pub(crate) ignored: Vec<String>,
+    pub ignored: Vec<String>,
 }
 
 /// The destinations of Consul's `snapshot_agent`.
@@ -26,7 +27,7 @@ pub(crate) struct Destinations(pub(crate) Vec<Location>);
 
 impl BackupConfig {
     /// Where backups go. New servers restore from the first place.
-    pub(crate) fn locations(&self) -> impl Iterator<Item = &Location> {
+    pub fn locations(&self) -> impl Iterator<Item = &Location> {
         self.url.iter().chain(&self.of_consul.0)
     }
 }

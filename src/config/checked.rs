@@ -5,6 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_base::telemetry::{Facility, Rotation};
+use quorate_base::tls;
+use quorate_base::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
 use serde_json::Value;
 
 use super::macros::{with_unset, words};
@@ -12,9 +15,6 @@ use super::{
     AgentConfig, ApiAddress, ApiPlace, ApiPort, Definitions, DnsConfig, GossipKey, HttpConfig,
     ScriptChecks, Setting, TelemetryConfig, TlsBlocks, TlsExtras, UiConfig, UnixSockets,
 };
-use crate::telemetry::{Facility, Rotation};
-use crate::tls;
-use crate::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
 
 with_unset! {
     /// The configuration of an agent. Each field holds the setting of the same name. See
@@ -229,7 +229,8 @@ impl Config {
 
     /// The address to bind for a configured one. If the agent advertises an IPv6 address, `0.0.0.0`
     /// stands for both families, as it always does in Consul.
-    pub(crate) const fn listen_ip(&self, configured: IpAddr) -> IpAddr {
+    #[doc(hidden)]
+    pub const fn listen_ip(&self, configured: IpAddr) -> IpAddr {
         if configured.is_unspecified() && self.advertise_addr.is_ipv6() {
             return IpAddr::V6(std::net::Ipv6Addr::UNSPECIFIED);
         }

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use quorate_base::types::{Address, parse_switch};
 
 use super::error::ConfigError;
 use super::mask;
 use super::settings::{self, Kind, Setting};
-use crate::types::{Address, parse_switch};
 
 /// Flags that have no equivalent in a configuration file. Each string is both the flag's name and
 /// its clap id.

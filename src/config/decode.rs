@@ -5,13 +5,13 @@
 //! string never becomes 0 or false.
 
 use figment::value::{Dict, Value};
+use quorate_base::types::parse_switch;
 
 use super::definition;
 use super::mask;
 use super::place::Place;
 use super::settings::{Kind, Setting};
 use super::syntax::{self, Entry, Tree};
-use crate::types::parse_switch;
 
 /// A value with the wrong type.
 pub(super) struct ShapeError {

@@ -5,61 +5,61 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_base::acl::{NodeRights, Secret};
+use quorate_base::types::{JoinTokenText, Loose, LooseError};
 use serde_json::Value;
 
 use super::{Texts, TokenRule};
-use crate::acl::{NodeRights, Secret};
-use crate::types::{JoinTokenText, Loose, LooseError};
 
 /// The blocks `auto_encrypt`, `auto_config` and `secure_join`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct EnrolmentConfig {
-    pub(crate) auto_encrypt: AutoEncrypt,
-    pub(crate) auto_config: AutoConfig,
-    pub(crate) secure_join: SecureJoin,
+pub struct EnrolmentConfig {
+    pub auto_encrypt: AutoEncrypt,
+    pub auto_config: AutoConfig,
+    pub secure_join: SecureJoin,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct AutoEncrypt {
+pub struct AutoEncrypt {
     pub(crate) tls: bool,
-    pub(crate) allow_tls: bool,
-    pub(crate) dns_san: Vec<String>,
-    pub(crate) ip_san: Vec<IpAddr>,
+    pub allow_tls: bool,
+    pub dns_san: Vec<String>,
+    pub ip_san: Vec<IpAddr>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct AutoConfig {
-    pub(crate) enabled: bool,
-    pub(crate) intro_token: Option<Secret>,
-    pub(crate) intro_token_file: Option<PathBuf>,
-    pub(crate) server_addresses: Texts,
-    pub(crate) dns_sans: Vec<String>,
-    pub(crate) ip_sans: Vec<IpAddr>,
-    pub(crate) authorization: Option<Authorization>,
+pub struct AutoConfig {
+    pub enabled: bool,
+    pub intro_token: Option<Secret>,
+    pub intro_token_file: Option<PathBuf>,
+    pub server_addresses: Texts,
+    pub dns_sans: Vec<String>,
+    pub ip_sans: Vec<IpAddr>,
+    pub authorization: Option<Authorization>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub(crate) struct SecureJoin {
+pub struct SecureJoin {
     pub(crate) enabled: bool,
-    pub(crate) ca_digests: CaDigests,
+    pub ca_digests: CaDigests,
     /// Whether the client has no `node_name`, and so takes the name that the servers offer.
-    pub(crate) takes_name: bool,
-    pub(crate) platform: Option<Platform>,
-    pub(crate) audience: Option<String>,
-    pub(crate) azure_client_id: Option<String>,
-    pub(crate) aws_instance_role: bool,
-    pub(crate) kubernetes_token_file: Option<PathBuf>,
-    pub(crate) token: Option<JoinTokenText>,
-    pub(crate) token_file: Option<PathBuf>,
-    pub(crate) allow_tokens: bool,
-    pub(crate) rules: Vec<JoinRule>,
-    pub(crate) certificate_ttl: Option<Duration>,
+    pub takes_name: bool,
+    pub platform: Option<Platform>,
+    pub audience: Option<String>,
+    pub azure_client_id: Option<String>,
+    pub aws_instance_role: bool,
+    pub kubernetes_token_file: Option<PathBuf>,
+    pub token: Option<JoinTokenText>,
+    pub token_file: Option<PathBuf>,
+    pub allow_tokens: bool,
+    pub rules: Vec<JoinRule>,
+    pub certificate_ttl: Option<Duration>,
 }
 
 /// The SHA-256 digests of the certificates of the servers' CAs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct CaDigests(pub(crate) Vec<[u8; 32]>);
+pub struct CaDigests(pub Vec<[u8; 32]>);
 
 /// Parses SHA-256 digests that are separated by commas.
 pub(super) fn parse_digests(text: &str) -> Option<Vec<[u8; 32]>> {
@@ -72,7 +72,7 @@ pub(super) fn parse_digests(text: &str) -> Option<Vec<[u8; 32]>> {
 }
 
 impl CaDigests {
-    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
         parse_digests(text).map(Self).ok_or(
             "is not sha256: and 64 hex digits; `quorate secure-join show ca-digest` prints it",
         )
@@ -81,7 +81,7 @@ impl CaDigests {
 
 /// How a client proves that it may enrol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ProofKind {
+pub enum ProofKind {
     AclToken,
     IntroToken,
     JoinToken,
@@ -90,7 +90,7 @@ pub(crate) enum ProofKind {
 
 impl EnrolmentConfig {
     /// `None` if this agent does not enrol.
-    pub(crate) fn proof_kind(&self) -> Option<ProofKind> {
+    pub fn proof_kind(&self) -> Option<ProofKind> {
         let it = &self.secure_join;
         let kinds = [
             (
@@ -108,7 +108,7 @@ impl EnrolmentConfig {
     }
 
     /// Whether this agent admits others by some method.
-    pub(crate) const fn admits_nodes(&self) -> bool {
+    pub const fn admits_nodes(&self) -> bool {
         self.auto_encrypt.allow_tls
             || self.auto_config.authorization.is_some()
             || self.secure_join.admits_nodes()
@@ -120,7 +120,7 @@ impl EnrolmentConfig {
 pub(super) const CERTIFICATE_TTL_MAX: Duration = Duration::from_hours(72);
 
 impl SecureJoin {
-    pub(crate) fn certificate_ttl(&self) -> Duration {
+    pub fn certificate_ttl(&self) -> Duration {
         self.certificate_ttl.unwrap_or(CERTIFICATE_TTL_MAX)
     }
 
@@ -128,27 +128,27 @@ impl SecureJoin {
         self.allow_tokens || !self.rules.is_empty()
     }
 
-    pub(crate) fn platform_rules(&self) -> impl Iterator<Item = &PlatformRule> {
+    pub fn platform_rules(&self) -> impl Iterator<Item = &PlatformRule> {
         self.rules.iter().filter_map(JoinRule::of_platform)
     }
 
-    pub(crate) fn token_rules(&self) -> impl Iterator<Item = &TokenRule> {
+    pub fn token_rules(&self) -> impl Iterator<Item = &TokenRule> {
         self.rules.iter().filter_map(JoinRule::of_token)
     }
 
     /// Whether a rule admits the machines of a provider's list.
-    pub(crate) fn lists_machines(&self) -> bool {
+    pub fn lists_machines(&self) -> bool {
         self.token_rules().any(|rule| rule.machines.is_some())
     }
 }
 
 /// The block `auto_config.authorization.static`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Authorization {
+pub struct Authorization {
     /// The settings of a `jwt` auth method.
-    pub(crate) jwt: Value,
-    pub(crate) assertions: Vec<String>,
-    pub(crate) allow_reuse: bool,
+    pub jwt: Value,
+    pub assertions: Vec<String>,
+    pub allow_reuse: bool,
     /// A condition that is given but empty, so that every JWT would meet it.
     pub(super) empty_condition: Option<&'static str>,
 }
@@ -177,7 +177,7 @@ impl Authorization {
 
 /// A platform that gives its machines an identity. The words are those of the providers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Platform {
+pub enum Platform {
     Aws,
     Azure,
     Gce,
@@ -185,7 +185,7 @@ pub(crate) enum Platform {
 }
 
 impl Platform {
-    pub(crate) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Aws => "aws",
             Self::Azure => "azure",
@@ -194,14 +194,14 @@ impl Platform {
         }
     }
 
-    pub(crate) fn parse(word: &str) -> Result<Self, &'static str> {
+    pub fn parse(word: &str) -> Result<Self, &'static str> {
         let mut all = [Self::Aws, Self::Azure, Self::Gce, Self::Kubernetes].into_iter();
         all.find(|it| it.as_str() == word)
             .ok_or("is not one of the platforms aws, azure, gce and k8s")
     }
 
     /// The claims that a rule must name. With fewer, it would admit strangers.
-    pub(crate) const fn claims(self) -> &'static [&'static str] {
+    pub const fn claims(self) -> &'static [&'static str] {
         match self {
             Self::Aws => &["account", "role"],
             Self::Azure => &["tenant", "subscription", "object_id"],
@@ -247,13 +247,13 @@ pub(crate) fn is_platform_audience(audience: &str) -> bool {
 
 /// An entry of `secure_join.rules`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum JoinRule {
+pub enum JoinRule {
     Platform(PlatformRule),
     Token(TokenRule),
 }
 
 impl JoinRule {
-    pub(crate) fn parse(block: Value) -> Result<Self, String> {
+    pub fn parse(block: Value) -> Result<Self, String> {
         let block = Loose::new(block).map_err(|error| error.to_string())?;
         if !block.has("platform") && TokenRule::FIELDS.iter().any(|name| block.has(name)) {
             return TokenRule::parse(block).map(Self::Token);
@@ -261,21 +261,21 @@ impl JoinRule {
         PlatformRule::parse(block).map(Self::Platform)
     }
 
-    pub(crate) const fn of_platform(&self) -> Option<&PlatformRule> {
+    pub const fn of_platform(&self) -> Option<&PlatformRule> {
         match self {
             Self::Platform(rule) => Some(rule),
             Self::Token(_) => None,
         }
     }
 
-    pub(crate) const fn of_token(&self) -> Option<&TokenRule> {
+    pub const fn of_token(&self) -> Option<&TokenRule> {
         match self {
             Self::Platform(_) => None,
             Self::Token(rule) => Some(rule),
         }
     }
 
-    pub(crate) const fn rights(&self) -> &NodeRights {
+    pub const fn rights(&self) -> &NodeRights {
         match self {
             Self::Platform(rule) => &rule.rights,
             Self::Token(rule) => &rule.rights,
@@ -283,7 +283,7 @@ impl JoinRule {
     }
 
     /// What the records of the rule's nodes know it by.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         match self {
             Self::Platform(rule) => rule.id(),
             Self::Token(rule) => rule.group.clone(),
@@ -291,14 +291,14 @@ impl JoinRule {
     }
 
     /// Stands for all fields except the grants, so that servers can compare their rules.
-    pub(crate) fn conditions(&self) -> String {
+    pub fn conditions(&self) -> String {
         match self {
             Self::Platform(rule) => rule.id(),
             Self::Token(rule) => rule.conditions(),
         }
     }
 
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         match self {
             Self::Platform(rule) => rule.describe(),
             Self::Token(rule) => format!("lasting token group={}", rule.group),
@@ -318,9 +318,9 @@ pub(super) fn rule_field(block: &mut Loose, name: &str) -> Result<String, String
 
 /// A rule that admits the machines with a cloud identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PlatformRule {
-    pub(crate) platform: Platform,
-    pub(crate) rights: NodeRights,
+pub struct PlatformRule {
+    pub platform: Platform,
+    pub rights: NodeRights,
     fields: BTreeMap<&'static str, String>,
 }
 
@@ -378,13 +378,13 @@ impl PlatformRule {
     }
 
     /// The value of a field; `None` if it is empty.
-    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+    pub fn get(&self, name: &str) -> Option<&str> {
         let value = self.fields.get(name).map(String::as_str);
         value.filter(|value| !value.is_empty())
     }
 
     /// The name that the rule gives to a machine, as a template.
-    pub(crate) fn name_template(&self) -> String {
+    pub fn name_template(&self) -> String {
         let prefixed = || {
             format!(
                 "{}${{instance_name}}",
@@ -395,7 +395,7 @@ impl PlatformRule {
     }
 
     /// Whether a node name has the beginning and the end that the rule demands.
-    pub(crate) fn may_name(&self, name: &str) -> bool {
+    pub fn may_name(&self, name: &str) -> bool {
         let (template, name) = (self.name_template().to_lowercase(), name.to_lowercase());
         name.starts_with(template.split("${").next().unwrap_or_default())
             && name.ends_with(template.rsplit('}').next().unwrap_or_default())
@@ -403,16 +403,16 @@ impl PlatformRule {
 
     /// Identifies what the rule demands of a machine: all fields except the grants. Records store it,
     /// so the encoding must not change.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         let given = self.fields.iter().filter(|(_, value)| !value.is_empty());
         let text = given.fold(self.platform.as_str().to_owned(), |text, (name, value)| {
             format!("{text} {name} {} {value}", value.len())
         });
-        data_encoding::HEXLOWER.encode(&crate::tls::sha256(text.as_bytes()))
+        data_encoding::HEXLOWER.encode(&quorate_base::tls::sha256(text.as_bytes()))
     }
 
     /// Names the rule by its claims, as in `aws account=1 role=web`.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let claim = |text, name| format!("{text} {name}={}", self.get(name).unwrap_or_default());
         let claims = self.platform.claims().iter().copied();
         claims.fold(self.platform.as_str().to_owned(), claim)

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use quorate_base::host::open_regular;
 use quorate_providers::decode_text;
 
 use super::error::ConfigError;
@@ -13,7 +14,6 @@ use super::place::Place;
 use super::report::Report;
 use super::settings;
 use super::syntax::Format;
-use crate::host::open_regular;
 
 /// Maximum size of a configuration file, in bytes. This is a hundred times the size of the longest
 /// example in Consul's documentation.

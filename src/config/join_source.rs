@@ -1,13 +1,12 @@
 //! Classifies a `retry_join` or `start_join` entry as either an address or a `provider=...` string.
 //! Both configuration validation and the running agent use this module.
 
+use quorate_base::types::{Address, AddressError};
 use quorate_providers::{QueryError, Registry};
-
-use crate::types::{Address, AddressError};
 
 /// An entry of `retry_join` or `start_join`. It has no `Debug`, because a `provider=...` string may
 /// contain credentials.
-pub(crate) enum JoinSource<'a> {
+pub enum JoinSource<'a> {
     /// A `provider=...` string for cloud discovery. It has not been parsed or validated yet.
     Query(&'a str),
     /// An IP address or a DNS name.
@@ -16,7 +15,7 @@ pub(crate) enum JoinSource<'a> {
 
 impl<'a> JoinSource<'a> {
     /// Whether `text` is a well-formed query whose provider is not built in.
-    pub(crate) fn needs_plugin(text: &str) -> bool {
+    pub fn needs_plugin(text: &str) -> bool {
         matches!(
             Registry::builtin().parse(text),
             Err(QueryError::UnknownProvider { .. } | QueryError::GoneProvider { .. })
@@ -25,12 +24,12 @@ impl<'a> JoinSource<'a> {
 
     /// Whether `entry` is a cloud discovery query. Like Consul, this only checks whether the entry
     /// contains `provider=`.
-    pub(crate) fn is_query(entry: &str) -> bool {
+    pub fn is_query(entry: &str) -> bool {
         entry.contains("provider=")
     }
 
     /// Fails if the entry is neither a `provider=...` string nor a valid address.
-    pub(crate) fn parse(entry: &'a str) -> Result<Self, AddressError> {
+    pub fn parse(entry: &'a str) -> Result<Self, AddressError> {
         if entry.starts_with(['[', '(']) && entry.contains(['\'', '"']) {
             return Err(AddressError {
                 // The entry may contain credentials.

@@ -8,6 +8,7 @@
 
 use figment::value::{Dict, Map, Value};
 use figment::{Metadata, Profile};
+use quorate_base::types::{holds_cluster_secret, is_secret};
 
 use super::decode::decode;
 use super::error::ConfigError;
@@ -17,7 +18,6 @@ use super::place::Place;
 use super::report::Report;
 use super::settings::{self, Empty, Kind, Setting};
 use super::syntax::{Entry, Tree};
-use crate::types::{holds_cluster_secret, is_secret};
 
 /// Maximum number of values in all configuration files and flags combined. Values are merged one at
 /// a time, so an unlimited number could make loading slow. The limit is far higher than the number

@@ -5,16 +5,16 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::telemetry::{AuditSink, Rotation};
+use quorate_base::telemetry::{AuditSink, Rotation};
 
 /// `limits.rpc_rate` and `limits.request_limits`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RateConfig {
-    pub(crate) rpc_rate: Option<Rate>,
-    pub(crate) rpc_max_burst: u32,
-    pub(crate) mode: RateMode,
-    pub(crate) read_rate: Option<Rate>,
-    pub(crate) write_rate: Option<Rate>,
+pub struct RateConfig {
+    pub rpc_rate: Option<Rate>,
+    pub rpc_max_burst: u32,
+    pub mode: RateMode,
+    pub read_rate: Option<Rate>,
+    pub write_rate: Option<Rate>,
 }
 
 impl Default for RateConfig {
@@ -31,7 +31,7 @@ impl Default for RateConfig {
 
 /// What a server does with a request beyond `limits.request_limits`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RateMode {
+pub enum RateMode {
     Disabled,
     /// Counts it, and answers it.
     Permissive,
@@ -52,14 +52,14 @@ impl RateMode {
 
 /// A number of requests per second, from one an hour to a thousand million.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Rate(f64);
+pub struct Rate(f64);
 
 /// It is never NaN.
 impl Eq for Rate {}
 
 impl Rate {
     /// The time between two requests.
-    pub(crate) fn interval(self) -> Duration {
+    pub fn interval(self) -> Duration {
         Duration::from_secs_f64(self.0.recip())
     }
 }
@@ -82,14 +82,14 @@ impl fmt::Display for Rate {
 
 /// The block `audit`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct AuditConfig {
+pub struct AuditConfig {
     pub(crate) enabled: bool,
     pub(crate) sink: Option<AuditSink>,
 }
 
 impl AuditConfig {
     /// Where a server with this data directory writes its audit log, if it does.
-    pub(crate) fn sink(&self, data_dir: Option<&Path>) -> Option<AuditSink> {
+    pub fn sink(&self, data_dir: Option<&Path>) -> Option<AuditSink> {
         let sink = self.sink.as_ref();
         let path = sink
             .map(|it| it.path.clone())

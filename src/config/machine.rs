@@ -6,10 +6,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use if_addrs::{IfAddr, get_if_addrs};
 use nix::ifaddrs::getifaddrs;
+use quorate_base::types::NodeId;
 use ring::digest::{SHA512, digest};
 
 use super::template::{self, Flags, Interface, is_in};
-use crate::types::NodeId;
 
 /// A machine's host name and network interfaces. They supply default values, and are used to expand
 /// address templates such as `{{ GetPrivateIP }}`.
@@ -32,7 +32,7 @@ impl Machine {
         let flags = flags();
         let found = get_if_addrs().into_iter().flatten();
         Self {
-            host_name: crate::host::host_name(),
+            host_name: quorate_base::host::host_name(),
             interfaces: found.map(|one| interface(one, default, &flags)).collect(),
             is_placeholder: false,
         }
@@ -184,7 +184,7 @@ fn flags() -> BTreeMap<String, Flags> {
 
 /// Derives a node id from this machine's id, in the same way as Consul. Returns `None` if no
 /// machine id can be read.
-pub(crate) fn host_node_id() -> Option<NodeId> {
+pub fn host_node_id() -> Option<NodeId> {
     const FILES: [&str; 3] = [
         "/sys/class/dmi/id/product_uuid",
         "/etc/machine-id",

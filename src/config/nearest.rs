@@ -16,7 +16,7 @@ pub fn nearest<'n>(text: &str, names: impl IntoIterator<Item = &'n str>) -> Opti
 
 /// The `retry_join` entry that replaces a block such as `retry_join_ec2` of early Consul versions,
 /// or one of its flags.
-pub(crate) fn replacing_join(name: &str) -> Option<&'static str> {
+pub fn replacing_join(name: &str) -> Option<&'static str> {
     let name = name.replace('-', "_");
     match name.strip_prefix("retry_join_")?.split(['_', '.']).next()? {
         "ec2" => Some("provider=aws ..."),

@@ -3,17 +3,18 @@
 //! `validate` refuses them. An agent only warns: earlier versions started with them, and the other
 //! rules of the file may be in use.
 
+use quorate_base::types::NodeId;
+
 use super::enrolment::{Platform, PlatformRule, SecureJoin};
-use crate::types::NodeId;
 
 /// The id of Azure Resource Manager. Microsoft's other well-known ids have zeros in the middle.
 const RESOURCE_MANAGER: &str = "797f4846-ba00-4fd7-ba43-dac1f8f63013";
 /// The only audience that every Azure tenant may register and that gives no rights elsewhere.
-pub(crate) const AZURE_AUDIENCE: &str =
+pub const AZURE_AUDIENCE: &str =
     "api://<application id>, with the id of an application that only this cluster uses";
 
 /// The application id in an audience of the form [`AZURE_AUDIENCE`].
-pub(crate) fn azure_application(audience: &str) -> Option<&str> {
+pub fn azure_application(audience: &str) -> Option<&str> {
     let id = audience.strip_prefix("api://").filter(|id| is_uuid(id))?;
     (!id.contains("-0000-0000-") && !id.eq_ignore_ascii_case(RESOURCE_MANAGER)).then_some(id)
 }
@@ -72,7 +73,7 @@ impl SecureJoin {
 
 impl PlatformRule {
     /// What to write instead, if no proof can match this rule.
-    pub(crate) fn flaw(&self) -> Option<String> {
+    pub fn flaw(&self) -> Option<String> {
         if self
             .get("resource_group")
             .or_else(|| self.get("scale_set"))
@@ -148,7 +149,7 @@ fn right_form(platform: Platform, field: &str, value: &str) -> Option<String> {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::config::JoinRule;
+    use crate::JoinRule;
 
     const ID: &str = "6f1c2b3a-9d4e-4f50-8a61-7b2c3d4e5f60";
 

@@ -6,25 +6,24 @@ use std::path::PathBuf;
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
-
-use crate::tls::ClusterSecret;
+use quorate_base::tls::ClusterSecret;
 
 /// Where a server finds its secret file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SecretConfig {
-    pub(crate) file: Option<PathBuf>,
-    pub(crate) command: SecretCommand,
+pub struct SecretConfig {
+    pub file: Option<PathBuf>,
+    pub command: SecretCommand,
     /// `secure_join.secret`. A starting agent fills it in from the other two.
-    pub(crate) content: Option<ClusterSecret>,
+    pub content: Option<ClusterSecret>,
 }
 
 /// A program and its arguments, which may hold the credentials of a secret store.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct SecretCommand(pub(crate) Vec<String>);
+pub struct SecretCommand(pub Vec<String>);
 
 impl SecretCommand {
     /// The program. It is hidden too if it looks like a whole command line.
-    pub(crate) fn shown(&self) -> &str {
+    pub fn shown(&self) -> &str {
         let program = self
             .0
             .first()
@@ -40,7 +39,7 @@ impl fmt::Debug for SecretCommand {
 }
 
 impl SecretConfig {
-    pub(crate) fn is_set(&self) -> bool {
+    pub fn is_set(&self) -> bool {
         self.sources() > 0
     }
 
@@ -74,7 +73,8 @@ impl GossipKey {
     ///
     /// # Errors
     /// Fails if the encoding or length is invalid. The message never includes any part of the key.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    #[doc(hidden)]
+    pub fn parse(text: &str) -> Result<Self, String> {
         const HOW: &str = "generate one with `quorate keygen`";
         let text: String = text.split_whitespace().collect();
         let bytes = BASE64.decode(text);

@@ -35,7 +35,8 @@ impl Default for TelemetryConfig {
 
 impl TelemetryConfig {
     /// Prepends `metrics_prefix` to the name of a metric.
-    pub(crate) fn name(&self, name: &str) -> String {
+    #[doc(hidden)]
+    pub fn name(&self, name: &str) -> String {
         match self.metrics_prefix.as_str() {
             "" => name.to_owned(),
             prefix => format!("{prefix}.{name}"),
@@ -44,7 +45,8 @@ impl TelemetryConfig {
 
     /// Whether a metric passes `prefix_filter`. The longest matching prefix decides. If that prefix
     /// is both allowed and blocked, the metric is blocked.
-    pub(crate) fn allows(&self, name: &str) -> bool {
+    #[doc(hidden)]
+    pub fn allows(&self, name: &str) -> bool {
         let matching = self.prefix_filter.iter().filter_map(|rule| {
             let (sign, prefix) = rule.split_at_checked(1)?;
             name.starts_with(prefix)

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use quorate_base::tls::{self, MinVersion};
+
 use super::Mode;
-use crate::tls::{self, MinVersion};
 
 /// The blocks in `tls`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

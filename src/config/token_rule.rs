@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_base::acl::{NodeRights, Secret};
+use quorate_base::types::Loose;
 use quorate_providers::{ADDRESS_KEYS, HTTP_KEYS, is_secret, read_pairs};
 
 use super::enrolment::{parse_digests, rule_field};
 use super::{JoinSource, mask};
-use crate::acl::{NodeRights, Secret};
-use crate::types::Loose;
 
 /// The placeholder in `name` for what the provider's list calls a machine.
 const INSTANCE_NAME: &str = "${instance_name}";
@@ -17,13 +17,13 @@ const GROUP_BYTES_MAX: usize = 63;
 
 /// An entry of `secure_join.rules` with a `token_digest`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TokenRule {
+pub struct TokenRule {
     /// Identifies the rule, so that its other fields can change while its nodes stay enrolled.
-    pub(crate) group: String,
+    pub group: String,
     /// The SHA-256 digests of the tokens' secrets. There are two while a token is being replaced.
-    pub(crate) digests: Vec<[u8; 32]>,
+    pub digests: Vec<[u8; 32]>,
     /// A `provider=...` string, which may hold credentials.
-    pub(crate) machines: Option<Secret>,
+    pub machines: Option<Secret>,
     networks: Vec<IpNet>,
     name: String,
     name_prefix: String,
@@ -85,12 +85,12 @@ impl TokenRule {
     }
 
     /// Whether `networks` allows a caller, or is not set.
-    pub(crate) fn allows_address(&self, address: IpAddr) -> bool {
+    pub fn allows_address(&self, address: IpAddr) -> bool {
         self.networks.is_empty() || self.networks.iter().any(|range| range.contains(&address))
     }
 
     /// The name that a machine must take, unless it may have the name that it has `asked` for.
-    pub(crate) fn other_name(&self, asked: &str, instance_name: &str) -> Option<String> {
+    pub fn other_name(&self, asked: &str, instance_name: &str) -> Option<String> {
         if self.name.is_empty() {
             let prefix = &self.name_prefix;
             let is_allowed = asked.to_lowercase().starts_with(&prefix.to_lowercase());
@@ -102,7 +102,7 @@ impl TokenRule {
 
     /// A key in `machines` that has no value, as a template leaves it. Providers ignore such a key, so the
     /// list would have more machines than were meant. Keys that choose no machines do not count.
-    pub(crate) fn empty_filter(&self) -> Option<String> {
+    pub fn empty_filter(&self) -> Option<String> {
         let pairs = read_pairs(self.machines.as_ref()?.expose()).ok()?;
         let (_, provider) = pairs.iter().find(|(key, _)| key == "provider")?;
         let is_filter = |key: &str| {

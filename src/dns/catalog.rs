@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-
-use crate::api::node::{self, Read};
-use crate::api::{
+use quorate_api::node::{self, Read};
+use quorate_api::warnings::Warnings;
+use quorate_api::{
     ApiCaller, Consistency, NodeError, Outcome, Reader, Select, Source, Workers, select_by_queries,
 };
-use crate::state::{Answer, Instance, Query};
-use crate::types::{Health, Locality};
-use crate::warnings::Warnings;
+use quorate_base::types::{Health, Locality};
+use quorate_state::{Answer, Instance, Query};
 
 /// The result of a catalog query, with its staleness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,23 +35,23 @@ pub trait Catalog: Send + Sync + 'static {
 
 /// What the DNS server needs from the agent.
 #[derive(Clone)]
-pub(crate) struct Backend {
-    pub(crate) reader: Reader,
+pub struct Backend {
+    pub reader: Reader,
     /// The agent's node name, for prepared queries that sort by distance from it.
-    pub(crate) node: String,
+    pub node: String,
     /// The wall clock, in milliseconds since the Unix epoch.
-    pub(crate) now_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
-    pub(crate) preference: Option<ZonePreference>,
-    pub(crate) warnings: Warnings,
+    pub now_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
+    pub preference: Option<ZonePreference>,
+    pub warnings: Warnings,
 }
 
 /// Makes answers prefer the instances in the agent's own zone.
 #[derive(Clone)]
-pub(crate) struct ZonePreference {
+pub struct ZonePreference {
     /// The agent's place, once it is known.
-    pub(crate) own: Arc<dyn Fn() -> Option<Locality> + Send + Sync>,
+    pub own: Arc<dyn Fn() -> Option<Locality> + Send + Sync>,
     /// How many nodes with a passing instance that zone needs.
-    pub(crate) least: usize,
+    pub least: usize,
 }
 
 impl ZonePreference {

@@ -6,9 +6,9 @@ use hickory_proto::ProtoError;
 use hickory_proto::op::Message;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder, NameEncoding};
+use quorate_config::DnsConfig;
 
 use super::Transport;
-use crate::config::DnsConfig;
 
 /// Maximum size of a UDP response, in bytes, if the client advertises no EDNS size (RFC 1035,
 /// 4.2.1).
@@ -157,7 +157,10 @@ mod tests {
     use hickory_proto::rr::rdata::{A, CNAME, SRV};
 
     use super::*;
-    use crate::dns::tests::settings;
+
+    fn settings(hcl: &str) -> DnsConfig {
+        quorate_config::testing::dev_config(&[&format!("--hcl={hcl}")]).dns
+    }
 
     fn name(text: &str) -> Name {
         Name::from_ascii(text).unwrap()

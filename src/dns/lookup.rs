@@ -8,17 +8,17 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{Name, Record, RecordType};
+use quorate_api::query::{self, Typed};
+use quorate_api::{Consistency, ErrorKind, Options, ReadResult, Reader};
+use quorate_base::log::debug;
+use quorate_base::types::duration;
+use quorate_state::{Instance, PreparedAnswer, PreparedRead};
 use rand::seq::SliceRandom as _;
-use tracing::debug;
 
 use super::records::{self, Question, Records};
 use super::responder::Responder;
 use super::target::{self, Target};
 use super::zone::Zone;
-use crate::api::query::{self, Typed};
-use crate::api::{Consistency, ErrorKind, Options, ReadResult, Reader};
-use crate::state::{Instance, PreparedAnswer, PreparedRead};
-use crate::types::duration;
 
 /// The service name under which the cluster's servers are registered in the catalog.
 const SERVERS: &str = "consul";

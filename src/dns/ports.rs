@@ -6,6 +6,9 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt as _};
+use quorate_base::host::{ipv6_loopback_for, propagate_panic, why_not_bound};
+use quorate_base::types::Datacenter;
+use quorate_config::{DnsCache, DnsConfig};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -13,9 +16,6 @@ use super::datagrams::Datagrams;
 use super::responder::Responder;
 use super::zone::Zone;
 use super::{Backend, Catalog, recursors, tcp, udp};
-use crate::config::{DnsCache, DnsConfig};
-use crate::host::{ipv6_loopback_for, propagate_panic, why_not_bound};
-use crate::types::Datacenter;
 
 /// Maximum number of retries when the configured port is 0. TCP and UDP need the same port number,
 /// but the port that the kernel picks for TCP may already be taken for UDP.
@@ -130,7 +130,8 @@ impl Ports {
     }
 
     /// Like [`Self::serve`], with the settings that `DnsConfig` has no fields for.
-    pub(crate) async fn serve_with(
+    #[doc(hidden)]
+    pub async fn serve_with(
         self,
         backend: Backend,
         cache: DnsCache,

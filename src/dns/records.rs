@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use hickory_proto::rr::rdata::{A, AAAA, CNAME, NS, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
+use quorate_base::types::{CLOUD_NOTICE, Check, Health, STANDBY};
+use quorate_state::{Instance, NodeInfo};
 
 use super::zone::{Zone, host_name};
-use crate::state::{Instance, NodeInfo};
-use crate::types::{CLOUD_NOTICE, Check, Health, STANDBY};
 
 /// Maximum length of one string in a TXT record, in bytes. Longer values are split.
 const TEXT_BYTES_MAX: usize = 255;

@@ -8,19 +8,19 @@ use std::time::Duration;
 
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, Record, RecordType};
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::{Host as _, LogLimiter, Real, descriptor_share, lock};
+use quorate_base::log::{debug, warn};
+use quorate_base::types::short_list;
+use quorate_config::{DnsConfig, RecursorStrategy};
 use rand::seq::SliceRandom as _;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
-use tracing::{debug, warn};
 
 use super::{Transport, tcp};
-use crate::config::{DnsConfig, RecursorStrategy};
-use crate::host::{Host as _, LogLimiter, Real, descriptor_share, lock};
-use crate::types::short_list;
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
 
 /// Maximum number of concurrent queries to upstream DNS servers. Further queries wait. This limit
 /// is an estimate, and should be reached only if an upstream server hangs.

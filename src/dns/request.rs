@@ -5,7 +5,7 @@ use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 
 /// What is wrong with a message.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// The message isn't a query, and gets no reply. Replying could make two DNS servers answer
     /// each other forever.
     NotAQuery,
@@ -15,7 +15,7 @@ pub(super) enum Fault {
 
 /// Decodes a query. The counts in its header are checked first, because the decoder allocates
 /// memory for as many records as the header claims.
-pub(super) fn read(packet: &[u8]) -> Result<Message, Fault> {
+pub(crate) fn read(packet: &[u8]) -> Result<Message, Fault> {
     let &[_, _, flags, _, q0, q1, a0, a1, n0, n1, r0, r1, ..] = packet else {
         return Err(Fault::NotAQuery);
     };
@@ -41,7 +41,7 @@ const OPCODE: u8 = 0b0111_1000;
 const RECURSION_DESIRED: u8 = 0b0000_0001;
 
 /// Builds a header-only error response, without decoding the query.
-pub(super) fn refusal(packet: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
+pub(crate) fn refusal(packet: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     let &[id0, id1, flags, ..] = packet else {
         return None;
     };
@@ -51,7 +51,7 @@ pub(super) fn refusal(packet: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
 
 /// Builds an empty response. It includes an EDNS record if the query did, because the client would
 /// otherwise conclude that the server doesn't support EDNS.
-pub(super) fn answer(request: &Message) -> Message {
+pub fn answer(request: &Message) -> Message {
     let mut answer = Message::response(request.metadata.id, request.metadata.op_code);
     answer.metadata = Metadata::response_from_request(&request.metadata);
     answer.queries.clone_from(&request.queries);

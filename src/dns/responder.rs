@@ -5,7 +5,10 @@ use std::net::IpAddr;
 use hickory_proto::op::{Edns, Message, ResponseCode};
 use hickory_proto::rr::rdata::PTR;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use tracing::warn;
+use quorate_api::query;
+use quorate_base::log::warn;
+use quorate_base::types::Datacenter;
+use quorate_config::{AgentConfig, DnsCache, DnsConfig};
 
 use super::encode::{self, Limits};
 use super::records::{Question, Records};
@@ -14,28 +17,21 @@ use super::request::{self, Fault};
 use super::reverse;
 use super::zone::Zone;
 use super::{Backend, Transport};
-use crate::api::query;
-use crate::config::{AgentConfig, DnsCache, DnsConfig};
-use crate::types::Datacenter;
 
 /// Answers queries.
-pub(super) struct Responder {
-    pub(super) settings: DnsConfig,
-    pub(super) datacenter: String,
+pub struct Responder {
+    pub(crate) settings: DnsConfig,
+    pub(crate) datacenter: String,
     /// The DNS zones that this agent serves: one for the `domain` setting, and one for `alt_domain`
     /// if that is set.
     zones: Vec<Zone>,
-    pub(super) backend: Backend,
-    pub(super) cache: DnsCache,
-    pub(super) recursors: Recursors,
+    pub(crate) backend: Backend,
+    pub(crate) cache: DnsCache,
+    pub(crate) recursors: Recursors,
 }
 
 /// Answers one message for the main domain without a socket, with the size limit of TCP.
-pub(crate) async fn answer(
-    config: &AgentConfig,
-    backend: Backend,
-    message: &[u8],
-) -> Option<Vec<u8>> {
+pub async fn answer(config: &AgentConfig, backend: Backend, message: &[u8]) -> Option<Vec<u8>> {
     let zones = vec![Zone::new(&config.dns.domain, &config.datacenter)?];
     let mut responder = Responder::new(config.dns.clone(), &config.datacenter, zones, backend);
     responder.cache = config.dns_cache;
@@ -43,7 +39,7 @@ pub(crate) async fn answer(
 }
 
 impl Responder {
-    pub(super) fn new(
+    pub fn new(
         settings: DnsConfig,
         datacenter: &Datacenter,
         zones: Vec<Zone>,
@@ -60,7 +56,7 @@ impl Responder {
     }
 
     /// The response to a message, or `None` if the message must not be answered.
-    pub(super) async fn respond(&self, packet: &[u8], transport: Transport) -> Option<Vec<u8>> {
+    pub async fn respond(&self, packet: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let request = match request::read(packet) {
             Ok(request) => request,
             Err(Fault::NotAQuery) => return None,
@@ -83,7 +79,7 @@ impl Responder {
                 };
                 let started = std::time::Instant::now();
                 let found = self.answer(&question, &labels).await;
-                crate::telemetry::series::DNS_DOMAIN_QUERY.record(started.elapsed());
+                quorate_base::telemetry::series::DNS_DOMAIN_QUERY.record(started.elapsed());
                 found
             }
             None => match self.reverse(&query.name, query.query_type).await {
@@ -105,7 +101,7 @@ impl Responder {
     /// zone's domain in `name`. For example, `web.service.consul` has the labels `web` and
     /// `service` in the zone `consul`. If both `domain` and `alt_domain` match, the longer domain
     /// wins.
-    pub(super) fn zone(&self, name: &Name) -> Option<(&Zone, Vec<String>)> {
+    pub(crate) fn zone(&self, name: &Name) -> Option<(&Zone, Vec<String>)> {
         let zones = self.zones.iter();
         let around = zones.filter_map(|zone| Some((zone, zone.labels(name)?)));
         around.min_by_key(|(_, labels)| labels.len())
@@ -135,7 +131,7 @@ impl Responder {
         answer
     }
 
-    pub(super) fn soa(&self, zone: &Zone) -> Record {
+    pub(crate) fn soa(&self, zone: &Zone) -> Record {
         zone.soa(&self.settings.soa, (self.backend.now_ms)())
     }
 
@@ -149,7 +145,7 @@ impl Responder {
         if !reverse::is_reverse(name) {
             return None;
         }
-        let _timing = crate::telemetry::series::DNS_PTR_QUERY.time();
+        let _timing = quorate_base::telemetry::series::DNS_PTR_QUERY.time();
         let found = match reverse::address(name) {
             Some(address) => self.name_of(address).await,
             None => Ok(None),

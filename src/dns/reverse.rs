@@ -20,7 +20,7 @@ pub(super) fn is_reverse(name: &Name) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::zone::host_name;
+    use crate::zone::host_name;
 
     #[test]
     fn only_complete_reverse_name_parses() {

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use quorate_base::host::{OldestFirst, Refused, connection_limit, propagate_panic};
+use quorate_base::log::{debug, warn};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tracing::{debug, warn};
 
 use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport};
-use crate::host::{OldestFirst, Refused, connection_limit, propagate_panic};
 
 /// Maximum number of open TCP connections, which take a few KiB each. A further connection ends the
 /// oldest. The number is also capped at 1/12 of the process's file descriptor limit.
-pub(super) const CONNECTIONS_MAX: usize = 4_096;
+pub const CONNECTIONS_MAX: usize = 4_096;
 /// The timeout for an idle connection, and for writing a response. The value is an estimate. DNS
 /// clients send their query immediately and reconnect when needed, so they should not need longer.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ const IO_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Accepts and serves connections. Never returns.
-pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
+pub(crate) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
     let (count, limit) = connection_limit(CONNECTIONS_MAX, 4);
     let mut open = OldestFirst::new(count);
     let mut connections = JoinSet::new();
@@ -89,7 +89,7 @@ async fn serve_connection(mut stream: TcpStream, responder: &ArcSwap<Responder>)
 ///
 /// # Errors
 /// An error of the socket, the end of the stream, or a message longer than `max_bytes` bytes.
-pub(super) async fn read(stream: &mut TcpStream, max_bytes: usize) -> io::Result<Vec<u8>> {
+pub async fn read(stream: &mut TcpStream, max_bytes: usize) -> io::Result<Vec<u8>> {
     let length = stream.read_u16().await?;
     if usize::from(length) > max_bytes {
         return Err(io::Error::other("the message is too long"));
@@ -106,7 +106,7 @@ pub(super) async fn read(stream: &mut TcpStream, max_bytes: usize) -> io::Result
 ///
 /// # Errors
 /// An error of the socket, or a message of more than 65,535 bytes.
-pub(super) async fn write(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
+pub async fn write(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
     // Send length and message in one write, because some clients assume that the first TCP segment
     // contains the whole response.

@@ -9,15 +9,15 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use hickory_proto::op::ResponseCode;
+use quorate_base::host::{Refused, propagate_panic};
+use quorate_base::log::{debug, warn};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tracing::{debug, warn};
 
 use super::datagrams::{Datagrams, ReplyPath};
 use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport, request};
-use crate::host::{Refused, propagate_panic};
 
 /// Maximum number of queries that may wait on a cluster server or an upstream DNS server. Further
 /// queries get SERVFAIL, so that the client retries elsewhere.

@@ -4,14 +4,13 @@ use std::net::IpAddr;
 
 use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{Name, RData, Record};
-
-use crate::config::Soa;
-use crate::types::Datacenter;
+use quorate_base::types::Datacenter;
+use quorate_config::Soa;
 
 /// A DNS domain that the agent serves, such as `consul`. The zone stores suffixes such as
 /// `node.dc1.consul` in parsed form, because a single response may need them for many names.
 #[derive(Debug, Clone)]
-pub(super) struct Zone {
+pub struct Zone {
     name: Name,
     /// `node.<datacenter>.<domain>`.
     nodes: Name,
@@ -22,18 +21,18 @@ pub(super) struct Zone {
     name_server: Name,
     mailbox: Name,
     /// Whether records prefer the addresses that are tagged for the WAN.
-    pub(super) is_translated: bool,
+    pub(crate) is_translated: bool,
 }
 
 impl Zone {
     /// Builds the zone; `None` if its subdomains exceed the DNS limits of 63 bytes per label or 255
     /// bytes per name.
-    pub(super) fn new(domain: &str, datacenter: &Datacenter) -> Option<Self> {
+    pub fn new(domain: &str, datacenter: &Datacenter) -> Option<Self> {
         Self::of(host_name(domain)?, datacenter.as_str(), false)
     }
 
     /// The same domain, with the names of another datacenter.
-    pub(super) fn in_datacenter(&self, datacenter: &str, is_translated: bool) -> Option<Self> {
+    pub(crate) fn in_datacenter(&self, datacenter: &str, is_translated: bool) -> Option<Self> {
         Self::of(self.name.clone(), datacenter, is_translated)
     }
 
@@ -51,14 +50,14 @@ impl Zone {
     }
 
     /// The domain.
-    pub(super) const fn name(&self) -> &Name {
+    pub(crate) const fn name(&self) -> &Name {
         &self.name
     }
 
     /// Returns the labels of `name` that precede this zone's domain, in lower case. For
     /// `Web.service.consul`, these are `web` and `service`. Returns `None` if `name` is outside the
     /// zone.
-    pub(super) fn labels(&self, name: &Name) -> Option<Vec<String>> {
+    pub(crate) fn labels(&self, name: &Name) -> Option<Vec<String>> {
         let mut labels = name.iter();
         for own in self.name.iter().rev() {
             if !labels.next_back()?.eq_ignore_ascii_case(own) {
@@ -70,17 +69,17 @@ impl Zone {
     }
 
     /// The DNS name of a node, such as `web1.node.dc1.consul`; `None` if it would be too long.
-    pub(super) fn node(&self, node: &str) -> Option<Name> {
+    pub(crate) fn node(&self, node: &str) -> Option<Name> {
         below(node, &self.nodes)
     }
 
     /// The DNS name of a service, such as `web.service.dc1.consul`; `None` if it would be too long.
-    pub(super) fn service(&self, service: &str) -> Option<Name> {
+    pub(crate) fn service(&self, service: &str) -> Option<Name> {
         below(service, &self.services)
     }
 
     /// The name that encodes an IP address, such as `7f000001.addr.dc1.consul`.
-    pub(super) fn address(&self, address: IpAddr) -> Option<Name> {
+    pub(crate) fn address(&self, address: IpAddr) -> Option<Name> {
         let digits = match address {
             IpAddr::V4(address) => format!("{:08x}", address.to_bits()),
             IpAddr::V6(address) => format!("{:032x}", address.to_bits()),
@@ -90,7 +89,7 @@ impl Zone {
 
     /// Builds the zone's SOA record. The current time in seconds serves as the serial number,
     /// because the servers share no common version number for the catalog.
-    pub(super) fn soa(&self, soa: &Soa, now_ms: u64) -> Record {
+    pub(crate) fn soa(&self, soa: &Soa, now_ms: u64) -> Record {
         let signed = |seconds: u32| i32::try_from(seconds).unwrap_or(i32::MAX);
         let data = SOA::new(
             self.name_server.clone(),
@@ -107,7 +106,7 @@ impl Zone {
 
 /// Parses a host name, with or without a trailing dot, as an absolute name; `None` if it is
 /// invalid.
-pub(super) fn host_name(text: &str) -> Option<Name> {
+pub(crate) fn host_name(text: &str) -> Option<Name> {
     below(text.strip_suffix('.').unwrap_or(text), &Name::root())
 }
 

@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 
+use quorate_base::types::NodeId;
+
 use super::identity::Identity;
-use crate::types::NodeId;
 
 /// An outgoing push/pull (an exchange of member lists over TCP) for the driver to perform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::host::Host;
+use quorate_base::types::{Announcement, NodeId};
+
 use super::keyring::Keyring;
 use super::keys::Keys;
-use crate::host::Host;
-use crate::types::{Announcement, NodeId};
 
 /// How often gossip runs its periodic work, such as removing expired members.
 pub(super) const TICK: Duration = Duration::from_secs(1);
@@ -41,30 +42,30 @@ pub struct GossipConfig {
 /// struct would break the public API.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub(crate) struct Options {
+pub struct Options {
     /// `encrypt_verify_incoming = false`.
-    pub(crate) accepts_unencrypted: bool,
+    pub accepts_unencrypted: bool,
     /// `encrypt_verify_outgoing = false`.
-    pub(crate) sends_unencrypted: bool,
-    pub(crate) disable_coordinates: bool,
+    pub sends_unencrypted: bool,
+    pub disable_coordinates: bool,
     /// Whether [`GossipConfig::keys`] only stand in until the agent has enrolled.
-    pub(crate) awaits_keys: bool,
+    pub awaits_keys: bool,
     /// The keyring that [`GossipConfig::keys`] came from.
-    pub(crate) keyring: Keyring,
+    pub keyring: Keyring,
     /// The clusters that this agent's cluster replaces.
-    pub(crate) predecessors: crate::bootstrap::Predecessors,
-    pub(crate) spread: Spread,
+    pub predecessors: quorate_autojoin::bootstrap::Predecessors,
+    pub spread: Spread,
 }
 
 /// How updates are gossiped. The defaults are memberlist's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Spread {
+pub struct Spread {
     /// The interval between gossip rounds, after the first quick ones (`GossipInterval`).
-    pub(crate) interval: Duration,
+    pub interval: Duration,
     /// Number of members contacted in each round and in each indirect probe (`GossipNodes`).
-    pub(crate) nodes: usize,
+    pub nodes: usize,
     /// Scales how often each update is sent (`RetransmitMult`).
-    pub(crate) retransmit_mult: u32,
+    pub retransmit_mult: u32,
 }
 
 impl Default for Spread {

@@ -7,9 +7,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use quorate_base::types::{Announcement, ClusterId, Datacenter, NodeId, NodeName, Reason};
 use serde::{Deserialize, Serialize};
-
-use crate::types::{Announcement, ClusterId, Datacenter, NodeId, NodeName, Reason};
 
 /// What two members disagree about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -165,7 +164,8 @@ impl Conflict {
     }
 
     /// Returns whether the other agent's node id is known, and not just its address.
-    pub(crate) const fn is_named(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_named(&self) -> bool {
         self.theirs.node_id.is_some()
     }
 

@@ -107,8 +107,8 @@ impl ConflictLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gossip::conflict::tests::conflict;
-    use crate::gossip::conflict::{ConflictKind, Party};
+    use crate::conflict::tests::conflict;
+    use crate::conflict::{ConflictKind, Party};
 
     #[test]
     fn repeated_conflict_is_counted_and_not_listed_twice() {

@@ -1,7 +1,8 @@
 //! Gossip statistics, for `quorate info` and metrics.
 
+use quorate_base::types::MemberStatus;
+
 use super::table::List;
-use crate::types::MemberStatus;
 
 /// Gauges and counters. The counters are reset when the agent restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

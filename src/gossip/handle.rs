@@ -8,11 +8,14 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream;
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_base::host::{Host, lock};
+use quorate_base::log::debug;
+use quorate_base::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 use rand::rngs::StdRng;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::debug;
 
 use super::call::Partner;
 use super::config::{GossipConfig, Options, Tuning};
@@ -30,9 +33,6 @@ use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
 use super::table::{Entry, NameOwners, Roster};
 use super::wire::{Encryption, IntentKind, Lineage, is_reachable};
-use crate::bootstrap::Predecessors;
-use crate::host::{Host, lock};
-use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 
 /// Maximum number of addresses that one join tries concurrently.
 const JOINS_AT_ONCE: usize = 16;
@@ -91,7 +91,8 @@ impl Gossip {
         Self::start_with(config, Options::default())
     }
 
-    pub(crate) fn start_with(config: GossipConfig, options: Options) -> Result<Self, GossipError> {
+    #[doc(hidden)]
+    pub fn start_with(config: GossipConfig, options: Options) -> Result<Self, GossipError> {
         let sockets = bind(&*config.host, config.bind)?;
         let mut announcement = config.announcement;
         if announcement.gossip_addr.port() == 0 {
@@ -193,38 +194,45 @@ impl Gossip {
 
     /// The members by node id, and their numbers. Unlike [`Self::members`], this costs the same at
     /// any size, and so does everything below.
-    pub(crate) fn roster(&self) -> Roster {
+    #[doc(hidden)]
+    pub fn roster(&self) -> Roster {
         self.driver.published.roster.borrow().clone()
     }
 
     /// Subscribes to every change of a member; see [`Roster::changes_since`].
-    pub(crate) fn watch_roster(&self) -> watch::Receiver<Roster> {
+    #[doc(hidden)]
+    pub fn watch_roster(&self) -> watch::Receiver<Roster> {
         self.driver.published.roster.subscribe()
     }
 
     /// The servers of any status, sorted by name.
-    pub(crate) fn servers(&self) -> Arc<[Member]> {
+    #[doc(hidden)]
+    pub fn servers(&self) -> Arc<[Member]> {
         Arc::clone(self.driver.published.roster.borrow().servers())
     }
 
     /// Subscribes to [`Self::servers`]. Clients wake the subscriber only if this agent's own status
     /// or [`Self::is_alone`] changes.
-    pub(crate) fn watch_servers(&self) -> watch::Receiver<Arc<[Member]>> {
+    #[doc(hidden)]
+    pub fn watch_servers(&self) -> watch::Receiver<Arc<[Member]>> {
         self.driver.published.servers.subscribe()
     }
 
     /// Subscribes to the time at which this agent last rejoined after being declared down.
-    pub(crate) fn watch_rejoins(&self) -> watch::Receiver<Option<Instant>> {
+    #[doc(hidden)]
+    pub fn watch_rejoins(&self) -> watch::Receiver<Option<Instant>> {
         self.driver.rejoined_at.subscribe()
     }
 
     /// Whether no other member is alive.
-    pub(crate) fn is_alone(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_alone(&self) -> bool {
         self.roster().is_alone(self.driver.published.own)
     }
 
     /// The members with this name, in any case.
-    pub(crate) fn named(&self, name: &str) -> Vec<Member> {
+    #[doc(hidden)]
+    pub fn named(&self, name: &str) -> Vec<Member> {
         self.driver.with_table(|table| {
             let named = table
                 .list
@@ -255,7 +263,8 @@ impl Gossip {
 
     /// Raises the version of this agent's announcement, to tell the members that something has
     /// changed which the announcement has no field for.
-    pub(crate) fn announce_again(&self) {
+    #[doc(hidden)]
+    pub fn announce_again(&self) {
         self.driver.step(Machine::announce_again);
     }
 
@@ -302,7 +311,8 @@ impl Gossip {
 
     /// Like [`Self::force_leave`], but pings a member that still looks alive, so that the result shows
     /// in this agent's list on return. A script calls this right after it has ended the member.
-    pub(crate) async fn force_leave_now(&self, name: &str, prune: bool) -> Result<(), GossipError> {
+    #[doc(hidden)]
+    pub async fn force_leave_now(&self, name: &str, prune: bool) -> Result<(), GossipError> {
         let named = self.named(name);
         let entries = named
             .iter()
@@ -319,7 +329,8 @@ impl Gossip {
     }
 
     /// Changes a member's status from failed to left, cluster-wide. It may still rejoin.
-    pub(crate) fn mark_left(&self, node_id: NodeId) {
+    #[doc(hidden)]
+    pub fn mark_left(&self, node_id: NodeId) {
         self.driver.with_table(|table| {
             if let Some(entry) = table.list.get(node_id).filter(|entry| entry.is_down()) {
                 table.announce(entry.identity(), IntentKind::Forced);
@@ -330,7 +341,8 @@ impl Gossip {
     /// A member of this cluster that the lists hide because it was pruned. Its status is `Left`.
     ///
     /// The members of a replaced cluster are pruned too, but they have not left: they may yet follow.
-    pub(crate) fn pruned(&self, node_id: NodeId) -> Option<Member> {
+    #[doc(hidden)]
+    pub fn pruned(&self, node_id: NodeId) -> Option<Member> {
         self.driver.with_table(|table| {
             let entry = table.list.get(node_id)?;
             let cluster = entry.says.cluster;
@@ -340,7 +352,8 @@ impl Gossip {
     }
 
     /// Removes a member that is down from all member lists. It may still rejoin.
-    pub(crate) fn prune(&self, node_id: NodeId) {
+    #[doc(hidden)]
+    pub fn prune(&self, node_id: NodeId) {
         self.driver.with_table(|table| {
             if let Some(entry) = table.list.get(node_id).filter(|it| it.is_down()) {
                 table.prune(entry.identity());
@@ -349,14 +362,16 @@ impl Gossip {
     }
 
     /// Whether the member itself has said that it leaves, as opposed to `force-leave`.
-    pub(crate) fn has_announced_leave(&self, node_id: NodeId) -> bool {
+    #[doc(hidden)]
+    pub fn has_announced_leave(&self, node_id: NodeId) -> bool {
         self.entry(node_id)
             .is_some_and(|it| it.has_announced_leave())
     }
 
     /// Returns whether the member is unknown, or is listed as down and fails a ping over TCP now.
     /// A member that answers is alive again in the list.
-    pub(crate) async fn is_unreachable(&self, node_id: NodeId) -> bool {
+    #[doc(hidden)]
+    pub async fn is_unreachable(&self, node_id: NodeId) -> bool {
         let Some(entry) = self.entry(node_id) else {
             return true;
         };
@@ -368,12 +383,14 @@ impl Gossip {
     }
 
     /// Since when a member has been suspected or down; `None` if it is alive or unknown.
-    pub(crate) fn suspected_since(&self, node_id: NodeId) -> Option<Instant> {
+    #[doc(hidden)]
+    pub fn suspected_since(&self, node_id: NodeId) -> Option<Instant> {
         self.entry(node_id)?.suspected_since
     }
 
     /// Whether a member of the list answers a ping over TCP now.
-    pub(crate) async fn answers(&self, node_id: NodeId) -> bool {
+    #[doc(hidden)]
+    pub async fn answers(&self, node_id: NodeId) -> bool {
         let Some(member) = self.entry(node_id).map(|it| it.identity()) else {
             return false;
         };
@@ -381,12 +398,14 @@ impl Gossip {
     }
 
     /// Whether the member is in the list, even if it is hidden because it was pruned or replaced.
-    pub(crate) fn knows(&self, node_id: NodeId) -> bool {
+    #[doc(hidden)]
+    pub fn knows(&self, node_id: NodeId) -> bool {
         self.entry(node_id).is_some()
     }
 
     /// Whether another process with this agent's node id answers at `addr`.
-    pub(crate) async fn is_own_id_used_at(&self, addr: SocketAddr) -> bool {
+    #[doc(hidden)]
+    pub async fn is_own_id_used_at(&self, addr: SocketAddr) -> bool {
         use GossipError::{Early, LeavingThere, Refused};
         let ended = ping(&self.driver, addr, self.own().node_id).await;
         matches!(
@@ -397,7 +416,8 @@ impl Gossip {
 
     /// Exchanges member lists with the other live servers, which may have heard what this agent
     /// has missed. Takes at most as long as two pings.
-    pub(crate) async fn catch_up(&self) {
+    #[doc(hidden)]
+    pub async fn catch_up(&self) {
         let servers: Vec<_> = self.driver.with_table(|table| {
             let own = table.list.own().node_id;
             let servers = table
@@ -424,29 +444,34 @@ impl Gossip {
     }
 
     /// Like [`Self::renew_keys`], but also updates the keyring file. May block on the disk.
-    pub(crate) fn configure_keys(&self, keys: Keys) -> Result<(), String> {
+    #[doc(hidden)]
+    pub fn configure_keys(&self, keys: Keys) -> Result<(), String> {
         keyring::configure(&self.driver, keys)
     }
 
     /// Switches to the keys that a server has sent; `None` if the cluster does not encrypt. This does
     /// not wait for the disk, because members fail an agent that they cannot decrypt. Call
     /// [`Self::store_keys`] afterwards.
-    pub(crate) fn adopt_keys(&self, keys: Option<Keys>) {
+    #[doc(hidden)]
+    pub fn adopt_keys(&self, keys: Option<Keys>) {
         self.driver.step(|machine, _| machine.replace_keys(keys));
     }
 
     /// Whether switching to these keys would undo a `keyring -remove` that this agent has made.
-    pub(crate) fn has_retired(&self, keys: &Keys) -> bool {
+    #[doc(hidden)]
+    pub fn has_retired(&self, keys: &Keys) -> bool {
         keyring::was_removed(&self.driver, keys.own())
     }
 
     /// Writes the keys that are in use to the keyring file. A failure is only logged.
-    pub(crate) async fn store_keys(&self) {
+    #[doc(hidden)]
+    pub async fn store_keys(&self) {
         keyring::store_current(&self.driver).await;
     }
 
     /// This agent's keys.
-    pub(crate) fn keys(&self) -> Option<Keys> {
+    #[doc(hidden)]
+    pub fn keys(&self) -> Option<Keys> {
         self.driver
             .step(|machine, _| machine.encryption().keys().cloned())
     }
@@ -463,7 +488,8 @@ impl Gossip {
 
     /// Like [`Self::keyring`]. `fetching` gets the live members, and returns the names of
     /// those that fetch the keys by themselves. The operation goes on if only these fail.
-    pub(crate) async fn keyring_skipping<F: Future<Output = BTreeSet<String>>>(
+    #[doc(hidden)]
+    pub async fn keyring_skipping<F: Future<Output = BTreeSet<String>>>(
         &self,
         change: Option<KeyChange>,
         fetching: impl Fn(Vec<Arc<Announcement>>) -> F,
@@ -473,7 +499,8 @@ impl Gossip {
 
     /// Returns once a live member has turned out to have other keys, since the last call. For one
     /// caller only.
-    pub(crate) async fn doubted_keys(&self) {
+    #[doc(hidden)]
+    pub async fn doubted_keys(&self) {
         self.driver.key_doubts.notified().await;
     }
 
@@ -490,39 +517,42 @@ impl Gossip {
     }
 
     /// Sets the clusters that this agent's cluster replaces.
-    pub(crate) fn set_predecessors(&self, predecessors: Predecessors) {
+    #[doc(hidden)]
+    pub fn set_predecessors(&self, predecessors: Predecessors) {
         self.driver
             .with_table(|it| it.list.predecessors = predecessors);
     }
 
     /// Admits the node that `owner_of` returns for a name, even while another client has that name.
     /// `owner_of` runs under a lock, so it must not call methods of this handle.
-    pub(crate) fn set_name_owners(
-        &self,
-        owner_of: impl Fn(&str) -> Option<NodeId> + Send + 'static,
-    ) {
+    #[doc(hidden)]
+    pub fn set_name_owners(&self, owner_of: impl Fn(&str) -> Option<NodeId> + Send + 'static) {
         self.driver
             .with_table(|it| it.list.name_owners = NameOwners(Box::new(owner_of)));
     }
 
     /// Asks the agent at `addr`, which may be in another cluster, which clusters its own replaces.
-    pub(crate) async fn lineage(&self, addr: SocketAddr) -> Option<Lineage> {
+    #[doc(hidden)]
+    pub async fn lineage(&self, addr: SocketAddr) -> Option<Lineage> {
         lineage(&self.driver, addr).await
     }
 
     /// Whether anything but this agent itself has ever connected to the gossip port.
-    pub(crate) fn was_called(&self) -> bool {
+    #[doc(hidden)]
+    pub fn was_called(&self) -> bool {
         self.driver.step(|machine, _| machine.report.was_called)
     }
 
     /// The last agent that advertised this agent's address when the two spoke, and the time. A mere
     /// entry in the member list may be a former owner of the address.
-    pub(crate) fn same_address(&self) -> Option<(NodeId, Instant)> {
+    #[doc(hidden)]
+    pub fn same_address(&self) -> Option<(NodeId, Instant)> {
         self.driver.step(|machine, _| machine.report.same_address)
     }
 
     /// The last agent that was refused for having no key, and the time.
-    pub(crate) fn unencrypted_caller(&self) -> Option<(SocketAddr, Instant)> {
+    #[doc(hidden)]
+    pub fn unencrypted_caller(&self) -> Option<(SocketAddr, Instant)> {
         self.driver
             .step(|machine, _| machine.report.unencrypted_caller)
     }
@@ -599,15 +629,14 @@ impl Gossip {
     }
 }
 
-#[cfg(test)]
 impl Gossip {
-    /// Adds a failed member, as a peer's stale list would.
-    pub(crate) fn add_failed(&self, says: Announcement) {
+    /// Adds a failed member, as a peer's stale list would, and returns whether it was taken. For tests.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn add_failed(&self, says: Announcement) -> bool {
         let mut record = super::wire::Record::alive(says, 0);
-        record.state = crate::gossip::wire::swim::State::Down;
-        self.driver
-            .with_table(|it| it.apply_record(record))
-            .unwrap();
+        record.state = crate::wire::swim::State::Down;
+        self.driver.with_table(|it| it.apply_record(record)).is_ok()
     }
 }
 

@@ -4,9 +4,8 @@
 
 use std::net::SocketAddr;
 
+use quorate_base::types::{Announcement, NodeId};
 use serde::{Deserialize, Serialize};
-
-use crate::types::{Announcement, NodeId};
 
 /// Identifies one period of uninterrupted membership. A new period begins at each restart, and when
 /// a process rejoins after being declared down. Later periods compare as greater.

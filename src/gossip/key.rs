@@ -49,7 +49,7 @@ pub struct Fingerprint([u8; FINGERPRINT_BYTES]);
 
 /// The message was encrypted with another key, or was modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Undecryptable;
+pub struct Undecryptable;
 
 /// A key as it is sent to members and stored in the data directory.
 #[derive(Serialize, Deserialize)]
@@ -103,7 +103,8 @@ impl Key {
     }
 
     /// The raw key bytes, for `keyring -list`.
-    pub(crate) fn secret(&self) -> &[u8] {
+    #[doc(hidden)]
+    pub fn secret(&self) -> &[u8] {
         &self.secret
     }
 
@@ -115,7 +116,8 @@ impl Key {
     /// Encrypts `text` and appends the result to `out`. `context` is associated data: it is
     /// authenticated, but not written to `out`. Returns `None` if the operating system fails to
     /// provide a random nonce.
-    pub(crate) fn encrypt(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    #[doc(hidden)]
+    pub fn encrypt(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
         let mut nonce = [0; NONCE_LEN];
         self.random.fill(&mut nonce).ok()?;
         let mut body = text.to_vec();

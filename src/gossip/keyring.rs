@@ -6,8 +6,8 @@
 
 use std::fmt;
 
+use quorate_base::log::warn;
 use serde::{Deserialize, Serialize};
-use tracing::warn;
 
 use super::key::{Fingerprint, Key};
 use super::keys::{KeyChange, Keys};
@@ -17,14 +17,14 @@ const REMOVED_MAX: usize = 64;
 
 /// The content of the keyring file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StoredKeyring {
+pub struct StoredKeyring {
     /// Fingerprints of the keys that were configured when the file was written, primary key first.
     configured: Vec<Fingerprint>,
     keys: Keys,
 }
 
 /// Persistent storage for the keyring.
-pub(crate) trait KeyringFile: fmt::Debug + Send {
+pub trait KeyringFile: fmt::Debug + Send {
     /// Durably replaces the file's content, or removes the file if `content` is `None`. Blocks on
     /// disk I/O.
     fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String>;
@@ -38,7 +38,7 @@ pub(crate) trait KeyringFile: fmt::Debug + Send {
 /// Decides which gossip encryption keys to use: the configured keys, or the keys saved in the
 /// keyring file. Methods that take `&mut self` may block on the disk.
 #[derive(Debug, Default)]
-pub(crate) struct Keyring {
+pub struct Keyring {
     configured: Vec<Fingerprint>,
     /// The keys that were last set with `quorate keyring`. `None` if there are none, or if a later
     /// edit of the configuration has overridden them.
@@ -47,13 +47,13 @@ pub(crate) struct Keyring {
     revision: u64,
     /// The keys that have left the keyring, the latest first, if this agent keeps them across restarts.
     /// They tell a server that another has missed a change, and not it.
-    pub(crate) removed: Option<Vec<Fingerprint>>,
+    pub removed: Option<Vec<Fingerprint>>,
 }
 
 impl Keyring {
     /// Creates a keyring backed by `file`, whose current content is `content`. [`Self::configure`]
     /// must be called next.
-    pub(crate) fn with_file(file: Box<dyn KeyringFile>, content: Option<StoredKeyring>) -> Self {
+    pub fn with_file(file: Box<dyn KeyringFile>, content: Option<StoredKeyring>) -> Self {
         let (configured, managed) = content.map(|it| (it.configured, it.keys)).unzip();
         Self {
             configured: configured.unwrap_or_default(),
@@ -70,7 +70,7 @@ impl Keyring {
     }
 
     /// Applies the configured keys at startup or reload, and returns the keys to use.
-    pub(crate) fn configure(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
+    pub fn configure(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
         // Consul users often remove the `encrypt` setting once a keyring file exists. Therefore,
         // keep using the stored keys instead of turning encryption off.
         let Some(keys) = keys else {
@@ -98,7 +98,7 @@ impl Keyring {
 
     /// Like [`Self::configure`], but leaves the file as it is. The next start derives the same keys
     /// from the file and the configuration.
-    pub(crate) fn configure_unsaved(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
+    pub fn configure_unsaved(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
         let file = self.file.take();
         let keys = self.configure(keys);
         self.file = file;
@@ -129,7 +129,7 @@ impl Keyring {
     }
 
     /// Persists the keys that result from a keyring operation.
-    pub(crate) fn store(&mut self, keys: &Keys) -> Result<(), String> {
+    pub fn store(&mut self, keys: &Keys) -> Result<(), String> {
         self.note_removed(Some(keys))?;
         self.save(&self.configured, Some(keys))?;
         self.managed = Some(keys.clone());
@@ -173,7 +173,7 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use super::*;
-    use crate::gossip::testing::keys;
+    use crate::testing::keys;
 
     type File = Arc<Mutex<Option<StoredKeyring>>>;
 

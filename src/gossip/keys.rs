@@ -36,8 +36,8 @@ pub enum KeyChange {
 
 /// A decrypted message.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Decrypted {
-    pub(crate) text: Vec<u8>,
+pub struct Decrypted {
+    pub text: Vec<u8>,
     /// The secondary key that decrypted the message. `None` if the primary key was used, or if the
     /// message was not encrypted.
     pub(crate) by: Option<Fingerprint>,
@@ -74,16 +74,14 @@ impl Keys {
     }
 
     /// The primary key.
-    pub(crate) const fn own(&self) -> &Key {
+    #[doc(hidden)]
+    pub const fn own(&self) -> &Key {
         &self.own
     }
 
     /// Decrypts a message, trying each key in turn.
-    pub(crate) fn decrypt(
-        &self,
-        context: &[u8],
-        encrypted: &[u8],
-    ) -> Result<Decrypted, Undecryptable> {
+    #[doc(hidden)]
+    pub fn decrypt(&self, context: &[u8], encrypted: &[u8]) -> Result<Decrypted, Undecryptable> {
         if let Ok(text) = self.own.decrypt(context, encrypted) {
             return Ok(Decrypted { text, by: None });
         }
@@ -96,19 +94,22 @@ impl Keys {
     }
 
     /// All keys, the primary one first.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Key> {
+    #[doc(hidden)]
+    pub fn all(&self) -> impl Iterator<Item = &Key> {
         std::iter::once(&self.own).chain(&self.accepted)
     }
 
     /// Whether these are the `other` keys without some that only decrypt.
-    pub(crate) fn is_part_of(&self, other: &Self) -> bool {
+    #[doc(hidden)]
+    pub fn is_part_of(&self, other: &Self) -> bool {
         self.own == other.own
             && self.accepted.len() < other.accepted.len()
             && self.accepted.iter().all(|it| other.accepted.contains(it))
     }
 
     /// Returns the keys with `change` applied, or an error message if the change is invalid.
-    pub(crate) fn changed(&self, change: &KeyChange) -> Result<Self, String> {
+    #[doc(hidden)]
+    pub fn changed(&self, change: &KeyChange) -> Result<Self, String> {
         let (KeyChange::Install(key) | KeyChange::Use(key) | KeyChange::Remove(key)) = change;
         let mut next = self.clone();
         let is_primary = *key == self.own;
@@ -149,7 +150,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::gossip::testing::{key, keys};
+    use crate::testing::{key, keys};
 
     /// Encrypts with one set of keys and decrypts with another.
     fn passes(from: &Keys, to: &Keys) -> Option<Decrypted> {

@@ -7,10 +7,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_base::host::Datagrams;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
-
-use crate::host::Datagrams;
 
 /// The third byte is the protocol's version in all other messages, so earlier agents drop these.
 pub(super) const KNOCK: [u8; 4] = *b"QG\0?";
@@ -22,11 +21,11 @@ const DATAGRAM_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What an agent answers over TCP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Greeting {
+pub struct Greeting {
     /// Its wall clock.
-    pub(crate) now_ms: u64,
+    pub now_ms: u64,
     /// `None` for a client.
-    pub(crate) server_port: Option<u16>,
+    pub server_port: Option<u16>,
 }
 
 impl Greeting {
@@ -37,9 +36,7 @@ impl Greeting {
 }
 
 /// Knocks on an open connection. Sets no timeout.
-pub(crate) async fn by_stream(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-) -> io::Result<Greeting> {
+pub async fn by_stream(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<Greeting> {
     stream.write_all(&KNOCK).await?;
     if stream.read_u32().await?.to_be_bytes() != ANSWER {
         return Err(io::ErrorKind::InvalidData.into());
@@ -52,7 +49,7 @@ pub(crate) async fn by_stream(
 
 /// Returns whether an answer came. The socket must serve only this knock, because a machine with
 /// several addresses may answer from another one.
-pub(crate) async fn by_datagram(socket: &dyn Datagrams, to: SocketAddr) -> bool {
+pub async fn by_datagram(socket: &dyn Datagrams, to: SocketAddr) -> bool {
     let mut answer = [0; ANSWER.len()];
     for _try in 0..DATAGRAM_TRIES {
         let _may_be_lost = socket.send(to, &KNOCK);

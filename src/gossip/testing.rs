@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 
+use quorate_base::types::{Announcement, NodeId, Role};
+
 use super::wire::Record;
 use super::{Key, Keys};
-use crate::types::{Announcement, NodeId, Role};
 
 /// Builds a test announcement for a client agent in `dc1`, without a cluster id. `number` serves as
 /// both the node id and the port.

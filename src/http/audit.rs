@@ -5,18 +5,18 @@
 use std::sync::{Arc, Mutex};
 
 use axum::http::Method;
+use quorate_api::audit::{AgentChange, AgentOutcome};
+use quorate_api::{ErrorKind, Reader, overloaded};
+use quorate_base::acl::TokenSetting;
+use quorate_base::host::{Refused, lock};
+use quorate_base::log::info;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tracing::info;
 
-use crate::acl::TokenSetting;
-use crate::api::audit::{AgentChange, AgentOutcome};
-use crate::api::{ErrorKind, Reader, overloaded};
-use crate::host::{Refused, lock};
-use crate::http::server::endpoints::Endpoint;
-use crate::http::server::permission::Permission;
-use crate::http::server::reply::HandlerResult;
-use crate::http::server::request::ApiRequest;
+use crate::server::endpoints::Endpoint;
+use crate::server::permission::Permission;
+use crate::server::reply::HandlerResult;
+use crate::server::request::ApiRequest;
 
 /// How many reports may wait for a server. Further ones are dropped, so that none pile up in an outage.
 const WAITING_MAX: usize = 256;

@@ -1,14 +1,15 @@
 //! What the endpoints that read the state share: their parameters, and the response with its headers.
 
-use crate::acl::{Authorizer, Level, Resource};
-use crate::api::filter::{self, matching};
-use crate::api::query::Typed;
-use crate::api::{Consistency, Criteria, Options, ROW_BYTES, ReadResult, rehearse};
-use crate::http::json::{Encoded, Style};
-use crate::http::server::compression;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
+use quorate_api::filter::{self, matching};
+use quorate_api::query::Typed;
+use quorate_api::{Consistency, Criteria, Options, ROW_BYTES, ReadResult, rehearse};
+use quorate_base::acl::{Authorizer, Level, Resource};
+
+use crate::json::{Encoded, Style};
+use crate::server::compression;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Reads `?filter`, `?node-meta` and `?near`.
 pub(super) fn criteria(context: &Context, request: &ApiRequest) -> Criteria {

@@ -12,13 +12,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use openraft::errors::Fatal;
+use quorate_base::host::lock;
 
 use super::RaftConfig;
 use super::machine::{Machine, Published};
 use super::network::Connector;
 use super::snapshot::SnapshotStore;
 use super::type_config::{Entry, LogId, TypeConfig, encoded_len};
-use crate::host::lock;
 
 /// The smallest budget, in bytes. The default number of entries between snapshots fits into it if
 /// they have 1 KiB each, and the log of a small state fits on a disk of 64 MiB.

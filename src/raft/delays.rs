@@ -10,12 +10,11 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use quorate_base::host::lock;
+use quorate_state::Changes;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
-
-use crate::host::lock;
-use crate::state::Changes;
 
 /// Maximum lock delay. A lock delay keeps a key from being locked after its holder's session ends.
 /// If a session requests a longer delay, this maximum applies.

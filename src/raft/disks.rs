@@ -13,16 +13,16 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_base::host::{SyncTimes, lock};
+use quorate_base::log::{info, warn};
+use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
-use tracing::{info, warn};
 
 use super::config::Timers;
 use super::handle::Raft;
 use super::network::Connector;
 use super::status::{PeerStatus, ServerState, Status};
-use crate::host::{SyncTimes, lock};
-use crate::types::RaftId;
 
 /// The interval and the timeout of the requests. A timeout for entries is twice as long, so a
 /// disk that turns slow is known by then.
@@ -164,21 +164,24 @@ pub(super) async fn run(raft: Raft, connector: Connector) {
 
 impl Raft {
     /// The names of the servers whose log syncs have recently taken `at_least` or longer.
-    pub(crate) fn slow_disks(&self, status: &Status, at_least: Duration) -> Vec<String> {
+    #[doc(hidden)]
+    pub fn slow_disks(&self, status: &Status, at_least: Duration) -> Vec<String> {
         let is_slow = |peer: &&PeerStatus| self.inner.inbox.disks.of(peer.id).slowest() >= at_least;
         let slow = status.peers.iter().filter(is_slow);
         slow.map(|peer| peer.peer.name.clone()).collect()
     }
 
     /// The slowest recent sync of this server's log or of a snapshot.
-    pub(crate) fn slowest_sync(&self) -> Duration {
+    #[doc(hidden)]
+    pub fn slowest_sync(&self) -> Duration {
         let log = self.inner.inbox.disks.log.slowest();
         log.max(self.inner.snapshot_syncs.slowest())
     }
 
     /// Whether this server's state stands still, because its disk hangs. A leader goes on applying
     /// what the others have stored.
-    pub(crate) fn is_frozen(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_frozen(&self) -> bool {
         self.inner.inbox.disks.is_hung() && self.role() != ServerState::Leader
     }
 

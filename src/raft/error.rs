@@ -4,13 +4,13 @@ use std::error::Error;
 
 use openraft::errors::{ChangeMembershipError, RaftError as OpenraftError};
 use openraft::errors::{ClientWriteError, Fatal, LinearizableReadError};
+use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
 
 use super::config::ConfigError;
 use super::log::LogError;
 use super::snapshot::SnapshotError;
 use super::type_config::{Peer, TypeConfig};
-use crate::types::RaftId;
 
 /// Raft cannot start, or has stopped.
 #[derive(Debug, thiserror::Error)]

@@ -11,6 +11,9 @@ use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::linearizable_read::Linearizer;
 use openraft::{LinearizerOption, ReadPolicy};
+use quorate_base::host::{Host as _, Real, Storage, SyncTimes, Volume, lock};
+use quorate_base::types::RaftId;
+use quorate_state::{Applied, Command, Query, State};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
@@ -32,9 +35,6 @@ use super::type_config::{Peer, Proposal, TypeConfig, Written, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
 use super::{RaftConfig, ServerState, age, lease};
-use crate::host::{Host as _, Real, Storage, SyncTimes, Volume, lock};
-use crate::state::{Applied, Command, Query, State};
-use crate::types::RaftId;
 
 /// How long a leader waits for an entry to commit. This is long enough for five elections, so a
 /// timeout suggests that the leader is partitioned from its quorum.
@@ -113,7 +113,8 @@ impl Raft {
     }
 
     /// Like [`Self::start`], with the wall clock of a host that may be simulated.
-    pub(crate) async fn start_with_clock(
+    #[doc(hidden)]
+    pub async fn start_with_clock(
         config: RaftConfig,
         local_id: RaftId,
         storage: Volume,
@@ -235,7 +236,8 @@ impl Raft {
     }
 
     /// Like [`Self::write`], and also returns how the state has grown.
-    pub(crate) async fn write_measuring(&self, command: Command) -> Result<Written, WriteError> {
+    #[doc(hidden)]
+    pub async fn write_measuring(&self, command: Command) -> Result<Written, WriteError> {
         let bytes = encoded_len(&command);
         if bytes > COMMAND_BYTES_MAX {
             let max = COMMAND_BYTES_MAX;
@@ -373,18 +375,21 @@ impl Raft {
     }
 
     /// Returns a watch that wakes when a later write may have changed the result of a query.
-    pub(crate) fn watch(&self, queries: impl IntoIterator<Item = Query>) -> Watch {
+    #[doc(hidden)]
+    pub fn watch(&self, queries: impl IntoIterator<Item = Query>) -> Watch {
         self.inner.published.watch(queries)
     }
 
     /// Whether the key is still under a lock delay. It cannot be locked for a while after the
     /// session that held its lock has ended.
-    pub(crate) fn is_lock_delayed(&self, key: &str) -> bool {
+    #[doc(hidden)]
+    pub fn is_lock_delayed(&self, key: &str) -> bool {
         self.inner.published.lock_delays.is_active(key)
     }
 
     /// How many keys are under a lock delay.
-    pub(crate) fn lock_delay_count(&self) -> usize {
+    #[doc(hidden)]
+    pub fn lock_delay_count(&self) -> usize {
         self.inner.published.lock_delays.count()
     }
 
@@ -394,18 +399,21 @@ impl Raft {
     }
 
     /// Whether a server votes or has voted, as far back as the snapshot that this node started from.
-    pub(crate) fn has_been_voter(&self, id: RaftId) -> bool {
+    #[doc(hidden)]
+    pub fn has_been_voter(&self, id: RaftId) -> bool {
         lock(&self.inner.published.past_voters).contains(&id)
     }
 
     /// The highest index that another server, as leader, has reported as committed. Unlike
     /// [`Status::commit`], it may lie beyond this node's log.
-    pub(crate) fn leader_commit(&self) -> Option<u64> {
+    #[doc(hidden)]
+    pub fn leader_commit(&self) -> Option<u64> {
         self.inner.inbox.leader_commit().map(|entry| entry.index())
     }
 
     /// Whether this node has heard from a quorum, or from a leader with one, since it started.
-    pub(crate) fn has_met_quorum(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_met_quorum(&self) -> bool {
         self.inner.inbox.last_quorum_contact().is_some()
     }
 
@@ -421,23 +429,27 @@ impl Raft {
     }
 
     /// The current leader and the age of this node's state.
-    pub(crate) fn contact(&self) -> Contact {
+    #[doc(hidden)]
+    pub fn contact(&self) -> Contact {
         let metrics = self.inner.metrics.borrow_watched();
         Contact::new(&metrics, &self.inner.inbox, self.inner.timers)
     }
 
     /// This node's role. Cheaper than [`Self::contact`].
-    pub(crate) fn role(&self) -> ServerState {
+    #[doc(hidden)]
+    pub fn role(&self) -> ServerState {
         super::status::state(&self.inner.metrics.borrow_watched(), &self.inner.inbox)
     }
 
     /// Like [`Self::state`], but cheaper for a reader that changes nothing.
-    pub(crate) fn shared_state(&self) -> Arc<State> {
+    #[doc(hidden)]
+    pub fn shared_state(&self) -> Arc<State> {
         self.inner.published.shared_state()
     }
 
     /// Watches the leader and the configuration. The receiver wakes only for later changes.
-    pub(crate) fn view(&self) -> watch::Receiver<RaftView> {
+    #[doc(hidden)]
+    pub fn view(&self) -> watch::Receiver<RaftView> {
         let mut view = self.inner.view.clone();
         view.mark_unchanged();
         view

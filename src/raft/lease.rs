@@ -22,12 +22,12 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use openraft::{Instant, RaftMetrics, ServerState};
+use quorate_base::host::lock;
+use quorate_base::types::RaftId;
 
 use super::type_config::TypeConfig;
-use crate::host::lock;
-use crate::types::RaftId;
 
-/// Returns the wall-clock time in milliseconds, like [`Host::now_ms`](crate::host::Host::now_ms).
+/// Returns the wall-clock time in milliseconds, like [`Host::now_ms`](quorate_base::host::Host::now_ms).
 pub(crate) type WallClock = Box<dyn Fn() -> u64 + Send + Sync>;
 
 /// Notices when the wall clock and the monotonic clock have moved apart. That is either a suspend

@@ -14,6 +14,10 @@ use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
+use quorate_base::host::lock;
+use quorate_base::types::RaftId;
+use quorate_state::parts::Growth;
+use quorate_state::{Applied, Changes, Query, State};
 use tokio::sync::{mpsc, watch};
 
 use super::compaction::LogSizes;
@@ -24,10 +28,6 @@ use super::type_config::{
     Written,
 };
 use super::watchers::{Watch, Watchers};
-use crate::host::lock;
-use crate::state::parts::Growth;
-use crate::state::{Applied, Changes, Query, State};
-use crate::types::RaftId;
 
 /// Maximum number of entries to apply before making the new state visible and responding to the
 /// writers. Without a limit, the first write in a large batch would have to wait for the whole
@@ -135,7 +135,7 @@ impl Machine {
         is_awaited: bool,
         changes: &mut Changes,
     ) -> Applied {
-        let _timing = crate::telemetry::series::RAFT_FSM_APPLY.time();
+        let _timing = quorate_base::telemetry::series::RAFT_FSM_APPLY.time();
         let index = entry.log_id.index();
         self.applied = Some(entry.log_id);
         self.published.log_sizes.record(&entry);

@@ -2,9 +2,10 @@
 
 use std::time::Instant;
 
+use quorate_base::telemetry::series;
+use quorate_state::Command;
+
 use super::status::{ServerState, Status};
-use crate::state::Command;
-use crate::telemetry::series;
 
 /// Starts timing a write. Call the returned closure once the write is applied.
 pub(super) fn write(command: &Command) -> impl FnOnce() + use<> {

@@ -12,6 +12,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::entry::RaftPayload;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Membership, Precondition, ReadPolicy};
+use quorate_base::types::RaftId;
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 
@@ -21,7 +22,6 @@ use super::error::{MembershipError, ReadError, TransferError, root_cause};
 use super::handle::{COMMIT_TIMEOUT, Raft};
 use super::status::Status;
 use super::type_config::{Payload, Peer, TypeConfig};
-use crate::types::RaftId;
 
 /// Maximum number of entries by which a learner may lag and still be promoted. A leader sends this
 /// many in one message, so the new voter catches up quickly.
@@ -78,7 +78,8 @@ impl Raft {
 
     /// Makes a voter other than the leader a learner. The caller must check that the remaining
     /// voters can form a quorum.
-    pub(crate) async fn demote(&self, id: RaftId) -> Result<(), MembershipError> {
+    #[doc(hidden)]
+    pub async fn demote(&self, id: RaftId) -> Result<(), MembershipError> {
         self.leading().map_err(not_leader)?;
         let demote = |members: &mut Members| {
             members.voters.remove(&id);

@@ -13,14 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use openraft::{EntryPayload, Membership};
+use quorate_base::host::Location;
+use quorate_base::types::RaftId;
+use quorate_state::State;
 use serde::{Deserialize, Serialize};
 
 use super::log::{LogError, LogStore, Scan, drop_entries};
 use super::snapshot::{self, SnapshotError};
 use super::type_config::{Entry, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term};
-use crate::host::Location;
-use crate::state::State;
-use crate::types::RaftId;
 
 /// A failure to read or rewrite the raft data.
 #[derive(Debug, thiserror::Error)]
@@ -121,7 +121,7 @@ pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
 }
 
 /// Like [`look`], in any file system.
-pub(crate) fn look_at(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
+pub fn look_at(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
     let data = Data::read(dir, own)?;
     let mut peers = data.last_configuration(dir)?;
     peers.sort_by(|a, b| (&a.peer.name, a.id).cmp(&(&b.peer.name, b.id)));
@@ -136,7 +136,7 @@ pub(crate) fn look_at(dir: &Location, own: RaftId) -> Result<Stored, OfflineErro
 }
 
 /// Returns the log's directory if that directory is missing or has no log files. Blocks.
-pub(crate) fn missing_log(dir: &Path) -> Option<PathBuf> {
+pub fn missing_log(dir: &Path) -> Option<PathBuf> {
     let log = log_dir(&Location::real(dir));
     matches!(LogStore::is_on_disk(&log), Ok(false)).then(|| log.path().to_owned())
 }
@@ -184,16 +184,16 @@ pub fn write_snapshot(
 
 /// The state after the whole log. Its last entries may have been acknowledged, although this server
 /// does not know that they are committed. This only reads, so it also works beside an idle node. Blocks.
-pub(crate) fn last_state(dir: &Location, own: RaftId) -> Result<State, OfflineError> {
+pub fn last_state(dir: &Location, own: RaftId) -> Result<State, OfflineError> {
     let data = Data::read(dir, own)?;
     Ok(data.replay(dir, data.last())?.state)
 }
 
 /// The index and the term of a log entry.
-pub(crate) type EntryId = (u64, u64);
+pub type EntryId = (u64, u64);
 
 /// The log's last entry. Blocks.
-pub(crate) fn last_entry(dir: &Location) -> Result<Option<EntryId>, OfflineError> {
+pub fn last_entry(dir: &Location) -> Result<Option<EntryId>, OfflineError> {
     let scan = Scan::read(&log_dir(dir))?;
     Ok(scan.last().as_ref().map(index_and_term))
 }

@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::types::RaftId;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::config::Timers;
@@ -28,7 +29,6 @@ use super::machine::Machine;
 use super::network::{Connector, Inbox};
 use super::status::ServerMetrics;
 use super::type_config::{Peer, TypeConfig};
-use crate::types::RaftId;
 
 /// Drives the timers of one raft node.
 pub(super) struct Pace {

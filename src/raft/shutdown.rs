@@ -4,11 +4,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
+use quorate_base::types::RaftId;
 
 use super::error::TransferError;
 use super::handle::Raft;
 use super::log::LogStore;
-use crate::types::RaftId;
 
 /// How long [`Raft::shutdown`] waits for the log to close. Flushing the pending writes normally
 /// takes far less.
@@ -67,7 +67,8 @@ impl Raft {
 
     /// Waits briefly until the next leader has committed or discarded this node's pending writes.
     /// Returns whether it has.
-    pub(crate) async fn settle_writes(&self) -> bool {
+    #[doc(hidden)]
+    pub async fn settle_writes(&self) -> bool {
         self.await_pending_writes(PENDING_WRITES_TIMEOUT).await
     }
 
@@ -89,15 +90,15 @@ impl Raft {
         self.inner.stopping.store(true, Ordering::Release);
         match tokio::time::timeout(CLOSE_DEADLINE, self.inner.raft.try_shutdown()).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "raft did not shut down cleanly"),
-            Err(_) => return tracing::warn!("raft is still waiting for the disk"),
+            Ok(Err(error)) => quorate_base::log::error!(%error, "raft did not shut down cleanly"),
+            Err(_) => return quorate_base::log::warn!("raft is still waiting for the disk"),
         }
         let mut closed = self.inner.closed.lock().await;
         if tokio::time::timeout(CLOSE_DEADLINE, closed.wait())
             .await
             .is_err()
         {
-            tracing::warn!("raft log is still in use");
+            quorate_base::log::warn!("raft log is still in use");
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::{Instant, RaftMetrics};
+use quorate_base::types::RaftId;
 use tokio::sync::watch;
 
 use super::RaftError;
@@ -16,7 +17,6 @@ use super::error::root_cause;
 use super::machine::Machine;
 use super::network::{Inbox, Newest};
 use super::type_config::{Peer, TypeConfig, index_and_term};
-use crate::types::RaftId;
 
 /// The role of a raft node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -235,13 +235,13 @@ impl StatusWatch {
 /// This node's role and its leader. Every API request needs both, and this struct is cheaper to
 /// read than the whole [`Status`].
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Contact {
-    pub(crate) state: ServerState,
+pub struct Contact {
+    pub state: ServerState,
     /// The address of [`Status::leader`].
-    pub(crate) leader: Option<SocketAddr>,
+    pub leader: Option<SocketAddr>,
     /// See [`Status::last_contact`]. `None` means unknown, not fresh; `Raft::state_age` gives a
     /// value that is safe to compare with a bound.
-    pub(crate) age: Option<Duration>,
+    pub age: Option<Duration>,
 }
 
 impl Contact {

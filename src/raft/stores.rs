@@ -4,13 +4,13 @@ use std::io;
 use std::sync::Arc;
 
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
+use quorate_base::host::Volume;
+use quorate_base::types::RaftId;
 
 use super::error::RaftError;
 use super::log::{Closed, LogError, LogStore};
 use super::snapshot::SnapshotStore;
 use super::type_config::{Vote, index_and_term};
-use crate::host::Volume;
-use crate::types::RaftId;
 
 /// Opens the raft log and the snapshot store. They live in `raft/log` and `raft/snapshots`, or only
 /// in memory if there is no persistent storage. This function blocks.

@@ -7,15 +7,15 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate_base::host::Location;
 use serde::{Deserialize, Serialize};
 
 use super::delays::StoredDelay;
 use super::error::ErrorMessage;
-use crate::host::Location;
-use crate::state::parts::Growth;
-use crate::state::{Applied, Command, State};
-pub(super) use crate::types::encoded_len;
-use crate::types::{NodeId, RaftId};
+pub(super) use quorate_base::types::encoded_len;
+use quorate_base::types::{NodeId, RaftId};
+use quorate_state::parts::Growth;
+use quorate_state::{Applied, Command, State};
 
 /// A node's details in the raft configuration. The configuration maps each raft id to a `Peer`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,12 +7,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::types::RaftId;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::measure::Elections;
 use super::status::{Metrics, ServerMetrics, Status, StatusWatch};
-use crate::types::RaftId;
 
 /// The interval for polling the raft status. Polling is needed because openraft sends no event when
 /// a leader stops responding.
@@ -20,13 +20,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The raft leader and configuration. On a client agent, the view is empty and never changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct RaftView {
+pub struct RaftView {
     /// Whether this server is the leader.
-    pub(crate) is_leader: bool,
+    pub is_leader: bool,
     /// The leader's address, which may be this server's own.
-    pub(crate) leader: Option<SocketAddr>,
+    pub leader: Option<SocketAddr>,
     /// The servers of the raft configuration.
-    pub(crate) peers: Vec<(RaftId, SocketAddr)>,
+    pub peers: Vec<(RaftId, SocketAddr)>,
 }
 
 impl From<&Status> for RaftView {
@@ -96,7 +96,7 @@ fn has_caught_up(all: &Metrics, server: &ServerMetrics) -> bool {
 
 /// Waits until the value in the `view` channel satisfies `is_wanted`. Returns false if raft stops
 /// first.
-pub(crate) async fn until(
+pub async fn until(
     view: &mut watch::Receiver<RaftView>,
     is_wanted: impl FnMut(&RaftView) -> bool,
 ) -> bool {

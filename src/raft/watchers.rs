@@ -12,10 +12,9 @@ use std::hash::Hash;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use quorate_base::host::lock;
+use quorate_state::{Changes, Interest, Topic};
 use tokio::sync::Notify;
-
-use crate::host::lock;
-use crate::state::{Changes, Interest, Topic};
 
 type Waiters = HashMap<u64, Arc<Notify>>;
 
@@ -40,7 +39,7 @@ struct Waiting {
 
 /// A registered watch. Dropping it unregisters it.
 #[derive(Debug)]
-pub(crate) struct Watch {
+pub struct Watch {
     id: u64,
     interests: Vec<Interest>,
     notify: Arc<Notify>,
@@ -53,7 +52,7 @@ impl Watch {
     ///
     /// # Cancel safety
     /// No change is lost if the future is dropped.
-    pub(crate) async fn changed(&self) {
+    pub async fn changed(&self) {
         self.notify.notified().await;
     }
 }

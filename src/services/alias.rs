@@ -4,11 +4,12 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::acl::{ApiCaller, Authorizer, Level, Resource, Secret};
+use quorate_base::definition::Probe;
+use quorate_base::types::{Check, Health};
+
 use super::Services;
 use super::table::{CheckRow, Moment, Table};
-use crate::acl::{ApiCaller, Authorizer, Level, Resource, Secret};
-use crate::definition::Probe;
-use crate::types::{Check, Health};
 
 /// How often the tokens of local alias checks are resolved again. The agent caches them anyway.
 const RESOLVE_EVERY: Duration = Duration::from_secs(5);
@@ -20,7 +21,8 @@ impl Services {
     /// From now on, a local alias check sees only what its token may read. `resolve` returns `None`
     /// while no server can tell, and the check then keeps its last rights. Never returns.
     #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
-    pub(crate) async fn guard_aliases<F>(&self, resolve: impl Fn(ApiCaller) -> F)
+    #[doc(hidden)]
+    pub async fn guard_aliases<F>(&self, resolve: impl Fn(ApiCaller) -> F)
     where
         F: Future<Output = Option<Arc<Authorizer>>>,
     {

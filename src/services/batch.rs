@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
+use quorate_base::types::encoded_len;
+use quorate_state::{Command, Deregistration, Registration};
+
 use super::table::{CheckRow, Table};
-use crate::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
-use crate::state::{Command, Deregistration, Registration};
-use crate::types::encoded_len;
 
 /// Maximum number of services in one command, so that log entries stay small.
 const SERVICES_MAX: usize = 64;

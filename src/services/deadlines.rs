@@ -6,9 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::definition::Probe;
+use quorate_base::types::Health;
+
 use super::table::{Moment, Table};
-use crate::definition::Probe;
-use crate::types::Health;
 
 /// The checks and services whose deadlines have passed.
 #[derive(Debug, Default, PartialEq, Eq)]

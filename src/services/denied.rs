@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use quorate_base::acl::{Resource, Rule, Secret, TokenSetting};
+use quorate_base::types::ErrorKind;
+use quorate_state::NodeInfo;
+
 use super::Services;
 use super::batch::Batch;
 use super::table::Table;
-use crate::acl::{Resource, Rule, Secret, TokenSetting};
-use crate::state::NodeInfo;
-use crate::types::ErrorKind;
 
 /// How many rejected writes a message names.
 const SHOWN: usize = 3;
@@ -152,7 +153,8 @@ impl Services {
     ///
     /// `grant_advice` says how the agent's enrolment could grant services, if it can. `ungranted` are those
     /// that the next write would be refused for.
-    pub(crate) fn denied(
+    #[doc(hidden)]
+    pub fn denied(
         &self,
         ungranted: &[Rule],
         grant_advice: impl Fn(&[&str]) -> Option<String>,
@@ -189,13 +191,15 @@ impl Services {
     }
 
     /// What the servers have kept out of the catalog for another reason than ACLs.
-    pub(crate) fn refused(&self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn refused(&self) -> Option<String> {
         let line = self.read(|table| summary(&table.refused_otherwise));
         (!line.is_empty()).then_some(line)
     }
 
     /// The distinct tokens that checks were registered with, each with a description for the operator.
-    pub(crate) fn tokens_of_checks(&self) -> Vec<(String, Secret)> {
+    #[doc(hidden)]
+    pub fn tokens_of_checks(&self) -> Vec<(String, Secret)> {
         self.read(|table| {
             let mut seen = HashSet::new();
             let mut tokens = Vec::new();
@@ -213,21 +217,23 @@ impl Services {
     }
 
     /// Whether the last sync needed another `acl.tokens.agent`.
-    pub(crate) fn is_agent_token_refused(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_agent_token_refused(&self) -> bool {
         self.read(|table| table.denied.iter().any(|(_, denied)| denied.is_for_agent))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::acl::Level;
+
     use super::*;
-    use crate::acl::Level;
 
     #[test]
     fn advice_fits_the_error_and_the_token() {
         use ErrorKind::{NotBootstrapped, Unenforced, UnknownToken};
         use TokenSetting::{Agent, ConfigFile};
-        let node = crate::services::testing::node("n1");
+        let node = crate::testing::node("n1");
         let (lacks, default) = (ErrorKind::Denied, TokenSetting::Default);
         for (kind, token, has, has_not) in [
             (lacks, Token::Of(Agent), "Add the rule", "AccessorID"),

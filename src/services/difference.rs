@@ -8,9 +8,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quorate_base::types::{Health, META_ON_CONSUL};
+use quorate_state::{NodeItems, SERF_HEALTH};
+
 use super::table::{SyncStatus, Table};
-use crate::state::{NodeItems, SERF_HEALTH};
-use crate::types::{Health, META_ON_CONSUL};
 
 /// Id of the service that the leader registers for each server.
 pub(super) const SERVER_SERVICE: &str = "consul";

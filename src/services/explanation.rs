@@ -1,9 +1,10 @@
 //! Describes for the operator what the catalog has rejected in one sync.
 
+use quorate_base::types::{ErrorKind, short_list};
+
 use super::batch::{Batch, Mark};
 use super::denied::{Denials, Denied};
 use super::table::Table;
-use crate::types::{ErrorKind, short_list};
 
 /// The rejected writes of one sync.
 #[derive(Debug, Default)]

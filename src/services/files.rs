@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::definition::{CheckDefinition, encode_check, encode_service};
+use quorate_base::types::{Check, Health, Service};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
-use crate::acl::{ApiCaller, TokenSetting};
-use crate::definition::{CheckDefinition, encode_check, encode_service};
-use crate::types::{Check, Health, Service};
 
 /// Directory of the services.
 pub(super) const SERVICES: &str = "services";

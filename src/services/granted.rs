@@ -3,16 +3,18 @@
 
 use std::sync::Arc;
 
+use quorate_base::acl::{ApiCaller, Authorizer, Level, Resource, Rule, TokenSetting};
+use quorate_base::definition::{CheckDefinition, Probe};
+use quorate_base::host::lock;
+use quorate_base::types::{Check, Service};
+
 use super::Services;
 use super::table::{ServiceRow, Table};
-use crate::acl::{ApiCaller, Authorizer, Level, Resource, Rule, TokenSetting};
-use crate::definition::{CheckDefinition, Probe};
-use crate::host::lock;
-use crate::types::{Check, Service};
 
 impl Services {
     /// Sets the rights of the token that the node's enrolment has issued.
-    pub(crate) fn set_node_rights(&self, rights: Authorizer) {
+    #[doc(hidden)]
+    pub fn set_node_rights(&self, rights: Authorizer) {
         let mut table = lock(&self.0.table);
         let rights = Arc::new(rights);
         table.node_rights = Some(Arc::clone(&rights));
@@ -37,7 +39,8 @@ impl Services {
     }
 
     /// The rule that each service in the files needs, if it has neither a grant nor a token of its own.
-    pub(crate) fn ungranted(&self) -> Vec<Rule> {
+    #[doc(hidden)]
+    pub fn ungranted(&self) -> Vec<Rule> {
         self.read(|table| {
             let is_ungranted = |row: &&ServiceRow| {
                 table.node_rights.is_some()

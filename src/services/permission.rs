@@ -3,19 +3,17 @@
 //! The servers check a registration too, but the agent keeps one that they refuse, and later removes
 //! its ids with the agent's own token. So an id must be the caller's to take before it is stored.
 
+use quorate_base::acl::Level::Write;
+use quorate_base::acl::{Authorizer, Denial, Resource};
+use quorate_state::SERF_HEALTH;
+
 use super::difference::SERVER_SERVICE;
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, Services};
-use crate::acl::Level::Write;
-use crate::acl::{Authorizer, Denial, Resource};
-use crate::state::SERF_HEALTH;
 
 impl Services {
     /// Requires write access to the services that have this id. The catalog ignores case.
-    pub(crate) fn permit_service_id(
-        &self,
-        id: &str,
-        authorizer: &Authorizer,
-    ) -> Result<(), Denial> {
+    #[doc(hidden)]
+    pub fn permit_service_id(&self, id: &str, authorizer: &Authorizer) -> Result<(), Denial> {
         if id.eq_ignore_ascii_case(SERVER_SERVICE) {
             authorizer.require(Resource::Service, Write, SERVER_SERVICE)?;
         }
@@ -30,7 +28,8 @@ impl Services {
 
     /// Requires write access to the checks that have this id, for a check of `service_id`. The ids
     /// of gossip's check and of maintenance belong to the node, except for the service's own.
-    pub(crate) fn permit_check_id(
+    #[doc(hidden)]
+    pub fn permit_check_id(
         &self,
         id: &str,
         service_id: &str,
@@ -40,8 +39,8 @@ impl Services {
         let maintained = lower.strip_prefix(SERVICE_MAINTENANCE);
         let is_reserved = id.eq_ignore_ascii_case(SERF_HEALTH)
             || lower == NODE_MAINTENANCE
-            || lower == crate::types::CLOUD_NOTICE
-            || lower == crate::types::ADDRESS_FAULT
+            || lower == quorate_base::types::CLOUD_NOTICE
+            || lower == quorate_base::types::ADDRESS_FAULT
             || maintained.is_some_and(|it| !it.eq_ignore_ascii_case(service_id));
         self.read(|table| {
             let node = table.node.name.as_str();

@@ -4,20 +4,20 @@
 //! Removals and TTL updates take effect before they are written. Otherwise a broken disk would keep
 //! traffic going to a service that is gone.
 
-use tracing::{info, warn};
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::definition::{CheckDefinition, Probe, ServiceDefinition};
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ADDRESS_FAULT, CLOUD_NOTICE, Check, Health, Service};
 
 use super::files::FileChange;
 use super::table::{Moment, Origin, Table};
 use super::{Services, run};
-use crate::acl::{ApiCaller, TokenSetting};
-use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
-use crate::types::{ADDRESS_FAULT, CLOUD_NOTICE, Check, Health, Service};
 
 /// Id of the check that marks a node in maintenance mode.
-pub const NODE_MAINTENANCE: &str = crate::types::NODE_MAINTENANCE;
+pub const NODE_MAINTENANCE: &str = quorate_base::types::NODE_MAINTENANCE;
 /// The id prefix of the check that marks a service as being in maintenance. For service `web`, the
 /// check id is `_service_maintenance:web`.
-pub const SERVICE_MAINTENANCE: &str = crate::types::SERVICE_MAINTENANCE;
+pub const SERVICE_MAINTENANCE: &str = quorate_base::types::SERVICE_MAINTENANCE;
 
 /// Why an operation on a service or check failed. Messages match Consul's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -200,14 +200,16 @@ impl Services {
     }
 
     /// Whether the check of [`Self::set_cloud_notice`] exists. An operator may have deregistered it.
-    pub(crate) fn has_cloud_notice(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_cloud_notice(&self) -> bool {
         self.read(|table| table.checks.contains_key(CLOUD_NOTICE))
     }
 
     /// Takes all services out of DNS because of a notice, or with `None` puts them back. The check
     /// has its own id, so that an operator's maintenance is left alone. It is not stored, because
     /// the next start asks the cloud again. `kind` replaces the check's usual type.
-    pub(crate) fn set_cloud_notice(&self, notice: Option<&str>, kind: Option<&str>) {
+    #[doc(hidden)]
+    pub fn set_cloud_notice(&self, notice: Option<&str>, kind: Option<&str>) {
         self.change(|table, at| {
             table.remove_check(CLOUD_NOTICE, at);
             if let Some(notice) = notice {
@@ -231,7 +233,8 @@ impl Services {
 
     /// Takes all services out of DNS because nobody reaches the node's address, or with `None` puts
     /// them back. The check is not stored.
-    pub(crate) fn set_address_fault(&self, fault: Option<&str>) {
+    #[doc(hidden)]
+    pub fn set_address_fault(&self, fault: Option<&str>) {
         if self.read(|table| table.checks.contains_key(ADDRESS_FAULT)) == fault.is_some() {
             return;
         }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::types::{ErrorKind, Health};
+
 use super::batch::{Batch, Mark, Pending, Queue};
 use super::table::{CheckRow, Origin, ServiceRow, SyncStatus, Table};
-use crate::types::{ErrorKind, Health};
 
 /// How many rejected removals are tried again. Chosen: more than a node has entries, and a bound on
 /// the requests of an agent whose token never gets the right.

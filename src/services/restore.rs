@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::definition::{
+    CheckDefinition, DefinitionError, ServiceDefinition, StoredCheck, read_check, read_service,
+};
+use quorate_base::log::{debug, warn};
+use quorate_base::types::{Health, Loose};
 use serde_json::Value;
-use tracing::{debug, warn};
 
 use super::Services;
 use super::files::{self, CHECKS, FileChange, RUNS, Runs, SERVICES, STATES};
 use super::table::{Moment, Origin, Table};
-use crate::acl::{ApiCaller, TokenSetting};
-use crate::definition::{
-    CheckDefinition, DefinitionError, ServiceDefinition, StoredCheck, read_check, read_service,
-};
-use crate::types::{Health, Loose};
 
 /// For how many intervals a check's last result counts after a restart. Chosen: one until the next
 /// run was due, and two for the restart.
@@ -121,7 +121,8 @@ impl Services {
 
     /// Renames the files of an older Consul, which named them by MD5. Call it before
     /// [`Self::restore`], and only before the first join: later such files are outdated.
-    pub(crate) async fn adopt_old_files(&self) {
+    #[doc(hidden)]
+    pub async fn adopt_old_files(&self) {
         const MD5_DIGITS: usize = 32;
         for (folder, id_path) in [
             (SERVICES, "/Service/ID"),
@@ -193,7 +194,8 @@ impl Services {
     }
 
     /// Names the machine's current boot. Call it before [`Self::restore`].
-    pub(crate) fn set_boot(&self, boot: String) {
+    #[doc(hidden)]
+    pub fn set_boot(&self, boot: String) {
         self.0.runs.send_modify(|runs| runs.boot = boot);
     }
 

@@ -7,11 +7,11 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use quorate_base::acl::Secret;
+use quorate_base::types::{ErrorKind, FleetInterval, encoded_len};
 use tokio::time::Instant;
 
 use super::batch::{Batch, Queue};
-use crate::acl::Secret;
-use crate::types::{ErrorKind, FleetInterval, encoded_len};
 
 /// This is long, because a retry can only succeed after the catalog changes or an operator intervenes.
 const ALL_EVERY: FleetInterval = FleetInterval {

@@ -3,14 +3,15 @@
 //! The agent keeps a service even if the catalog refuses it, so the servers' quota does not protect
 //! its memory. What is in its files or its data directory always loads.
 
+use quorate_base::acl::ApiCaller;
+use quorate_base::definition::CheckDefinition;
+use quorate_base::host::{Host as _, Real};
+use quorate_base::types::bytes::format;
+use quorate_base::types::{ErrorKind, Service, encoded_len};
+use quorate_state::memory_of;
+
 use super::files::FileChange;
 use super::table::Table;
-use crate::acl::ApiCaller;
-use crate::definition::CheckDefinition;
-use crate::host::{Host as _, Real};
-use crate::state::memory_of;
-use crate::types::bytes::format;
-use crate::types::{ErrorKind, Service, encoded_len};
 
 /// The agent holds several copies of a definition, and fetches all from the catalog to compare them.
 const MEMORY_DIVISOR: usize = 16;

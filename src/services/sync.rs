@@ -9,9 +9,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::log::{debug, error, info, warn};
+use quorate_base::types::{ErrorKind, FleetInterval, Health, NodeId};
+use quorate_state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
 use rand::RngExt as _;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{debug, error, info, warn};
 
 use super::batch::{Mark, Queue};
 use super::denied::summary;
@@ -19,9 +22,6 @@ use super::explanation::Rejections;
 use super::retry::{Budgets, Retries};
 use super::table::Table;
 use super::{CatalogFor, Services};
-use crate::acl::{ApiCaller, TokenSetting};
-use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
-use crate::types::{ErrorKind, FleetInterval, Health, NodeId};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
 /// with the catalog. Random jitter can make the actual wait up to twice as long.
@@ -134,7 +134,8 @@ impl Services {
     }
 
     /// The address of another node that keeps this one out of the catalog, because it has its name.
-    pub(crate) fn name_holder(&self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn name_holder(&self) -> Option<String> {
         self.read(|table| table.name_holder.clone())
     }
 
@@ -404,7 +405,8 @@ fn log(marks: &[Mark]) {
     for mark in marks {
         match mark {
             Mark::Node(_) => {
-                let synced = crate::telemetry::wording("synced node info", "Synced node info");
+                let synced =
+                    quorate_base::telemetry::wording("synced node info", "Synced node info");
                 info!(target: "agent", "{synced}");
             }
             Mark::Service(service, _) => info!(target: "agent", %service, "synced service"),

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::acl::{AgentTokens, ApiCaller, Authorizer};
+use quorate_base::definition::{CheckDefinition, Probe};
+use quorate_base::types::{Check, Health, Service};
+use quorate_state::{CheckEntry, NodeInfo, SERF_HEALTH, memory_of};
 use tokio::time::Instant;
 
 use super::counting::Counter;
 use super::room::{Room, check_bytes};
-use crate::acl::{AgentTokens, ApiCaller, Authorizer};
-use crate::definition::{CheckDefinition, Probe};
-use crate::state::{CheckEntry, NodeInfo, SERF_HEALTH, memory_of};
-use crate::types::{Check, Health, Service};
 
 /// Settings for all checks of an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

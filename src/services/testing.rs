@@ -1,22 +1,27 @@
 //! Helpers for tests of services: files in memory, and a catalog without servers.
 
+#![expect(
+    clippy::unwrap_used,
+    reason = "a test panics after an unexpected result"
+)]
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
+use quorate_base::types::{ErrorKind, NodeId};
+use quorate_state::{Answer, Applied, Command, NodeInfo, NodeItems, Query, State};
 use tokio::sync::watch;
 
 use super::{Catalogue, FileChange, Keeper, Rules, Services};
-use crate::state::{Answer, Applied, Command, NodeInfo, NodeItems, Query, State};
-use crate::types::{ErrorKind, NodeId};
 
 /// Contents by directory and name.
 type Files = BTreeMap<(String, String), Vec<u8>>;
 
 /// Rules that allow every check to run.
-pub(super) const RULES: Rules = Rules {
+pub const RULES: Rules = Rules {
     output_defer: Duration::from_mins(5),
     output_max: 4096,
     keeps_output: true,
@@ -26,13 +31,13 @@ pub(super) const RULES: Rules = Rules {
 
 /// Files by directory and name.
 #[derive(Debug, Default)]
-pub(super) struct MemoryKeeper {
-    pub(super) files: Mutex<Files>,
-    pub(super) now_ms: Mutex<u64>,
+pub struct MemoryKeeper {
+    pub files: Mutex<Files>,
+    pub now_ms: Mutex<u64>,
     /// A directory in which every write fails.
-    pub(super) broken: Mutex<Option<&'static str>>,
+    pub broken: Mutex<Option<&'static str>>,
     /// Whether writes take effect but never return.
-    pub(super) hangs: bool,
+    pub hangs: bool,
 }
 
 impl Keeper for MemoryKeeper {
@@ -67,7 +72,7 @@ impl Keeper for MemoryKeeper {
 }
 
 /// A node of the catalog.
-pub(super) fn node(name: &str) -> NodeInfo {
+pub fn node(name: &str) -> NodeInfo {
     NodeInfo {
         id: Some(NodeId::new(7)),
         name: name.parse().unwrap(),
@@ -80,29 +85,29 @@ pub(super) fn node(name: &str) -> NodeInfo {
 }
 
 /// Creates a `Services` for node `name`. The result does not run checks or sync with a catalog.
-pub(crate) fn idle(name: &str) -> Services {
+pub fn idle(name: &str) -> Services {
     Services::new(RULES, node(name), Arc::new(MemoryKeeper::default()))
 }
 
 /// An in-memory catalog for tests. It stands in for a cluster with one server.
 #[derive(Debug)]
-pub(super) struct FakeCatalog {
+pub struct FakeCatalog {
     /// The replicated state, paired with the raft index of its latest write.
-    pub(super) state: watch::Sender<(u64, State)>,
+    pub state: watch::Sender<(u64, State)>,
     /// The error that every request fails with, if set.
-    pub(super) failure: Mutex<Option<String>>,
+    pub failure: Mutex<Option<String>>,
     /// ACLs deny each write that mentions this text.
-    pub(super) denied: Mutex<Option<&'static str>>,
+    pub denied: Mutex<Option<&'static str>>,
     /// A rate limit refuses each write that mentions this text.
-    pub(super) limited: Mutex<Option<&'static str>>,
+    pub limited: Mutex<Option<&'static str>>,
     /// The quota refuses each write that mentions this text.
-    pub(super) over_quota: Mutex<Option<&'static str>>,
+    pub over_quota: Mutex<Option<&'static str>>,
     /// Every command that was written.
-    pub(super) written: Mutex<Vec<Command>>,
+    pub written: Mutex<Vec<Command>>,
     /// How many writes were refused.
-    pub(super) rejections: Mutex<usize>,
+    pub rejections: Mutex<usize>,
     /// How often a node was read.
-    pub(super) looks: Mutex<usize>,
+    pub looks: Mutex<usize>,
 }
 
 impl Default for FakeCatalog {
@@ -122,7 +127,7 @@ impl Default for FakeCatalog {
 
 impl FakeCatalog {
     /// Writes to the catalog as another client.
-    pub(super) fn apply(&self, command: &Command) -> Applied {
+    pub fn apply(&self, command: &Command) -> Applied {
         let mut applied = Applied::Done;
         self.state.send_modify(|(index, state)| {
             *index += 1;
@@ -132,7 +137,7 @@ impl FakeCatalog {
     }
 
     /// The catalog's entry for a node.
-    pub(super) fn items(&self, node: &str) -> Option<NodeItems> {
+    pub fn items(&self, node: &str) -> Option<NodeItems> {
         let query = Query::NodeItems {
             node: node.to_owned(),
         };

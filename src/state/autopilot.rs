@@ -2,10 +2,10 @@
 //! automatically. The cluster's first leader writes the initial settings, and operators can change
 //! them.
 
+use quorate_base::types::AutopilotConfig;
 use serde::{Deserialize, Serialize};
 
 use super::Applied;
-use crate::types::AutopilotConfig;
 
 /// The stored settings with their raft indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,13 +6,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_base::acl::Secret;
+use quorate_base::types::SessionId;
+
 use super::key::Key;
-use crate::acl::Secret;
-use crate::types::SessionId;
 
 /// A part of the state that a blocking query can watch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Topic {
+pub enum Topic {
     /// One key of the key-value store.
     Key(Key),
     /// Any node of the catalog.
@@ -47,7 +48,7 @@ pub(crate) enum Topic {
 
 /// What a query waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Interest {
+pub enum Interest {
     /// A change of one of these topics.
     Topics(Vec<Topic>),
     /// Watches every key that begins with this prefix.
@@ -56,14 +57,14 @@ pub(crate) enum Interest {
 
 /// What one or more commands changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Changes {
+pub struct Changes {
     /// The parts of the state that changed, unordered and possibly with duplicates.
-    pub(crate) topics: Vec<Topic>,
+    pub topics: Vec<Topic>,
     /// The keys that were unlocked because their session ended. Each key is paired with its lock
     /// delay. No session may lock the key again during that delay.
-    pub(crate) lock_delays: Vec<(Key, Duration)>,
+    pub lock_delays: Vec<(Key, Duration)>,
     /// Whether the whole state was replaced.
-    pub(crate) is_restored: bool,
+    pub is_restored: bool,
     /// The index of a command, and the nodes all of whose services it has marked as changed.
     whole_nodes: (u64, BTreeSet<Key>),
 }

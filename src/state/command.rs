@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use quorate_base::types::{
+    AutopilotConfig, Check, Coordinate, Locality, NodeId, NodeName, Service, Session, SessionId,
+};
 use serde::{Deserialize, Serialize};
 
 use super::txn::{KvVerb, TxnDone, TxnOp};
 use super::{AclCommand, Removal, RestoreStep, UserEvent};
-use crate::types::{
-    AutopilotConfig, Check, Coordinate, Locality, NodeId, NodeName, Service, Session, SessionId,
-};
 
 /// One change of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,7 +112,8 @@ pub enum Command {
 
 impl Command {
     /// The keys that this command tries to lock, each with the position of its operation.
-    pub(crate) fn locks(&self) -> Vec<(u64, &str)> {
+    #[doc(hidden)]
+    pub fn locks(&self) -> Vec<(u64, &str)> {
         match self {
             Self::KvLock {
                 key,
@@ -139,10 +140,8 @@ impl Command {
     ///
     /// The leader calls this before it proposes the command. The state machine cannot make the
     /// check, because it must be deterministic and so cannot read a clock.
-    pub(crate) fn refusal_by_lock_delay(
-        &self,
-        is_delayed: impl Fn(&str) -> bool,
-    ) -> Option<Applied> {
+    #[doc(hidden)]
+    pub fn refusal_by_lock_delay(&self, is_delayed: impl Fn(&str) -> bool) -> Option<Applied> {
         let (at, key) = self.locks().into_iter().find(|(_, key)| is_delayed(key))?;
         Some(match self {
             Self::Txn(_) => Applied::Txn(TxnDone {

@@ -3,11 +3,12 @@
 //! Callers use this to keep large work away from the threads that run raft and gossip. Counting
 //! stops at the caller's `limit`, so that the estimate itself stays cheap.
 
+use quorate_base::types::{Check, Health};
+
 use super::acl::{Lookup, View};
 use super::catalog::lower;
 use super::key::Key;
 use super::{ChecksOf, Command, KvVerb, Query, Registration, SessionsOf, State, TxnOp, TxnVerb};
-use crate::types::{Check, Health};
 
 /// The checks of a service's first instances are counted, so that a service with few instances and
 /// many checks does not look small. Counting those of all would cost too much.
@@ -15,7 +16,8 @@ const INSTANCES_COUNTED: usize = 64;
 
 impl State {
     /// The rows that [`Self::query`] visits. Any result of `limit` or more means "at least that".
-    pub(crate) fn rows_read(&self, query: &Query, limit: usize) -> usize {
+    #[doc(hidden)]
+    pub fn rows_read(&self, query: &Query, limit: usize) -> usize {
         let catalog = &self.tables.catalog;
         match query {
             Query::KvGet { .. }
@@ -89,13 +91,15 @@ impl State {
     }
 
     /// The rows that [`Self::service_tags`] visits.
-    pub(crate) fn rows_of_service_tags(&self) -> usize {
+    #[doc(hidden)]
+    pub fn rows_of_service_tags(&self) -> usize {
         self.tables.catalog.tag_count()
     }
 
     /// Like [`Self::rows_read`], for one caller. A listing of keys skips the folders in which the
     /// caller's rights are the same throughout.
-    pub(crate) fn rows_read_for(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
+    #[doc(hidden)]
+    pub fn rows_read_for(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
         let Query::KvKeys { prefix, separator } = query else {
             return self.rows_read(query, limit);
         };
@@ -105,7 +109,8 @@ impl State {
 
     /// The rows of a result that can make it larger than the state: keys, which the state stores
     /// more compactly, and the checks of a node, which each further instance there repeats.
-    pub(crate) fn rows_copied(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
+    #[doc(hidden)]
+    pub fn rows_copied(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
         let catalog = &self.tables.catalog;
         match query {
             Query::Instances {
@@ -137,7 +142,8 @@ impl State {
     }
 
     /// Like [`Self::rows_read`], for applying a command.
-    pub(crate) fn rows_written(&self, command: &Command, limit: usize) -> usize {
+    #[doc(hidden)]
+    pub fn rows_written(&self, command: &Command, limit: usize) -> usize {
         match command {
             Command::KvDeleteTree { prefix } => self.kv.below(prefix).take(limit).count(),
             Command::Txn(ops) => self.rows_of_txn(ops, limit),
@@ -219,8 +225,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::Changes;
-    use crate::state::tests::{after, check, on_node, service};
+    use crate::Changes;
+    use crate::testing::{after, check, on_node, service};
 
     #[test]
     fn change_of_a_nodes_checks_visits_its_services_once() {

@@ -109,12 +109,12 @@ where
 /// of one letter takes 2 bytes there, and 56 in memory.
 ///
 /// The estimate may differ between builds, so the effect of a log entry must not depend on it.
-pub(crate) fn memory_of(value: &impl Serialize) -> usize {
+pub fn memory_of(value: &impl Serialize) -> usize {
     memory_up_to(value, usize::MAX).unwrap_or_default()
 }
 
 /// Like [`memory_of`], but gives up once it has counted more than `max`.
-pub(crate) fn memory_up_to(value: &impl Serialize, max: usize) -> Option<usize> {
+pub fn memory_up_to(value: &impl Serialize, max: usize) -> Option<usize> {
     postcard::serialize_with_flavor(value, Memory { bytes: 0, max }).ok()
 }
 

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_base::types::EventId;
 use serde::{Deserialize, Serialize};
 
-use crate::state::counted::CountedMap;
-use crate::types::EventId;
+use crate::counted::CountedMap;
 
 /// How many of the latest events are always stored. A Consul agent has the same limit.
 const EVENTS_MAX: usize = 256;
@@ -38,7 +38,8 @@ pub struct UserEvent {
 impl UserEvent {
     /// The bits of an id that are the same for all events of one caller. The encoding of an event is
     /// released, so the caller cannot have a field of its own.
-    pub(crate) const CALLER_BITS: u128 = 0xffff;
+    #[doc(hidden)]
+    pub const CALLER_BITS: u128 = 0xffff;
 
     /// The bytes that an event counts as among the older ones. Every server must get the same number,
     /// so this formula is part of `FireEventKeepingOlder`, and never changes.
@@ -63,7 +64,7 @@ pub(super) struct Events {
 }
 
 impl Events {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.rows.bytes()
     }
 

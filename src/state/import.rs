@@ -5,23 +5,26 @@
 
 use std::sync::Arc;
 
+use quorate_base::acl::Object;
+use quorate_base::types::{
+    AutopilotConfig, Check, Coordinate, Health, META_ON_CONSUL, Service, Session,
+};
+
 use super::catalog::lower;
 use super::session::locks::Lock;
 use super::{Changes, LockedEntry, NodeInfo, PreparedQuery, SERF_HEALTH, State};
-use crate::acl::Object;
-use crate::types::{AutopilotConfig, Check, Coordinate, Health, META_ON_CONSUL, Service, Session};
 
 /// The indexes at which a row was created and last modified.
-pub(crate) type RowIndexes = (u64, u64);
+pub type RowIndexes = (u64, u64);
 
 /// A state that is being imported.
 #[derive(Debug, Default)]
-pub(crate) struct Import {
+pub struct Import {
     state: State,
 }
 
 impl Import {
-    pub(crate) fn key(&mut self, row: &LockedEntry) {
+    pub fn key(&mut self, row: &LockedEntry) {
         self.state.kv.insert(&row.entry);
         let (session, count) = (row.session, row.lock_index);
         if session.is_some() || count > 0 {
@@ -31,7 +34,7 @@ impl Import {
     }
 
     /// Adds a node. Returns `false` if it is there already.
-    pub(crate) fn node(&mut self, node: &NodeInfo, at: RowIndexes) -> Result<bool, String> {
+    pub fn node(&mut self, node: &NodeInfo, at: RowIndexes) -> Result<bool, String> {
         if self.state.has_node(node.name.as_str()) {
             return Ok(false);
         }
@@ -44,19 +47,14 @@ impl Import {
     }
 
     /// Adds a service to a node that was added before.
-    pub(crate) fn service(&mut self, node: &NodeInfo, service: &Service, at: RowIndexes) {
+    pub fn service(&mut self, node: &NodeInfo, service: &Service, at: RowIndexes) {
         let (catalog, node) = (&mut self.state.tables.catalog, lower(node.name.as_str()));
         catalog.set_service(at.1, &node, service, &mut Changes::default());
         catalog.backdate_service(at.0, &node, &service.id);
     }
 
     /// Adds a check to a node that was added before. Fails if its service is missing.
-    pub(crate) fn check(
-        &mut self,
-        node: &NodeInfo,
-        check: &Check,
-        at: RowIndexes,
-    ) -> Result<(), String> {
+    pub fn check(&mut self, node: &NodeInfo, check: &Check, at: RowIndexes) -> Result<(), String> {
         let (catalog, node) = (&mut self.state.tables.catalog, lower(node.name.as_str()));
         catalog.set_check(at.1, &node, check, &mut Changes::default())?;
         catalog.backdate_check(at.0, &node, &check.id);
@@ -65,13 +63,13 @@ impl Import {
 
     /// Adds a session, even if its node is missing: its locks have to stay held. Returns whether the
     /// node is there.
-    pub(crate) fn session(&mut self, session: &Session, at: RowIndexes) -> bool {
+    pub fn session(&mut self, session: &Session, at: RowIndexes) -> bool {
         self.state.tables.sessions.add(at.0, session);
         self.state.has_node(&session.node)
     }
 
     /// Sets the coordinate of a node. Returns `false` if the node is missing.
-    pub(crate) fn coordinate(&mut self, node: &str, coordinate: &Coordinate) -> bool {
+    pub fn coordinate(&mut self, node: &str, coordinate: &Coordinate) -> bool {
         let has_node = self.state.has_node(node);
         if has_node {
             self.state.tables.coordinates.set(1, node, coordinate);
@@ -79,28 +77,28 @@ impl Import {
         has_node
     }
 
-    pub(crate) fn autopilot(&mut self, config: &AutopilotConfig, at: RowIndexes) {
+    pub fn autopilot(&mut self, config: &AutopilotConfig, at: RowIndexes) {
         for index in [at.0, at.1] {
             self.state.autopilot.set(index, config, None);
         }
     }
 
-    pub(crate) fn query(&mut self, query: PreparedQuery) {
+    pub fn query(&mut self, query: PreparedQuery) {
         self.state.prepared.insert(Arc::new(query));
     }
 
-    pub(crate) fn acl(&mut self, object: Object) {
+    pub fn acl(&mut self, object: Object) {
         self.state.acls.insert(object);
     }
 
     /// Records that ACLs were bootstrapped at `index`, so that nobody can do it again.
-    pub(crate) fn close_acl_bootstrap(&mut self, index: u64) {
+    pub fn close_acl_bootstrap(&mut self, index: u64) {
         self.state.acls.close_bootstrap(index);
     }
 
     /// Marks the live clients, so that the leader waits for them. A server is not marked, because its
     /// `consul` service would lead callers to the old cluster.
-    pub(crate) fn mark_clients(&mut self) -> Result<(), String> {
+    pub fn mark_clients(&mut self) -> Result<(), String> {
         for mut node in self.state.catalog_nodes() {
             let name = node.info.name.as_str();
             if self.state.health(name, SERF_HEALTH) == Some(Health::Passing)
@@ -116,7 +114,7 @@ impl Import {
     }
 
     /// `last_index` is the highest index that the other program's clients may have seen.
-    pub(crate) fn finish(mut self, last_index: u64) -> Result<State, String> {
+    pub fn finish(mut self, last_index: u64) -> Result<State, String> {
         self.state.kv.raise_index(last_index);
         self.state.check_index()?;
         Ok(self.state)

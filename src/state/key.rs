@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 /// clones the neighbouring keys. Up to 15 bytes are stored inline; longer keys are reference-counted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Key(#[serde(deserialize_with = "owned")] EcoString);
+pub struct Key(#[serde(deserialize_with = "owned")] EcoString);
 
 /// `EcoString` would ask to borrow its text, which a snapshot that is streamed cannot lend.
 fn owned<'de, D: Deserializer<'de>>(deserializer: D) -> Result<EcoString, D::Error> {
@@ -17,7 +17,7 @@ fn owned<'de, D: Deserializer<'de>>(deserializer: D) -> Result<EcoString, D::Err
 }
 
 impl Key {
-    pub(crate) fn as_str(&self) -> &str {
+    pub fn as_str(&self) -> &str {
         &self.0
     }
 }

@@ -10,7 +10,7 @@ use super::{Command, KvVerb, State, TxnOp, TxnVerb};
 
 /// A group of tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Part {
+pub enum Part {
     Keys,
     Catalog,
     Sessions,
@@ -20,7 +20,7 @@ pub(crate) enum Part {
 }
 
 impl Part {
-    pub(crate) const ALL: [Self; 6] = [
+    pub const ALL: [Self; 6] = [
         Self::Keys,
         Self::Catalog,
         Self::Sessions,
@@ -30,12 +30,12 @@ impl Part {
     ];
 
     /// Whether the part holds the cluster's own records, which new machines and locks need.
-    pub(crate) const fn holds_records(self) -> bool {
+    pub const fn holds_records(self) -> bool {
         matches!(self, Self::Catalog | Self::Sessions | Self::Access)
     }
 
     /// What the part holds, as a plural.
-    pub(crate) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Keys => "keys",
             Self::Catalog => "nodes, services and checks",
@@ -49,14 +49,14 @@ impl Part {
 
 /// One value for each [`Part`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ByPart<T>([T; Part::ALL.len()]);
+pub struct ByPart<T>([T; Part::ALL.len()]);
 
 impl<T> ByPart<T> {
     pub(crate) fn new(value: impl FnMut(Part) -> T) -> Self {
         Self(Part::ALL.map(value))
     }
 
-    pub(crate) fn sum(self) -> T
+    pub fn sum(self) -> T
     where
         T: Sum,
     {
@@ -65,13 +65,13 @@ impl<T> ByPart<T> {
 }
 
 impl ByPart<usize> {
-    pub(crate) fn since(self, before: Self) -> Growth {
+    pub fn since(self, before: Self) -> Growth {
         ByPart::new(|part| self[part].wrapping_sub(before[part]).cast_signed())
     }
 }
 
 /// How a log entry has changed the size of each part.
-pub(crate) type Growth = ByPart<isize>;
+pub type Growth = ByPart<isize>;
 
 #[expect(
     clippy::indexing_slicing,
@@ -102,12 +102,14 @@ impl State {
     }
 
     /// About how many bytes of memory the state takes. Takes constant time.
-    pub(crate) fn bytes(&self) -> usize {
+    #[doc(hidden)]
+    pub fn bytes(&self) -> usize {
         Part::ALL.into_iter().map(|part| self.bytes_of(part)).sum()
     }
 
     /// The bytes of each part.
-    pub(crate) fn sizes(&self) -> ByPart<usize> {
+    #[doc(hidden)]
+    pub fn sizes(&self) -> ByPart<usize> {
         ByPart::new(|part| self.bytes_of(part))
     }
 }
@@ -115,7 +117,8 @@ impl State {
 impl Command {
     /// Whether the quota applies. It does not to deletions, and to what an operator needs in order to
     /// repair a cluster.
-    pub(crate) fn counts_towards_quota(&self) -> bool {
+    #[doc(hidden)]
+    pub fn counts_towards_quota(&self) -> bool {
         match self {
             Self::KvSet { .. }
             | Self::KvLock { .. }
@@ -165,8 +168,8 @@ impl TxnOp {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::acl::Batch;
-    use crate::state::tests::{after, set};
+    use crate::acl::Batch;
+    use crate::testing::{after, set};
 
     fn key(n: u128) -> Command {
         set(&format!("app/flood/{n}"), &"x".repeat(100), None)

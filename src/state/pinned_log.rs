@@ -10,6 +10,9 @@ use std::fmt::Write as _;
 use std::mem::discriminant;
 use std::num::NonZeroU32;
 
+use quorate_base::acl::{AuthMethod, Body, DefaultPolicy, Kind, NodeRights, Object};
+use quorate_base::types::{ClusterId, Coordinate, EventId, Health, Loose, NodeId, SessionId};
+use quorate_formats::{pin_lines, samples};
 use ring::digest::{Context, SHA256};
 use serde_json::json;
 
@@ -18,11 +21,8 @@ use super::acl::{Primary, Pull, Scope};
 use super::codec::Layout;
 use super::enrolment::tests::admission;
 use super::enrolment::{Basis, JoinToken, Method, NodeCa, Replacement};
-use super::tests::{check, delete, delete_tree, lock, on_node, register, service, session, set};
+use super::testing::{check, delete, delete_tree, lock, on_node, register, service, session, set};
 use super::*;
-use crate::acl::{AuthMethod, Body, DefaultPolicy, Kind, NodeRights, Object};
-use crate::formats::{pin_lines, samples};
-use crate::types::{ClusterId, Coordinate, EventId, Health, Loose, NodeId, SessionId};
 
 type WriteLog = fn(&mut Log);
 
@@ -392,7 +392,7 @@ fn prepared_queries(log: &mut Log) {
 }
 
 fn operator(log: &mut Log) {
-    use limits::{Change, Rates, SmallServer, Subject};
+    use operator_limits::{Change, Rates, SmallServer, Subject};
     log.apply(Command::RemoveServer(samples().pop_first().unwrap().1));
     for cas in [Some(0), Some(0), None] {
         let config = samples().pop_first().unwrap().1;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-
-use super::tests::{delete, delete_tree, lock, on_node, register, session, set};
-use super::*;
-use crate::types::{
+use quorate_base::types::{
     AutopilotConfig, Check, Coordinate, Health, NodeId, RaftId, Service, SessionId,
 };
+
+use super::testing::{delete, delete_tree, lock, on_node, register, session, set};
+use super::*;
 
 /// Picks a key from a small set in which some keys are prefixes of others.
 fn any_key() -> impl Strategy<Value = String> {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_base::types::{Check, Coordinate, Health, Service, Session, SessionId};
 use serde::{Deserialize, Serialize};
 
 use super::{
     AclObjects, AclQuery, Applied, AutopilotEntry, NodeInfo, NodeRecord, TxnOp, UserEvent,
 };
-use crate::types::{Check, Coordinate, Health, Service, Session, SessionId};
 
 /// A read of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

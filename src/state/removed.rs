@@ -8,10 +8,10 @@
 //! servers drop the same entries.
 
 use imbl::OrdMap;
+use quorate_base::types::{NodeName, RaftId};
 use serde::{Deserialize, Serialize};
 
 use super::Applied;
-use crate::types::{NodeName, RaftId};
 
 /// Maximum number of removed servers to remember. At one removal a day, this covers almost three
 /// years. Each record takes about 64 bytes, so a full list adds about 64 KiB to a snapshot.

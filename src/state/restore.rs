@@ -55,7 +55,8 @@ pub enum RestoreStep {
 impl RestoreStep {
     /// Selects the step that carries the chunks of an export. The export starts with `head` and has
     /// `len` bytes.
-    pub(crate) fn for_export(head: &[u8], len: usize) -> fn(Bytes) -> Self {
+    #[doc(hidden)]
+    pub fn for_export(head: &[u8], len: usize) -> fn(Bytes) -> Self {
         if len <= CHUNKS_BYTES_MAX && head.get(MAGIC.len()) == Some(&b'1') {
             Self::Chunk
         } else {
@@ -102,10 +103,11 @@ impl State {
     /// Writes the state as a backup, in many small pieces. Omits the removed servers, the limits and
     /// the cluster version, because those are specific to this cluster. Also omits the tables of version
     /// 0.8, so that every server of a cluster that is being upgraded can restore the backup.
-    pub(crate) fn export(&self, to: &mut impl Write) -> io::Result<()> {
+    #[doc(hidden)]
+    pub fn export(&self, to: &mut impl Write) -> io::Result<()> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
-        state.limits = super::limits::Limits::default();
+        state.limits = super::operator_limits::Limits::default();
         state.version = None;
         state.contacts = super::enrolment::Contacts::default();
         state.ca_links = super::enrolment::CaLinks::default();
@@ -118,7 +120,8 @@ impl State {
 
     /// The state without coordinates and events, which change even while nobody uses the cluster, and
     /// which nobody misses after a restore.
-    pub(crate) fn without_passing_data(mut self) -> Self {
+    #[doc(hidden)]
+    pub fn without_passing_data(mut self) -> Self {
         let unused = Tables::default();
         (self.tables.coordinates, self.tables.events) = (unused.coordinates, unused.events);
         self
@@ -126,7 +129,8 @@ impl State {
 
     /// Raises all indexes that a restore of this backup will show to at least `index`. Callers may have
     /// seen later versions of any key, so each key counts as changed.
-    pub(crate) fn advance_to(&mut self, index: u64) {
+    #[doc(hidden)]
+    pub fn advance_to(&mut self, index: u64) {
         let index = index.max(self.last_index());
         for key in self.kv.keys("", None, &super::View::default()) {
             self.kv.touch(index, &key);
@@ -135,7 +139,8 @@ impl State {
     }
 
     /// Reads what [`Self::export`] wrote, and nothing after it.
-    pub(crate) fn import(from: &mut impl BufRead) -> Result<Self, DecodeError> {
+    #[doc(hidden)]
+    pub fn import(from: &mut impl BufRead) -> Result<Self, DecodeError> {
         let layout = match read_value::<([u8; 7], u8)>(from) {
             Ok((MAGIC, digit)) => Layout::of(Layout::BACKUPS, digit.wrapping_sub(b'0').into()),
             Err(error @ DecodeError::Io(_)) => return Err(error),
@@ -155,7 +160,8 @@ impl State {
 
     /// Returns the index of the most recent write. Considers only the data that would be replaced
     /// by restoring a backup, so user events do not count.
-    pub(crate) fn last_index(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn last_index(&self) -> u64 {
         // Without `..`, so that a new table cannot be forgotten.
         let Self {
             kv,
@@ -218,12 +224,14 @@ impl State {
     }
 
     /// The index of the last change of a key or an ACL object, which no agent could write again.
-    pub(crate) fn keys_and_acls_index(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn keys_and_acls_index(&self) -> u64 {
         self.kv.index().max(self.acls.index())
     }
 
     /// The index of the last restore; 0 if there was none.
-    pub(crate) const fn restore_index(&self) -> u64 {
+    #[doc(hidden)]
+    pub const fn restore_index(&self) -> u64 {
         self.tables.restores.index
     }
 
@@ -342,7 +350,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::Command;
+    use crate::Command;
 
     fn set(state: &mut State, index: u64, key: &str, value: &'static str) {
         let command = Command::KvSet {

@@ -1,120 +1,10 @@
 //! Example-based tests of commands and queries.
 
 use bytes::Bytes;
+use quorate_base::types::{Health, NodeId, SessionId};
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
+use super::testing::*;
 use super::*;
-use crate::types::{Check, Health, NodeId, Service, Session, SessionBehavior, SessionId};
-
-pub(crate) fn set(key: &str, value: &str, cas: Option<u64>) -> Command {
-    Command::KvSet {
-        key: key.to_owned(),
-        value: Bytes::copy_from_slice(value.as_bytes()),
-        flags: 0,
-        cas,
-    }
-}
-
-pub(crate) fn delete(key: &str, cas: Option<u64>) -> Command {
-    Command::KvDelete {
-        key: key.to_owned(),
-        cas,
-    }
-}
-
-pub(crate) fn delete_tree(prefix: &str) -> Command {
-    Command::KvDeleteTree {
-        prefix: prefix.to_owned(),
-    }
-}
-
-pub(crate) fn register(id: u128, name: &str, last_byte: u8) -> Command {
-    Command::RegisterNode(NodeRecord {
-        id: NodeId::new(id),
-        name: name.parse().unwrap(),
-        address: [10, 0, 0, last_byte].into(),
-        datacenter: "dc1".to_owned(),
-        meta: Vec::new(),
-    })
-}
-
-/// Registers a node without an id, along with its service and checks.
-pub(crate) fn on_node(node: &str, service: Option<Service>, checks: Vec<Check>) -> Command {
-    Command::Register(vec![Registration {
-        node: NodeInfo {
-            id: None,
-            name: node.parse().unwrap(),
-            address: "10.0.0.9".to_owned(),
-            datacenter: "dc1".to_owned(),
-            tagged_addresses: BTreeMap::new(),
-            meta: BTreeMap::new(),
-            locality: None,
-        },
-        skip_node_update: true,
-        service,
-        checks,
-    }])
-}
-
-#[expect(
-    clippy::unnecessary_wraps,
-    reason = "the service of a registration is optional"
-)]
-pub(crate) fn service(id: &str, name: &str) -> Option<Service> {
-    Some(Service {
-        id: id.to_owned(),
-        name: name.to_owned(),
-        ..Service::default()
-    })
-}
-
-pub(crate) fn check(id: &str, service_id: &str, status: Health) -> Check {
-    Check {
-        id: id.to_owned(),
-        service_id: service_id.to_owned(),
-        status,
-        ..Check::default()
-    }
-}
-
-pub(crate) fn session(id: u128, node: &str, checks: &[&str], deletes: bool) -> Command {
-    Command::BeginSession(Session {
-        id: SessionId::new(id),
-        name: String::new(),
-        node: node.to_owned(),
-        lock_delay: Duration::from_secs(15),
-        behavior: if deletes {
-            SessionBehavior::Delete
-        } else {
-            SessionBehavior::Release
-        },
-        ttl: None,
-        ttl_text: String::new(),
-        node_checks: checks.iter().map(|id| (*id).to_owned()).collect(),
-        service_checks: Vec::new(),
-    })
-}
-
-pub(crate) fn lock(key: &str, session: u128, is_release: bool) -> Command {
-    Command::KvLock {
-        key: key.to_owned(),
-        value: Bytes::from_static(b"locked"),
-        flags: 0,
-        session: SessionId::new(session),
-        is_release,
-    }
-}
-
-/// The state after the commands, the first of them at index 11.
-pub(crate) fn after(commands: &[Command]) -> State {
-    let mut state = State::default();
-    for (index, command) in (11..).zip(commands) {
-        state.apply(index, command);
-    }
-    state
-}
 
 fn get(state: &State, key: &str) -> Option<KvEntry> {
     state.kv.get(key)
@@ -555,25 +445,13 @@ fn transaction_that_fails_in_one_operation_changes_nothing() {
     assert_eq!(values, [("a", 13, &b""[..]), ("there", 11, b"1")]);
 }
 
-/// An operation on a key or a prefix.
-pub(crate) fn key_op(verb: KvVerb, key: &str) -> TxnOp {
-    TxnOp::Kv {
-        verb,
-        key: key.to_owned(),
-        value: Bytes::from_static(b"txn"),
-        flags: 0,
-        index: 0,
-        session: None,
-    }
-}
-
 #[test]
 fn oversized_results_are_dropped_and_replay_writes_the_same() {
     let mut state = after(&[set("k/large", &"x".repeat(1 << 20), None)]);
     let mut ops = vec![key_op(KvVerb::GetTree, "k/"); 127];
     ops.push(key_op(KvVerb::Set, "last"));
     let (command, mut replayed) = (Command::Txn(ops), state.clone());
-    let refused = Applied::Refused(crate::types::ErrorKind::ResultsTooLarge.message(""));
+    let refused = Applied::Refused(quorate_base::types::ErrorKind::ResultsTooLarge.message(""));
     assert_eq!(state.apply(20, &command), refused);
     replayed.replay(20, &command, &mut Changes::default());
     assert_eq!(

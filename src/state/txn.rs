@@ -2,6 +2,7 @@
 //! and their error messages match Consul's.
 
 use bytes::Bytes;
+use quorate_base::types::{Check, ErrorKind, Service, SessionId, encoded_len};
 use serde::{Deserialize, Serialize};
 
 use super::catalog::lower;
@@ -11,7 +12,6 @@ use super::session::locking::KeyWrite;
 use super::{
     Applied, CatalogNode, CheckEntry, LockedEntry, NodeInfo, ServiceEntry, State, memory_of,
 };
-use crate::types::{Check, ErrorKind, Service, SessionId, encoded_len};
 
 /// Maximum size of the results of one transaction, in bytes. They fit into one RPC frame.
 const RESULTS_BYTES_MAX: usize = 60 << 20;
@@ -68,6 +68,28 @@ pub enum TxnOp {
     },
     /// Ends a session.
     EndSession(SessionId),
+}
+
+impl TxnOp {
+    /// Whether the operation is read-only. Read-only transactions need no raft log entry.
+    #[doc(hidden)]
+    pub const fn is_read(&self) -> bool {
+        match self {
+            Self::Kv { verb, .. } => matches!(
+                verb,
+                KvVerb::Get
+                    | KvVerb::GetOrEmpty
+                    | KvVerb::GetTree
+                    | KvVerb::CheckIndex
+                    | KvVerb::CheckSession
+                    | KvVerb::CheckNotExists
+            ),
+            Self::Node { verb, .. } | Self::Service { verb, .. } | Self::Check { verb, .. } => {
+                matches!(verb, TxnVerb::Get)
+            }
+            Self::EndSession(_) => false,
+        }
+    }
 }
 
 /// The type of an operation on a key.

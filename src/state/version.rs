@@ -15,12 +15,14 @@ pub struct Version {
 }
 
 impl Version {
-    pub(crate) const fn new(major: u64, minor: u64) -> Self {
+    #[doc(hidden)]
+    pub const fn new(major: u64, minor: u64) -> Self {
         Self { major, minor }
     }
 
     /// The version of a build such as `0.2.0-rc1`.
-    pub(crate) fn of_build(build: &str) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn of_build(build: &str) -> Option<Self> {
         let mut parts = build.split('.');
         Some(Self::new(
             parts.next()?.parse().ok()?,
@@ -38,9 +40,9 @@ impl fmt::Display for Version {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::codec::Layout;
-    use crate::state::tests::after;
-    use crate::state::{Command, RestoreStep, State};
+    use crate::codec::Layout;
+    use crate::testing::after;
+    use crate::{Command, RestoreStep, State};
 
     fn raise(minor: u64) -> Command {
         Command::RaiseVersion(Version::new(0, minor))

@@ -6,7 +6,7 @@ use super::scan::heads;
 use super::{names, sources};
 
 /// The folders from the lowest to the highest.
-const FOLDERS: [&str; 10] = [
+const FOLDERS: [&str; 11] = [
     "common",
     "membership",
     "peers",
@@ -17,20 +17,21 @@ const FOLDERS: [&str; 10] = [
     "running",
     "ports",
     "lifecycle",
+    "preflight",
 ];
 
 /// How many files and folders one folder may have.
 const ENTRIES_MAX: usize = 12;
 
-/// The items of `agent` that a file names although they are above its folder. The re-exports in
-/// `agent/mod.rs` are above all folders. A test module may name anything, to start a whole agent.
+/// The items of the crate that a file names although they are above its folder. The re-exports in
+/// `lib.rs` are above all folders. A test module may name anything, to start a whole agent.
 fn upward(parts: &[String], code: &str) -> Vec<String> {
     let own = FOLDERS.iter().position(|folder| *folder == parts[0]);
     let own = own.unwrap_or_else(|| panic!("agent/{} has no level", parts[0]));
     let code = code.split("mod tests {").next().unwrap();
     let to_root = "super::".repeat(parts.iter().filter(|part| *part != "mod").count());
     let paths = code
-        .split("agent::")
+        .split("crate::")
         .skip(1)
         .chain(code.split(&to_root).skip(1));
     paths
@@ -43,7 +44,7 @@ fn upward(parts: &[String], code: &str) -> Vec<String> {
 fn folder_imports_from_lower_folders_only() {
     let mut wrong = Vec::new();
     for source in sources("src/agent") {
-        if source.module != "mod" && !source.path.ends_with("tests.rs") {
+        if source.module != "tests" && !source.path.ends_with("tests.rs") {
             let found = upward(&[vec![source.module], source.parts].concat(), &source.code);
             wrong.extend(
                 found
@@ -58,12 +59,8 @@ fn folder_imports_from_lower_folders_only() {
 #[test]
 fn every_form_of_an_upward_import_is_found() {
     for (file, code, found) in [
-        ("route/local", "use crate::agent::why::Why;", 1),
-        (
-            "route/local",
-            "use crate::agent::{peers, ports::X, End};",
-            2,
-        ),
+        ("route/local", "use crate::why::Why;", 1),
+        ("route/local", "use crate::{peers, ports::X, End};", 2),
         ("route/local", "super::super::why::run()", 1),
         ("route/mod", "use super::why;", 1),
         ("route/local", "use super::why;", 0),

@@ -1,8 +1,8 @@
-//! The tree keeps its promises: a module knows lower modules only, and pure modules stay pure.
+//! Checks the rules for imports that the compiler cannot: the order of the modules inside a crate, and
+//! that pure modules stay pure. Between crates, their manifests decide.
 //!
-//! Reads the sources as text, without comments and string literals. The levels are those of the
-//! architecture page (`docs/internals/`). A module that is not in the table fails the test, so
-//! that a new one gets its level by decision.
+//! Reads the sources as text, without comments and string literals. A module that is not in its crate's
+//! table fails the test, so that a new one gets its level by decision.
 
 // Tells clippy that the helpers below are tests too; without it they could not `unwrap`.
 #![cfg(test)]
@@ -18,44 +18,42 @@ mod citations;
 mod cycles;
 mod scan;
 
-/// Modules of the agent with their levels.
-const MODULES: &[(&str, u8)] = &[
-    ("docs", 0),
-    ("formats", 0),
-    ("host", 0),
-    ("types", 0),
-    ("acl", 1),
-    ("autopilot", 2),
-    ("backup", 2),
-    ("bootstrap", 2),
-    ("cloud", 2),
-    ("definition", 2),
-    ("join", 2),
-    ("state", 2),
-    ("telemetry", 2),
-    ("tls", 2),
-    ("why", 2),
-    ("bucket", 3),
-    ("config", 3),
-    ("datadir", 3),
-    ("gossip", 3),
-    ("limits", 3),
-    ("peers", 3),
-    ("raft", 3),
-    ("rpc", 3),
-    ("services", 3),
-    ("warnings", 3),
-    ("api", 4),
-    ("login", 5),
-    ("dns", 6),
-    ("enrol", 6),
-    ("http", 6),
-    ("protocol", 7),
-    ("serve", 8),
-    ("agent", 9),
-    ("preflight", 10),
-    ("cli", 11),
-    ("main", 12),
+/// The crates that group modules, and the levels of those modules.
+const GROUPS: &[(&str, &[(&str, u8)])] = &[
+    (
+        "src/base",
+        &[
+            ("log", 0),
+            ("types", 0),
+            ("acl", 1),
+            ("host", 1),
+            ("datadir", 2),
+            ("definition", 2),
+            ("telemetry", 2),
+            ("tls", 2),
+        ],
+    ),
+    (
+        "src/autojoin",
+        &[
+            ("autopilot", 0),
+            ("backup", 0),
+            ("bootstrap", 0),
+            ("cloud", 0),
+            ("join", 0),
+            ("why", 0),
+            ("peers", 1),
+        ],
+    ),
+    ("src/server", SERVER_MODULES),
+];
+
+const SERVER_MODULES: &[(&str, u8)] = &[
+    ("bucket", 0),
+    ("rpc", 0),
+    ("enrol", 1),
+    ("protocol", 2),
+    ("serve", 3),
 ];
 
 /// Modules of the providers crate with their levels; any other is a provider.
@@ -102,21 +100,13 @@ const PROVIDER_MODULES: &[(&str, u8)] = &[
 /// The level of one provider; above the runner of lookups, through which a provider is tested.
 const PROVIDER: u8 = 11;
 
-/// Modules that hold decisions.
+/// The folders that hold decisions.
 const PURE: &[&str] = &[
-    "acl",
-    "autopilot",
-    "backup",
-    "bootstrap",
-    "cloud",
-    "definition",
-    "docs",
-    "join",
-    "limits",
-    "peers",
-    "state",
-    "types",
-    "why",
+    "src/autojoin",
+    "src/base/acl",
+    "src/base/definition",
+    "src/base/types",
+    "src/state",
 ];
 
 /// What a pure module never names, as the beginning of a path or as a word in one.
@@ -124,6 +114,13 @@ const IMPURE: &[&str] = &[
     "tokio",
     "rand",
     "tracing",
+    "crate::log",
+    "quorate_base::log",
+    "quorate_base::datadir",
+    "quorate_base::host",
+    "quorate_base::telemetry",
+    "quorate_base::tls",
+    "quorate_providers",
     "Instant",
     "SystemTime",
     "TcpListener",
@@ -133,18 +130,6 @@ const IMPURE: &[&str] = &[
     "std::fs",
     "std::process",
     "std::thread",
-];
-
-/// The only modules that know the providers crate.
-const KNOW_PROVIDERS: &[&str] = &[
-    "agent",
-    "bucket",
-    "cli",
-    "config",
-    "enrol",
-    "host",
-    "preflight",
-    "serve",
 ];
 
 /// One source file.
@@ -158,9 +143,10 @@ struct Source {
 
 #[test]
 fn module_imports_from_lower_modules_only() {
-    let level = |module: &str| level_in(MODULES, module);
-    let wrong = judge(&sources("src"), level);
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    for (folder, modules) in GROUPS {
+        let wrong = judge(&sources(folder), |module| level_in(modules, module));
+        assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    }
 }
 
 #[test]
@@ -183,48 +169,30 @@ fn module_of_the_providers_imports_from_lower_modules_only() {
 
 #[test]
 fn pure_modules_use_no_clock_randomness_io_or_log() {
-    let all = sources("src");
-    for module in PURE.iter().filter(|module| **module != "docs") {
-        assert!(
-            all.iter().any(|source| source.module == *module),
-            "no module {module}"
-        );
+    let mut wrong = Vec::new();
+    for source in PURE.iter().flat_map(|folder| sources(folder)) {
+        // The duration parser is pure, and the providers need it too.
+        let code = source.code.replace("quorate_providers::parse_duration", "");
+        let found = IMPURE.iter().filter(|word| names(&code, word));
+        wrong.extend(found.map(|word| format!("{} names {word}", source.path.display())));
     }
-    let wrong: Vec<String> = all
-        .iter()
-        .filter(|source| PURE.contains(&source.module.as_str()))
-        .flat_map(|source| {
-            let found = IMPURE.iter().filter(|word| names(&source.code, word));
-            found.map(|word| format!("{} names {word}", source.path.display()))
-        })
-        .collect();
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
+/// The modules `testing` are always compiled, so the compiler would allow it.
 #[test]
-fn only_the_listed_modules_import_providers() {
-    let wrong: Vec<String> = sources("src")
-        .iter()
-        .filter(|source| !KNOW_PROVIDERS.contains(&source.module.as_str()))
-        .filter(|source| {
-            // The duration parser is pure, and both crates need it.
-            let code = source.code.replace("quorate_providers::parse_duration", "");
-            names(&code, "quorate_providers")
-        })
-        .map(|source| source.path.display().to_string())
-        .collect();
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
-}
-
-#[test]
-fn server_imports_the_http_api_only_in_tests() {
+fn only_tests_use_the_modules_for_testing() {
+    let mut wrong = Vec::new();
     for source in sources("src") {
-        let is_test = source.parts.iter().any(|part| part == "tests");
-        if ["protocol", "serve"].contains(&source.module.as_str()) && !is_test {
-            let code = source.code.replace("crate::http::fake", "");
-            assert!(!names(&code, "crate::http"), "{}", source.path.display());
+        let is_for_tests = |part: &String| {
+            part.contains("test") || part.starts_with("pinned") || part == "properties"
+        };
+        let product = source.code.split("mod tests {").next().unwrap();
+        if !source.parts.iter().any(is_for_tests) && product.contains("testing::") {
+            wrong.push(source.path);
         }
     }
+    assert!(wrong.is_empty(), "{wrong:?}");
 }
 
 /// Every import that breaks the rule, and every module without a level.
@@ -244,10 +212,7 @@ fn judge(sources: &[Source], level: impl Fn(&str) -> Option<u8>) -> Vec<String> 
         };
         for other in scan::imports(&source.code, |word| is_submodule(sources, source, word)) {
             let is_lower = level(&other).is_some_and(|level| level < own);
-            // The tests of an interface run it on a whole agent.
-            let starts_agent = other == "agent" && source.parts.iter().any(|part| part == "tests");
-            let is_allowed = is_lower || starts_agent;
-            if modules.contains(other.as_str()) && other != source.module && !is_allowed {
+            if modules.contains(other.as_str()) && other != source.module && !is_lower {
                 wrong.push(format!(
                     "{}: {} must not know {other}",
                     source.path.display(),
@@ -295,12 +260,7 @@ fn sources(folder: &str) -> Vec<Source> {
             });
         }
     });
-    assert!(
-        found.len() > 10,
-        "found {} files below {}",
-        found.len(),
-        folder.display()
-    );
+    assert!(!found.is_empty(), "no files below {}", folder.display());
     found
 }
 
@@ -332,42 +292,42 @@ mod scanner {
     }
 
     fn wrong(module: &str, text: &str) -> bool {
-        let others =
-            ["types", "join", "raft", "rpc", "agent"].map(|module| source(module, &["mod"], ""));
+        let others = ["bucket", "rpc", "enrol", "protocol", "serve"]
+            .map(|module| source(module, &["mod"], ""));
         let mut all: Vec<Source> = others.into_iter().collect();
-        all.push(source(module, &["deep", "agent"], text));
-        !judge(&all, |module| level_in(MODULES, module)).is_empty()
+        all.push(source(module, &["deep", "serve"], text));
+        !judge(&all, |module| level_in(SERVER_MODULES, module)).is_empty()
     }
 
     #[test]
     fn every_import_form_is_detected() {
         for text in [
-            "use crate::rpc::Pool;",
-            "pub(crate) use crate::{types::NodeId, rpc::{Pool, Frame}};",
-            "use crate::{\n    rpc,\n    types,\n};",
-            "fn f(pool: &crate::rpc::Pool) {}",
-            "use super::rpc::Pool;",
-            "mod tests { use super::super::rpc::Pool; }",
-            "use super::{store, rpc::Pool};",
-            "use crate::agent;",
+            "use crate::protocol::Pool;",
+            "pub(crate) use crate::{rpc::NodeId, protocol::{Pool, Frame}};",
+            "use crate::{\n    protocol,\n    rpc,\n};",
+            "fn f(pool: &crate::protocol::Pool) {}",
+            "use super::protocol::Pool;",
+            "mod tests { use super::super::protocol::Pool; }",
+            "use super::{store, protocol::Pool};",
+            "use crate::serve;",
         ] {
-            assert!(wrong("raft", text), "{text}");
+            assert!(wrong("enrol", text), "{text}");
         }
     }
 
     #[test]
     fn allowed_imports_pass() {
         for text in [
-            "use crate::types::NodeId; use crate::join;",
-            "use crate::raft::Peer;",
-            "use crate::{types::{rpc, NodeId}, join::Engine};",
-            "// crate::rpc\n/* crate::rpc */ \"crate::rpc\"; r#\"crate::rpc\"#",
-            "use super::agent::X;",
-            "mod rpc; use self::rpc::X; mod tests { use super::rpc::X; }",
-            "othercrate::rpc::x();",
-            "fn f<'a>(c: char) { c == '\"' } // crate::rpc",
+            "use crate::rpc::NodeId; use crate::bucket;",
+            "use crate::enrol::Peer;",
+            "use crate::{rpc::{protocol, NodeId}, bucket::Engine};",
+            "// crate::protocol\n/* crate::protocol */ \"crate::protocol\"; r#\"crate::protocol\"#",
+            "use super::serve::X;",
+            "mod protocol; use self::protocol::X; mod tests { use super::protocol::X; }",
+            "othercrate::protocol::x();",
+            "fn f<'a>(c: char) { c == '\"' } // crate::protocol",
         ] {
-            assert!(!wrong("raft", text), "{text}");
+            assert!(!wrong("enrol", text), "{text}");
         }
     }
 

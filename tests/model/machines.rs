@@ -3,7 +3,7 @@
 //! The model of the bootstrap gives each server that is out of reach one address. This search shows
 //! that the product's code leaves at least one for such a server, and none for a server that answers.
 
-#[path = "../../src/bootstrap/machines.rs"]
+#[path = "../../src/autojoin/bootstrap/machines.rs"]
 mod code;
 
 use std::collections::BTreeSet;

@@ -8,6 +8,10 @@
     clippy::print_stdout,
     reason = "a test panics after an unexpected result, and prints numbers"
 )]
+#![expect(
+    unreachable_pub,
+    reason = "the included files of the product export their items"
+)]
 
 mod bootstrap;
 mod enrolment;
@@ -16,6 +20,7 @@ mod machines;
 mod peers;
 mod restore;
 
-// For the product's code that `enrolment` and `restore` include.
-use enrolment::stand_ins::{config, state};
-use quorate::types;
+// `enrolment` includes files of the product, which find its stand-ins under these names.
+extern crate self as quorate_config;
+extern crate self as quorate_state;
+use enrolment::stand_ins::TokenRule;

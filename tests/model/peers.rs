@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate::bootstrap::{Contact, Standing};
-use quorate::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, Table};
-use quorate::types::{
+use quorate_autojoin::bootstrap::{Contact, Standing};
+use quorate_autojoin::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, Table};
+use quorate_autojoin::why::Said;
+use quorate_base::types::{
     Announcement, ClusterId, Member, MemberStatus, NodeId, RaftId, Reason, Role, ServerRole,
 };
-use quorate::why::Said;
 
 const CLUSTER: Option<ClusterId> = Some(ClusterId::new(7));
 

@@ -17,24 +17,11 @@ pub(crate) fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
     });
 }
 
-/// Builds a test configuration from command-line flags of `quorate agent`.
-#[cfg(test)]
-pub(crate) fn test_config(flags: &[&str]) -> crate::config::Config {
-    let matches = crate::config::command().try_get_matches_from([&["agent"], flags].concat());
-    let loaded = crate::config::load(&matches.unwrap(), |_| Ok(()));
-    loaded.unwrap().config
-}
-
-/// Like `test_config`, for an in-memory server with random gossip and server ports.
-#[cfg(test)]
-pub(crate) fn dev_config(flags: &[&str]) -> crate::config::Config {
-    test_config(&[&["--dev", "--server-port=0", "--serf-lan-port=0"], flags].concat())
-}
-
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::chain;
+
     use super::*;
-    use crate::types::chain;
 
     #[test]
     fn cause_is_printed_once() {

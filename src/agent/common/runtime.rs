@@ -22,7 +22,7 @@ pub(crate) fn for_users() -> Handle {
 ///
 /// These tasks handle one datagram or timer at a time. With more threads, tokio wakes a second one
 /// for many of them, which costs CPU time on every machine of a fleet.
-pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
+pub fn as_client<F: Future>(client: F) -> TokioContext<F> {
     static CLIENT: OnceLock<Option<Runtime>> = OnceLock::new();
     static COLLECTOR: Once = Once::new();
     // The users' runtime copies the number of threads from where it is first asked for.
@@ -39,7 +39,7 @@ pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
 /// would halve the rate of large reads.
 #[expect(clippy::infinite_loop, reason = "it ends with the process")]
 async fn return_free_pages() {
-    let mut tick = crate::host::every(std::time::Duration::from_secs(10));
+    let mut tick = quorate_base::host::every(std::time::Duration::from_secs(10));
     tick.reset();
     loop {
         tick.tick().await;

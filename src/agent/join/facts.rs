@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_autojoin::join::Event;
+use quorate_autojoin::why::Told;
+use quorate_base::types::MemberStatus;
+use quorate_gossip::Roster;
+use quorate_gossip::members::{alive, other_servers};
 use tokio::time::Instant;
 
 use super::{Entry, JoinDriver};
-use crate::agent::membership::conflicts::ambiguity;
-use crate::gossip::Roster;
-use crate::gossip::members::{alive, other_servers};
-use crate::join::Event;
-use crate::types::MemberStatus;
-use crate::why::Told;
+use crate::membership::conflicts::ambiguity;
 
 /// After this long without a leader, the agent looks for other agents again, for example through
 /// `retry_join`. A normal election ends sooner.

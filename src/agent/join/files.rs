@@ -10,11 +10,11 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use quorate_autojoin::join::SourceId;
 use quorate_providers::Query;
 use tokio::time::{Instant, sleep};
 
 use super::lookup::{HostList, Lookup};
-use crate::join::SourceId;
 
 /// Minimum interval between two reads of a file of join addresses. The interval is short so that an
 /// edit takes effect quickly. Reading a typical file takes only about 0.1 ms.

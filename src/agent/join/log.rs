@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use tracing::{debug, error, info, warn};
+use quorate_autojoin::join::{Ended, Notice, Waker};
+use quorate_base::log::{debug, error, info, warn};
+use quorate_base::types::{Reason, chain};
+use quorate_gossip::JoinReport;
 
 use super::{Sources, StatusTracker};
-use crate::gossip::JoinReport;
-use crate::join::{Ended, Notice, Waker};
-use crate::types::{Reason, chain};
 
 /// Logged once at the start.
 pub(super) fn start(sources: &Sources) {

@@ -11,13 +11,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::datadir::Home;
+use quorate_base::types::{Member, NodeId};
+use quorate_gossip::Roster;
+use quorate_gossip::members::other_servers;
 use tokio::time::Instant;
 
 use super::remember::addresses_to_store;
-use crate::datadir::Home;
-use crate::gossip::Roster;
-use crate::gossip::members::other_servers;
-use crate::types::{Member, NodeId};
 
 /// Minimum interval between disk writes of the member addresses. The delay batches the changes when
 /// many agents start together. A change that concerns a server skips the delay.
@@ -100,9 +100,10 @@ fn addresses_of(members: &[Member], own: NodeId) -> Addresses {
 #[cfg(test)]
 mod tests {
 
+    use quorate_base::types::MemberStatus::Alive;
+
     use super::*;
-    use crate::agent::join::remember::tests::member;
-    use crate::types::MemberStatus::Alive;
+    use crate::join::remember::tests::member;
 
     const OWN: NodeId = NodeId::new(9);
 

@@ -1,6 +1,6 @@
 //! Finds other agents and joins them.
 //!
-//! The state machine [`join::Engine`](crate::join::Engine) decides what to do and when. This module
+//! The state machine [`join::Engine`](quorate_autojoin::join::Engine) decides what to do and when. This module
 //! performs the I/O and reports each result back as an event. It also adds backoff jitter and
 //! logging.
 
@@ -26,27 +26,27 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
-use tracing::{error, warn};
-
-use crate::agent::common::{End, publish};
-use crate::agent::membership::cluster_id::Membership;
-use crate::agent::membership::evidence::{Evidence, Instances};
-use crate::agent::peers::ServerReason;
-use crate::bootstrap::machines::Addresses;
-use crate::config::{AgentConfig, Config};
-use crate::datadir::DataDir;
-use crate::enrol::Joiner;
-use crate::gossip::{Gossip, Roster};
-use crate::host::Host;
-use crate::join::{
+use quorate_autojoin::bootstrap::machines::Addresses;
+use quorate_autojoin::join::{
     Action, Actions, Engine, Event, Notice, Outcome, Phase, Policy, SourceId, Token, Window,
 };
-use crate::raft::Raft;
-use crate::raft::view::RaftView;
-use crate::types::{Address, FleetInterval, chain};
-use crate::why::{Listing, LookupNotes, Refused};
+use quorate_autojoin::why::{Listing, LookupNotes, Refused};
+use quorate_base::datadir::DataDir;
+use quorate_base::host::Host;
+use quorate_base::log::{error, warn};
+use quorate_base::types::{Address, FleetInterval, chain};
+use quorate_config::{AgentConfig, Config};
+use quorate_gossip::{Gossip, Roster};
+use quorate_raft::Raft;
+use quorate_raft::view::RaftView;
+use quorate_server::enrol::Joiner;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until};
+
+use crate::common::{End, publish};
+use crate::membership::cluster_id::Membership;
+use crate::membership::evidence::{Evidence, Instances};
+use crate::peers::ServerReason;
 use lookup::{HostList, Lookup};
 
 use files::Files;

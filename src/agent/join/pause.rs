@@ -9,12 +9,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_autojoin::join::{Event, Token, Window};
+use quorate_base::host::Host;
 use tokio::time::timeout;
 
 use super::work::random_delay;
 use super::{Detail, Done};
-use crate::host::Host;
-use crate::join::{Event, Token, Window};
 
 /// While the agent waits to retry a join, it probes unreachable addresses at this interval. The
 /// interval is random so that agents do not all connect at once. It is short because the agent
@@ -67,16 +67,16 @@ async fn answered(mut silent: Vec<SocketAddr>, host: &dyn Host) {
 pub(super) mod tests {
     use std::net::TcpListener;
 
+    use quorate_autojoin::join::{Action, Engine, Kind, Policy};
+    use quorate_base::host::Real;
     use tokio::time::Instant;
 
     use super::*;
-    use crate::host::Real;
-    use crate::join::{Action, Engine, Kind, Policy};
 
     const LONG: Duration = Duration::from_hours(1);
 
     /// Returns an arbitrary `Token` for tests that need one but ignore its value.
-    pub(in crate::agent::join) fn token() -> Token {
+    pub(in crate::join) fn token() -> Token {
         let engine = Engine::new(Policy::default(), [Kind::Retry]);
         let (_, actions) = engine.handle(Event::Started);
         let resolve = actions.into_iter().find_map(|action| match action {

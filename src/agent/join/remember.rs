@@ -3,8 +3,8 @@
 //! This module does no I/O. Failed servers are kept too: an agent that crashes while the servers
 //! are down has to find them again, and may have no other source. Members that left are not kept.
 
-use crate::datadir::Home;
-use crate::types::{Member, MemberStatus, NodeId};
+use quorate_base::datadir::Home;
+use quorate_base::types::{Member, MemberStatus, NodeId};
 
 /// Maximum number of addresses to store: the servers of a large cluster, as many failed ones, and the
 /// clients.
@@ -55,15 +55,16 @@ fn rank(member: &Member) -> Option<u8> {
 pub(super) mod tests {
     use std::net::SocketAddr;
 
-    use super::*;
-    use crate::http::fake;
-    use crate::types::Role;
+    use quorate_base::types::Role;
+    use quorate_base::types::testing;
 
-    pub(in crate::agent::join) fn member(n: u8, is_server: bool, status: MemberStatus) -> Member {
+    use super::*;
+
+    pub(in crate::join) fn member(n: u8, is_server: bool, status: MemberStatus) -> Member {
         if is_server {
-            fake::server(n, &format!("n{n}"), status)
+            testing::server(n, &format!("n{n}"), status)
         } else {
-            fake::member(n, &format!("n{n}"), status, Role::Client)
+            testing::member(n, &format!("n{n}"), status, Role::Client)
         }
     }
 

@@ -4,17 +4,17 @@
 
 use std::net::SocketAddr;
 
+use quorate_autojoin::join::{self, Cost, Engine, Kind, Manner, SourceId};
+use quorate_base::datadir::Home;
+use quorate_base::types::Address;
+use quorate_config::{AgentConfig, JoinSource};
 use quorate_providers::{Query, Secret};
 
 use super::SourceStatus;
 use super::lookup::Source;
 use super::remember::KEPT_MAX;
-use crate::agent::common::AgentError;
-use crate::agent::membership::evidence::Evidence;
-use crate::config::{AgentConfig, JoinSource};
-use crate::datadir::Home;
-use crate::join::{self, Cost, Engine, Kind, Manner, SourceId};
-use crate::types::Address;
+use crate::common::AgentError;
+use crate::membership::evidence::Evidence;
 
 /// A source of addresses to join.
 #[derive(Debug, Clone)]
@@ -236,14 +236,15 @@ fn parse(config: &AgentConfig, setting: &'static str, entry: &str) -> Result<Sou
 
 #[cfg(test)]
 mod tests {
+    use quorate_autojoin::join::{Event, Found, Policy};
+    use quorate_base::types::NodeId;
+
     use super::*;
-    use crate::join::{Event, Found, Policy};
-    use crate::types::NodeId;
 
     const API: &str = "provider=digitalocean region=nyc1 tag_name=a api_token=t";
 
     fn source(entry: &str) -> Source {
-        let config = crate::agent::common::dev_config(&[]).into();
+        let config = quorate_config::testing::dev_config(&[]).into();
         parse(&config, "retry_join", entry).unwrap()
     }
 

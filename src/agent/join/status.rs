@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_autojoin::bootstrap::machines::Addresses;
+use quorate_autojoin::join::{Activity, Engine, Event, Notice, SourceId};
+use quorate_autojoin::why::{Doing, Listing, LookupNotes, Refused, Source};
+use quorate_base::types::Reason;
 use tokio::time::Instant;
 
 use super::{Entry, Sources, lookup};
-use crate::agent::membership::evidence::{Instances, note_starting};
-use crate::bootstrap::machines::Addresses;
-use crate::join::{Activity, Engine, Event, Notice, SourceId};
-use crate::types::Reason;
-use crate::why::{Doing, Listing, LookupNotes, Refused, Source};
+use crate::membership::evidence::{Instances, note_starting};
 
 /// The last known status of a join source, such as a `retry_join` entry. Times are stored as
 /// `Instant`s and converted to durations whenever the status is read.
@@ -270,7 +270,7 @@ impl StatusTracker {
     ) -> Vec<SourceStatus> {
         let numbered = (0..=u16::MAX).map(SourceId).zip(engine.sources());
         let none = History::default();
-        let status_of = |(id, source): (SourceId, &crate::join::Source)| {
+        let status_of = |(id, source): (SourceId, &quorate_autojoin::join::Source)| {
             let history = self.0.get(&id).unwrap_or(&none);
             let (doing, attempt) = doing(source.activity());
             let failure = source.last_failure();

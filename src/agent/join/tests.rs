@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use quorate_autojoin::join::{Kind, Phase};
+use quorate_autojoin::why::{Said, Told};
+use quorate_base::host::Real;
+use quorate_base::types::MemberStatus::{self, Alive, Failed};
+use quorate_base::types::testing::{member, server};
+use quorate_base::types::{ClusterId, Member, Reason, Role};
+use quorate_config::testing::test_config;
 use tokio::time::advance;
 
 use super::*;
-use crate::agent::common::test_config;
-use crate::agent::route::tests::{client, client_of};
-use crate::host::Real;
-use crate::http::fake::{member, server};
-use crate::join::{Kind, Phase};
-use crate::types::MemberStatus::{self, Alive, Failed};
-use crate::types::{ClusterId, Member, Reason, Role};
-use crate::why::{Said, Told};
+use crate::route::tests::{client, client_of};
 
 /// A driver without join sources. Its engine goes idle once there are other members and a leader.
 struct World {

@@ -7,7 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_autojoin::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
+use quorate_autojoin::why::{Listing, LookupNotes, Refused};
+use quorate_base::types::{Address, chain};
+use quorate_gossip::{Gossip, GossipError, JoinReport};
 use quorate_providers::{Kind, Retry as LookupRetry};
+use quorate_server::enrol::{JoinFailure, Joiner};
 use rand::RngExt as _;
 use tokio_util::sync::CancellationToken;
 
@@ -15,11 +20,6 @@ use super::failures;
 use super::lookup::{Listed, Lookup, Unresolved};
 use super::sources::socket_addr;
 use super::{Detail, Done, Entry};
-use crate::enrol::{JoinFailure, Joiner};
-use crate::gossip::{Gossip, GossipError, JoinReport};
-use crate::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
-use crate::types::{Address, chain};
-use crate::why::{Listing, LookupNotes, Refused};
 
 /// Timeout for one lookup, including all pages of a paginated API.
 const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
@@ -339,12 +339,12 @@ pub(super) fn random_delay(window: Window) -> Duration {
 mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
+    use quorate_autojoin::join;
     use quorate_providers::{Dns, Environment, FakeFiles, Found, Io, Kept, Query};
 
     use super::super::pause::tests::token;
     use super::*;
-    use crate::agent::join::lookup::Source;
-    use crate::join;
+    use crate::join::lookup::Source;
 
     #[test]
     fn random_delay_covers_its_window() {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::agent::running::reload::Settings;
+use crate::running::reload::Settings;
 
 /// Interval between checks for changed configuration files. Consul batches file changes over the
 /// same period.

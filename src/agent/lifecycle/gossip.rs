@@ -5,21 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_base::host::leaving_from;
+use quorate_base::log::info;
+use quorate_base::types::{Announcement, FleetInterval, Role, ServerRole};
+use quorate_config::AgentConfig;
+use quorate_gossip::members::other_servers;
+use quorate_gossip::{Gossip, GossipConfig, Keys, Options, Spread, Tuning};
+use quorate_server::enrol::StoredCredentials;
+use quorate_server::protocol::{KeyOffer, call, upgrade};
 use tokio::sync::watch;
 use tokio::time::sleep;
-use tracing::info;
 
 use super::start::Base;
-use crate::agent::common::AgentError;
-use crate::agent::membership::gossip_keys;
-use crate::agent::running::Parts;
-use crate::config::AgentConfig;
-use crate::enrol::StoredCredentials;
-use crate::gossip::members::other_servers;
-use crate::gossip::{Gossip, GossipConfig, Keys, Options, Spread, Tuning};
-use crate::host::leaving_from;
-use crate::protocol::{KeyOffer, call, upgrade};
-use crate::types::{Announcement, FleetInterval, Role, ServerRole};
+use crate::common::AgentError;
+use crate::membership::gossip_keys;
+use crate::running::Parts;
 
 /// The pause after a client has asked for the gossip keys. Chosen: half the time that a probe waits
 /// for its answer, so that a second try comes before any suspicion.
@@ -193,8 +193,9 @@ const fn spread(config: &AgentConfig) -> Spread {
 
 #[cfg(test)]
 mod tests {
+    use quorate_config::testing::dev_config;
+
     use super::*;
-    use crate::agent::common::dev_config;
 
     #[test]
     fn failed_member_is_kept_for_the_reconnect_timeout() {

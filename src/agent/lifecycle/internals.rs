@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use quorate_api::Reader;
+use quorate_config::AgentConfig;
+use quorate_raft::Raft;
 
 use super::Agent;
-use crate::agent::ports::dns;
-use crate::agent::running::Parts;
-use crate::agent::running::reload::Reloader;
-use crate::api::Reader;
-use crate::config::AgentConfig;
-use crate::raft::Raft;
+use crate::ports::dns;
+use crate::running::Parts;
+use crate::running::reload::Reloader;
 
 /// A handle on a running agent. It keeps the agent's ports open until it is dropped.
 #[doc(hidden)]
@@ -44,7 +44,7 @@ impl Internals {
             self.parts.settings.now(),
             dns::backend(&self.parts, &self.reader),
         );
-        Box::pin(async move { crate::dns::answer(&settings, backend, message).await })
+        Box::pin(async move { quorate_dns::answer(&settings, backend, message).await })
     }
 
     /// Reloads these settings, as on SIGHUP.

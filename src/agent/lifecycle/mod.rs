@@ -1,8 +1,6 @@
 //! Starts an agent, runs it as a process, and stops it.
 
 mod auto_reload;
-#[cfg(test)]
-pub(super) mod dev;
 mod enrolled;
 mod gossip;
 pub(super) mod internals;
@@ -12,24 +10,25 @@ mod server;
 mod spawn;
 pub(super) mod start;
 mod systemd;
+pub mod testing;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use quorate_api::{ApiCaller, Reader};
+use quorate_base::host::{Host, Real};
+use quorate_base::log::info;
+use quorate_config::{AgentConfig, Config};
+use quorate_http::{Api, Node};
 use quorate_providers::Io;
 use tokio::sync::mpsc;
-use tracing::info;
 
-use crate::agent::common::tasks::Tasks;
-use crate::agent::common::{AgentError, End};
-use crate::agent::ports::node::AgentNode;
-use crate::agent::running::{Parts, reload};
-use crate::agent::server::rejoin_age;
-use crate::api::{ApiCaller, Reader};
-use crate::config::{AgentConfig, Config};
-use crate::host::{Host, Real};
-use crate::http::{Api, Node};
+use crate::common::tasks::Tasks;
+use crate::common::{AgentError, End};
+use crate::ports::node::AgentNode;
+use crate::running::{Parts, reload};
+use crate::server::rejoin_age;
 
 /// A running agent. If it is dropped without [`Agent::stop`], its tasks end with the runtime.
 #[derive(Debug)]
@@ -69,17 +68,6 @@ impl Agent {
 
     /// Like [`Agent::start_on`], with all settings, such as ACLs and secure join.
     ///
-    /// ```no_run
-    /// # use std::sync::Arc;
-    /// # use quorate::{agent::Agent, config::{self, AgentConfig}, host::Real};
-    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-    /// let flags = config::command().try_get_matches_from(["agent", "--config-file=agent.hcl"])?;
-    /// let (config, _warnings) = AgentConfig::load(&flags, |_| Ok(()))?;
-    /// let agent = Agent::start_with(Arc::new(Real), quorate_providers::Io::real(), config).await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
     /// # Errors
     /// See [`AgentError`].
     pub async fn start_with(
@@ -105,40 +93,6 @@ impl Agent {
     /// The agent's HTTP API, with its access control. It works also if no HTTP port is open.
     pub fn api(&self) -> Api {
         self.api.clone()
-    }
-
-    #[cfg(test)]
-    pub(crate) fn source(&self) -> impl crate::api::Source + use<> {
-        AgentNode::new(Arc::clone(&self.parts))
-    }
-
-    /// Starts an agent with all settings, like the command does.
-    #[cfg(test)]
-    pub(crate) async fn with_flags(flags: &[&str]) -> Self {
-        let matches = crate::config::command().get_matches_from([&["agent"], flags].concat());
-        let loaded = crate::config::load_agent(&matches, |_| Ok(())).unwrap();
-        let started = Self::start_with(Arc::new(Real), Io::real(), loaded.config).await;
-        // Nothing here serves reloads, so let them fail instead of wait.
-        Self {
-            reload_requests: None,
-            ..started.unwrap()
-        }
-    }
-
-    #[cfg(test)]
-    pub(crate) async fn wait_until_ready(&self) {
-        loop {
-            let changed = self.parts.why.next_change();
-            if self.parts.why.report().is_ready() {
-                return;
-            }
-            changed.await;
-        }
-    }
-
-    #[cfg(test)]
-    pub(crate) fn pool(&self) -> &crate::rpc::Pool {
-        self.parts.router.pool()
     }
 
     /// Returns the address of the plain HTTP listener, or `None` if there is no such listener.

@@ -4,20 +4,20 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::datadir::DataDirError;
+use quorate_base::host::{Host as _, Real, is_caused_by, run_blocking};
+use quorate_base::log::{error, info, warn};
+use quorate_config::{AgentConfig, Config, Unchecked};
 use quorate_providers::Io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::task::JoinError;
-use tracing::{error, info, warn};
 
 use super::Agent;
 use super::systemd::Manager;
-use crate::agent::common::{AgentError, End};
-use crate::agent::running::moving::{can_listen, settings_after_move};
-use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
-use crate::config::{AgentConfig, Config, Unchecked};
-use crate::datadir::DataDirError;
-use crate::host::{Host as _, Real, is_caused_by, run_blocking};
+use crate::common::{AgentError, End};
+use crate::running::moving::{can_listen, settings_after_move};
+use crate::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 
 /// How long a leave may take before the process exits anyway (as in Consul).
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -38,7 +38,7 @@ pub async fn run(config: Config, reload: Reload) -> Result<u8, AgentError> {
 }
 
 /// Like [`run`], with all settings.
-pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Result<u8, AgentError> {
+pub async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Result<u8, AgentError> {
     let mut signals = Signals::new()?;
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
@@ -46,7 +46,8 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
         return Ok(1);
     };
     loop {
-        let running = crate::telemetry::wording("Quorate agent running!", "Consul agent running!");
+        let running =
+            quorate_base::telemetry::wording("Quorate agent running!", "Consul agent running!");
         info!(target: "agent", "{running}");
         if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {
             info!(target: "agent", code, "exit code");
@@ -60,14 +61,14 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
 }
 
 /// Leaves the cause in the unit's status, where `systemctl status` shows it.
-pub(crate) fn report_failed_start(error: &str) {
+pub fn report_failed_start(error: &str) {
     Manager::of_process().waiting(error);
 }
 
 /// Waits until the interfaces that the settings name have addresses, as a VPN has some time after
 /// the boot, or until only optional ones are still missing after [`OPTIONAL_INTERFACE_WAIT`]. Tells
 /// `report` and the service manager what is missing. Returns `false` after a signal.
-pub(crate) async fn await_interfaces(
+pub async fn await_interfaces(
     settings: &Unchecked,
     mut report: impl FnMut(&str),
 ) -> Result<bool, AgentError> {
@@ -388,9 +389,9 @@ mod tests {
     use std::sync::{Mutex, mpsc};
 
     use futures_util::FutureExt;
+    use quorate_config::testing::dev_config;
 
     use super::*;
-    use crate::agent::common::dev_config;
 
     /// Longer than anything here takes on a busy machine.
     const TIMEOUT: Duration = Duration::from_secs(30);

@@ -10,25 +10,25 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use quorate_base::host::open_regular;
+use quorate_base::log::{error, info, warn};
+use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
+use quorate_base::types::Reason;
+use quorate_config::AgentConfig;
+use quorate_gossip::Keys;
+use quorate_gossip::members::alive;
+use quorate_server::protocol::call;
 use rand::seq::SliceRandom as _;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tracing::{error, info, warn};
 
 use super::gossip::KEYS_TIMEOUT;
-use crate::agent::common::AgentError;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::membership::gossip_keys;
-use crate::agent::running::Parts;
-use crate::config::AgentConfig;
-use crate::gossip::Keys;
-use crate::gossip::members::alive;
-use crate::host::open_regular;
-use crate::protocol::call;
-use crate::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
-use crate::types::Reason;
+use crate::common::AgentError;
+use crate::membership::evidence::Evidence;
+use crate::membership::gossip_keys;
+use crate::running::Parts;
 
 /// How long `secret_command` may run. Chosen: a cloud's command line tool with a few retries.
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);

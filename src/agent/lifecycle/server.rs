@@ -5,26 +5,27 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_autojoin::bootstrap::{Predecessors, Safety};
+use quorate_base::acl::DefaultPolicy;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::Volume;
+use quorate_base::tls::Tls;
+use quorate_base::types::{RaftId, ServerRole};
+use quorate_config::{AclConfig, AgentConfig, BootstrapSafety, Config};
+use quorate_gossip::Gossip;
+use quorate_raft::{Raft, RaftConfig};
+use quorate_server::protocol::transport::RpcTransport;
+use quorate_server::rpc::{Limits, Listener};
+use quorate_server::serve::acl::agreement;
+
 use super::start::Base;
-use crate::acl::DefaultPolicy;
-use crate::agent::common::AgentError;
-use crate::agent::membership::cluster_id::Membership;
-use crate::agent::membership::duplicate;
-use crate::agent::peers::datacenters::{self, Datacenters};
-use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
-use crate::agent::server::identity::Starting;
-use crate::agent::server::{recover, rejoin_age, removed};
-use crate::bootstrap::{Predecessors, Safety};
-use crate::config::{AclConfig, AgentConfig, BootstrapSafety, Config};
-use crate::datadir::DataDir;
-use crate::gossip::Gossip;
-use crate::host::Volume;
-use crate::protocol::transport::RpcTransport;
-use crate::raft::{Raft, RaftConfig};
-use crate::rpc::{Limits, Listener};
-use crate::serve::acl::agreement;
-use crate::tls::Tls;
-use crate::types::{RaftId, ServerRole};
+use crate::common::AgentError;
+use crate::membership::cluster_id::Membership;
+use crate::membership::duplicate;
+use crate::peers::datacenters::{self, Datacenters};
+use crate::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
+use crate::server::identity::Starting;
+use crate::server::{recover, rejoin_age, removed};
 
 /// Raft's directory in the data directory.
 const RAFT_DIR: &str = "raft";
@@ -66,11 +67,9 @@ pub(super) async fn datacenters(
 /// If one of them cannot be opened, or the raft log is gone.
 pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, AgentError> {
     let bind = config.server_bind();
-    let limits = Limits {
-        connections: base.host.connections_max(),
-        drain: config.leave_drain_time,
-        ..Limits::default()
-    };
+    let mut limits = Limits::default();
+    limits.connections = base.host.connections_max();
+    limits.drain = config.leave_drain_time;
     let identity = base.identity.clone();
     let listener = Listener::with_limits(&*base.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
@@ -223,7 +222,7 @@ fn bootstrap_settings(config: &Config, base: &Base, role: &ServerRole) -> Bootst
     let may_start_alone = config.dev && config.bootstrap_safety != BootstrapSafety::Strict;
     BootstrapSettings {
         open_at: may_start_alone.then(|| tokio::time::Instant::now() + DEV_JOIN_WAIT),
-        server: crate::bootstrap::Server {
+        server: quorate_autojoin::bootstrap::Server {
             node_id: base.node_id,
             raft_id: role.raft_id,
             name: config.node_name.clone(),
@@ -252,8 +251,9 @@ fn check_default_policy(dir: &DataDir, config: &AclConfig) -> Result<(), AgentEr
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::host::testing::Faulty;
+
     use super::*;
-    use crate::host::faulty::Faulty;
 
     #[tokio::test]
     async fn wipe_is_durable() {

@@ -2,37 +2,37 @@
 
 use std::sync::Arc;
 
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_raft::Raft;
+use quorate_raft::view::RaftView;
+use quorate_server::protocol::generations::Generations;
+use quorate_server::rpc::Listener;
+use quorate_server::serve::backups::Backups;
+use quorate_server::serve::{limits, session_timers};
 use tokio::sync::{mpsc, watch};
 
 use super::auto_reload;
 use super::enrolled::ca_file;
-use crate::agent::common::End;
-use crate::agent::common::tasks::Tasks;
-use crate::agent::join::lookup::wan::WanLookup;
-use crate::agent::join::{self, JoinDriver, SourceStatus, Sources};
-use crate::agent::membership::cluster_id;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
-use crate::agent::peers::Prober;
-use crate::agent::peers::datacenters::Datacenters;
-use crate::agent::ports::coordinate;
-use crate::agent::ports::server_port::ServerPort;
-use crate::agent::route::secondaries;
-use crate::agent::running::ending::removal;
-use crate::agent::running::register::AgentCatalog;
-use crate::agent::running::{Parts, access, acl_warnings, clocks, register, succession};
-use crate::agent::server::bootstrap::Gate;
-use crate::agent::server::leader::Reconciler;
-use crate::agent::server::leader::health::Health;
-use crate::agent::server::{addresses, rejoin_age};
-use crate::agent::why::{self, Publisher};
-use crate::protocol::generations::Generations;
-use crate::raft::Raft;
-use crate::raft::view::RaftView;
-use crate::rpc::Listener;
-use crate::serve::backups::Backups;
-use crate::serve::{limits, session_timers};
-use crate::why::{Warning, WarningCode};
+use crate::common::End;
+use crate::common::tasks::Tasks;
+use crate::join::lookup::wan::WanLookup;
+use crate::join::{self, JoinDriver, SourceStatus, Sources};
+use crate::membership::cluster_id;
+use crate::membership::evidence::Evidence;
+use crate::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
+use crate::peers::Prober;
+use crate::peers::datacenters::Datacenters;
+use crate::ports::coordinate;
+use crate::ports::server_port::ServerPort;
+use crate::route::secondaries;
+use crate::running::ending::removal;
+use crate::running::register::AgentCatalog;
+use crate::running::{Parts, access, acl_warnings, clocks, register, succession};
+use crate::server::bootstrap::Gate;
+use crate::server::leader::Reconciler;
+use crate::server::leader::health::Health;
+use crate::server::{addresses, rejoin_age};
+use crate::why::{self, Publisher};
 
 /// Starts the tasks that run on both servers and clients.
 pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
@@ -168,7 +168,9 @@ pub(super) fn server(
     else {
         return;
     };
-    local.replica().connect(Box::new(Arc::downgrade(parts)));
+    local
+        .replica()
+        .connect(Box::new(access::ReplicaLink(Arc::downgrade(parts))));
     let (initial, gossip) = (parts.config.autopilot.clone(), parts.gossip.clone());
     let health = Health::new(Arc::clone(&parts.host), local.report());
     let duties = Reconciler {
@@ -348,7 +350,7 @@ pub(super) fn join(
         tasks.spawn("mdns", mdns.run());
     }
     if let Some(waiting) =
-        crate::agent::running::cloud::late_plugin::watch(&parts.config, parts.end.clone())
+        crate::running::cloud::late_plugin::watch(&parts.config, parts.end.clone())
     {
         tasks.spawn("plug-in", waiting);
     }

@@ -5,51 +5,51 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use quorate_api::Reader;
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_autojoin::why::WarningCode;
+use quorate_base::datadir::{DataDir, Home};
+use quorate_base::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
+use quorate_base::log::warn;
+use quorate_base::tls::Tls;
+use quorate_base::types::{ClusterId, NodeId, NodeName, chain};
+use quorate_config::{AgentConfig, Config, Mode, ProofKind};
+use quorate_gossip::Gossip;
 use quorate_providers::Io;
-use tokio::sync::{mpsc, watch};
-use tracing::warn;
-
-use super::enrolled::{Keeper, inherit};
-use super::{Agent, gossip, secret, server, spawn, write_pid};
-use crate::agent::common::AgentError;
-use crate::agent::common::runtime;
-use crate::agent::common::tasks::Tasks;
-use crate::agent::join::Sources;
-use crate::agent::join::lookup::Lookup;
-use crate::agent::membership::cluster_id::Membership;
-use crate::agent::peers::Peers;
-use crate::agent::ports::node::AgentNode;
-use crate::agent::ports::{dns, http};
-use crate::agent::route::Router;
-use crate::agent::running::Parts;
-use crate::agent::running::access::Access;
-use crate::agent::running::acl_warnings::DeniedLookup;
-use crate::agent::running::cloud::{self, OwnMachine};
-use crate::agent::running::register;
-use crate::agent::running::reload::Settings;
-use crate::agent::running::service_store::{self, DirKeeper};
-use crate::agent::running::succession::hold::{fenced_cluster, last_machine};
-use crate::agent::running::tokens::Tokens;
-use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
-use crate::agent::why::Why;
-use crate::api::Reader;
-use crate::bootstrap::Predecessors;
-use crate::config::{AgentConfig, Config, Mode, ProofKind};
-use crate::datadir::{DataDir, Home};
-use crate::enrol::{
+use quorate_server::enrol::{
     Client, Issuer, Joiner, Policy, Rules, StoredCredentials, former_name, has_same_sources,
     unused_enrolment,
 };
-use crate::gossip::Gossip;
-use crate::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
-use crate::protocol::generations::Generations;
-use crate::rpc::{Identity, Limits, Pool};
-use crate::serve::backups::{BackupStatus, Stores};
-use crate::serve::local::Local;
-use crate::services::Services;
-use crate::tls::Tls;
-use crate::types::{ClusterId, NodeId, NodeName, chain};
-use crate::why::WarningCode;
+use quorate_server::protocol::generations::Generations;
+use quorate_server::rpc::{Identity, Limits, Pool};
+use quorate_server::serve::backups::{BackupStatus, Stores};
+use quorate_server::serve::local::Local;
+use quorate_services::Services;
+use tokio::sync::{mpsc, watch};
+
+use super::enrolled::{Keeper, inherit};
+use super::{Agent, gossip, secret, server, spawn, write_pid};
+use crate::common::AgentError;
+use crate::common::runtime;
+use crate::common::tasks::Tasks;
+use crate::join::Sources;
+use crate::join::lookup::Lookup;
+use crate::membership::cluster_id::Membership;
+use crate::peers::Peers;
+use crate::ports::node::AgentNode;
+use crate::ports::{dns, http};
+use crate::route::Router;
+use crate::running::Parts;
+use crate::running::access::Access;
+use crate::running::acl_warnings::DeniedLookup;
+use crate::running::cloud::{self, OwnMachine};
+use crate::running::register;
+use crate::running::reload::Settings;
+use crate::running::service_store::{self, DirKeeper};
+use crate::running::succession::hold::{fenced_cluster, last_machine};
+use crate::running::tokens::Tokens;
+use crate::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
+use crate::why::Why;
 
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {
@@ -323,7 +323,7 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMa
     services
         .take_files(&definitions.services, &definitions.checks)
         .await;
-    services.set_boot(crate::host::boot_id(&*base.host));
+    services.set_boot(quorate_base::host::boot_id(&*base.host));
     if base.former.is_none() && gossip.own().cluster.is_none() {
         Box::pin(services.adopt_old_files()).await;
     }
@@ -346,7 +346,7 @@ async fn open_base(
     let may_renew_id = node_id.is_none() && kind.is_some_and(|it| it != ProofKind::AclToken);
     let name = config.node_name.clone();
     let read = dir.work(move |dir| {
-        let derived = derives_id.then(crate::config::host_node_id).flatten();
+        let derived = derives_id.then(quorate_config::host_node_id).flatten();
         if mode == Mode::Client && node_id.is_none() {
             unless_disk_full(renew_id_of_clone(dir, &name, derived), mode)?;
         }

@@ -11,13 +11,13 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use quorate_base::host::lock;
+use quorate_base::log::debug;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
-use tracing::debug;
 
-use crate::agent::why::Why;
-use crate::host::lock;
+use crate::why::Why;
 
 /// If systemd's socket is full, a notification is retried after this delay. Even when busy, systemd
 /// reads from the socket again within a second. A longer delay would hold up the agent's start.
@@ -219,10 +219,11 @@ fn one_line(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_autojoin::why::Said;
+    use quorate_base::types::Reason;
+
     use super::*;
-    use crate::agent::why::Publisher;
-    use crate::types::Reason;
-    use crate::why::Said;
+    use crate::why::Publisher;
 
     /// A manager at a path in `dir`, and the socket that receives its messages.
     fn manager(dir: &std::path::Path, more: &[(&str, &str)]) -> (Manager, UnixDatagram) {

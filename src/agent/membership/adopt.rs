@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::warn;
-
+use quorate_base::datadir::DataDir;
+use quorate_base::log::warn;
+use quorate_base::types::chain;
+use quorate_gossip::Gossip;
 use tokio::sync::{mpsc, watch};
 
 use super::cluster_id::{Membership, candidate};
 use super::conflicts;
 use super::evidence::Evidence;
-use crate::agent::common::End;
-use crate::datadir::DataDir;
-use crate::gossip::Gossip;
-use crate::types::chain;
+use crate::common::End;
 
 /// Interval at which a client retries adopting the servers' cluster id. It retries if writing the
 /// id to disk failed, or if the servers announce different ids.

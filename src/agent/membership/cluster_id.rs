@@ -2,14 +2,13 @@
 
 use std::sync::atomic::AtomicBool;
 
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::log::{error, info};
+use quorate_base::types::{ClusterId, Member, chain};
+use quorate_gossip::Gossip;
+use quorate_gossip::members::alive_servers;
 use tokio::sync::{Mutex, watch};
-use tracing::{error, info};
-
-use crate::bootstrap::Predecessors;
-use crate::datadir::{DataDir, DataDirError};
-use crate::gossip::Gossip;
-use crate::gossip::members::alive_servers;
-use crate::types::{ClusterId, Member, chain};
 
 /// Name of the record that stores the cluster id in the data directory.
 pub(crate) const RECORD: &str = "cluster";

@@ -8,14 +8,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_autojoin::why::Said;
+use quorate_base::tls::Tls;
+use quorate_base::types::{ClusterId, Member, Reason};
+use quorate_gossip::{Conflict, ConflictKind, Gossip, Party, RefusedBy, Roster, SeenConflict};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::evidence::Evidence;
-use crate::gossip::{Conflict, ConflictKind, Gossip, Party, RefusedBy, Roster, SeenConflict};
-use crate::tls::Tls;
-use crate::types::{ClusterId, Member, Reason};
-use crate::why::Said;
 
 /// How long the agent keeps reporting a refused join. This is three times the default interval
 /// between join attempts.
@@ -86,7 +86,7 @@ pub(crate) fn moved(gossip: &Gossip) -> Vec<String> {
 /// A member at a new address is refused until its old address is found dead, and admitted then.
 fn has_moved(gossip: &Gossip, conflict: &Conflict) -> bool {
     let theirs = &conflict.theirs;
-    let is_admitted = |name: &crate::types::NodeName| {
+    let is_admitted = |name: &quorate_base::types::NodeName| {
         let members = gossip.named(name.as_str());
         (members.iter())
             .any(|it| Some(it.says.node_id) == theirs.node_id && it.says.gossip_addr == theirs.addr)
@@ -234,7 +234,7 @@ mod tests {
     fn conflict(refused_by: Option<RefusedBy>) -> Conflict {
         let party = |last: u8, name: &str| Party {
             addr: ([192, 0, 2, last], 8301).into(),
-            node_id: Some(crate::types::NodeId::new(7)),
+            node_id: Some(quorate_base::types::NodeId::new(7)),
             name: name.parse().ok(),
             datacenter: None,
             cluster: None,
@@ -251,8 +251,8 @@ mod tests {
 
     #[test]
     fn only_an_address_without_servers_counts_as_a_client() {
-        use crate::http::fake::{member, server};
-        use crate::types::{MemberStatus::Alive, Role};
+        use quorate_base::types::testing::{member, server};
+        use quorate_base::types::{MemberStatus::Alive, Role};
         let members = [member(1, "c", Alive, Role::Client), server(1, "s", Alive)];
         let ip = members[0].says.gossip_addr.ip();
         let counts = [0, 1, 2].map(|count| has_only_clients(ip, members[..count].iter()));

@@ -22,18 +22,18 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quorate_base::datadir::DataDir;
+use quorate_base::log::warn;
+use quorate_base::types::{NodeId, RaftId, chain};
+use quorate_gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
+use quorate_raft::Raft;
+use quorate_server::enrol::Joiner;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
-use tracing::warn;
 
 use super::evidence::Evidence;
-use crate::agent::common::{AgentError, End};
-use crate::datadir::DataDir;
-use crate::enrol::Joiner;
-use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
-use crate::raft::Raft;
-use crate::types::{NodeId, RaftId, chain};
+use crate::common::{AgentError, End};
 
 const RECORD: &str = "duplicate";
 
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn bytes_of_the_record_are_pinned() {
-        crate::formats::pin::<Duplicate>("record-duplicate");
+        quorate_formats::pin::<Duplicate>("record-duplicate");
     }
 
     #[test]

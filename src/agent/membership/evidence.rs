@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use crate::bootstrap::machines::{Addresses, Census, Claims};
-use crate::gossip::members::alive;
-use crate::types::{Address, Member, MemberStatus, NodeId};
+use quorate_autojoin::bootstrap::machines::{Addresses, Census, Claims};
+use quorate_base::types::{Address, Member, MemberStatus, NodeId};
+use quorate_gossip::members::alive;
 
 /// Records which addresses the join sources resolved to, and which of those addresses responded.
 /// Each address may be a server, so the bootstrap protocol checks this record before creating a
@@ -145,8 +145,9 @@ impl Evidence {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::testing::server;
+
     use super::*;
-    use crate::http::fake::server;
 
     #[test]
     fn failed_server_is_listed_until_its_address_is_dropped_or_taken() {

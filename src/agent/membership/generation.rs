@@ -7,13 +7,13 @@
 
 use std::sync::Arc;
 
+use quorate_base::datadir::DataDir;
+use quorate_base::log::warn;
+use quorate_base::types::Announcement;
+use quorate_gossip::{Conflict, ConflictKind, Gossip, RefusedBy};
 use tokio::sync::mpsc;
-use tracing::warn;
 
-use crate::agent::common::End;
-use crate::datadir::DataDir;
-use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy};
-use crate::types::Announcement;
+use crate::common::End;
 
 /// Runs until it asks for the restart, or gossip shuts down.
 pub(crate) async fn run(gossip: Gossip, dir: DataDir, end: mpsc::Sender<End>) {

@@ -2,16 +2,16 @@
 //! directory.
 
 use data_encoding::BASE64;
-use tracing::{info, warn};
-
-use crate::agent::common::AgentError;
-use crate::config::{AgentConfig, Config, GossipKey, Mode};
-use crate::datadir::DataDir;
-use crate::gossip::{
+use quorate_base::datadir::DataDir;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, chain};
+use quorate_config::{AgentConfig, Config, GossipKey, Mode};
+use quorate_gossip::{
     Fingerprint, Gossip, Key, KeyChange, KeyError, Keyring, KeyringFile, Keys, StoredKeyring,
 };
-use crate::protocol::KeyOffer;
-use crate::types::{ClusterId, chain};
+use quorate_server::protocol::KeyOffer;
+
+use crate::common::AgentError;
 
 /// The name of the keyring in the data directory.
 const RECORD: &str = "keyring";
@@ -54,7 +54,7 @@ pub(crate) async fn open(
     let first = first.transpose()?;
     let opening = dir.work(move |dir| {
         let mut keyring = if has_file {
-            Keyring::with_file(Box::new(dir.clone()), dir.load(RECORD)?)
+            Keyring::with_file(Box::new(KeyringRecords(dir.clone())), dir.load(RECORD)?)
         } else {
             Keyring::default()
         };
@@ -143,25 +143,30 @@ fn adopt(dir: &DataDir, keyring: &mut Keyring) -> Result<Option<Keys>, AgentErro
     Ok(Some(keys))
 }
 
-impl KeyringFile for DataDir {
+/// The keyring's records in the data directory.
+#[derive(Debug)]
+struct KeyringRecords(DataDir);
+
+impl KeyringFile for KeyringRecords {
     fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String> {
         let saved = match content {
-            Some(content) => self.store(RECORD, content),
-            None => self.remove(RECORD),
+            Some(content) => self.0.store(RECORD, content),
+            None => self.0.remove(RECORD),
         };
         saved.map_err(|error| chain(&error))
     }
 
     fn save_removed(&self, keys: &[Fingerprint]) -> Result<(), String> {
-        self.store(REMOVED, &keys).map_err(|error| chain(&error))
+        self.0.store(REMOVED, &keys).map_err(|error| chain(&error))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::tls::ClusterSecret;
+    use quorate_config::testing::dev_config;
+
     use super::*;
-    use crate::agent::common::dev_config;
-    use crate::tls::ClusterSecret;
 
     #[tokio::test]
     async fn server_with_a_secret_file_keeps_its_key_when_encrypt_is_removed() {

@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use tracing::warn;
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, Member};
+use quorate_gossip::members::alive_servers;
+use quorate_gossip::{Conflict, ConflictKind, Gossip};
 
 use super::cluster_id::Membership;
 use super::conflicts::FRESH;
-use crate::gossip::members::alive_servers;
-use crate::gossip::{Conflict, ConflictKind, Gossip};
-use crate::types::{ClusterId, Member};
 
 /// Logs a warning if this client encounters an agent of a different cluster while all of the
 /// client's own servers are down. Warns once per foreign cluster. Runs until gossip shuts down.
@@ -64,13 +64,14 @@ fn explain(own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
 #[cfg(test)]
 mod tests {
 
+    use quorate_base::types::MemberStatus;
+    use quorate_base::types::testing;
+    use quorate_gossip::Party;
+
     use super::*;
-    use crate::gossip::Party;
-    use crate::http::fake;
-    use crate::types::MemberStatus;
 
     fn server(status: MemberStatus) -> Member {
-        let mut server = fake::server(1, "n1", status);
+        let mut server = testing::server(1, "n1", status);
         Arc::make_mut(&mut server.says).cluster = Some(ClusterId::new(1));
         server
     }

@@ -1,11 +1,10 @@
 //! One log line for each member that joins, leaves or fails, using Consul's wording. Members that
 //! were down before this agent heard of them share one line, because alerts count the others.
 
+use quorate_base::log::info;
+use quorate_base::types::{Member, MemberStatus, short_list};
+use quorate_gossip::Roster;
 use tokio::sync::watch;
-use tracing::info;
-
-use crate::gossip::Roster;
-use crate::types::{Member, MemberStatus, short_list};
 
 /// A member's generation (a number that grows with each restart) and status, as last logged.
 type Logged = (u64, MemberStatus);
@@ -78,8 +77,9 @@ fn log_change(before: Option<Logged>, now: &Member) {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::testing::server;
+
     use super::*;
-    use crate::http::fake::server;
 
     #[test]
     fn members_that_arrive_as_down_are_no_events() {

@@ -1,5 +1,5 @@
 //! Probes the cluster's servers from a single task, and shares the results in a [table of
-//! peers](crate::peers).
+//! peers](quorate_autojoin::peers).
 
 pub(crate) mod datacenters;
 mod prober;
@@ -8,18 +8,17 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+pub(crate) use prober::{Prober, loses_large};
+use quorate_autojoin::peers::{Probe, Question, Table, WriteTimeouts};
+use quorate_autojoin::why::Told;
+use quorate_base::host::lock;
+use quorate_base::types::{Member, NodeId, RaftId, Reason};
+use quorate_gossip::Gossip;
+use quorate_server::rpc::Pool;
+use quorate_state::RemovalEntry;
 use rand::RngExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
-
-use crate::gossip::Gossip;
-use crate::host::lock;
-use crate::peers::{Probe, Question, Table, WriteTimeouts};
-use crate::rpc::Pool;
-use crate::state::RemovalEntry;
-use crate::types::{Member, NodeId, RaftId, Reason};
-use crate::why::Told;
-pub(crate) use prober::{Prober, loses_large};
 
 /// Maximum number of queued probe batches, and also of batches in flight. Further callers wait.
 const BATCHES_MAX: usize = 256;

@@ -8,22 +8,24 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
+use quorate_autojoin::bootstrap::Message;
+use quorate_autojoin::peers::{
+    Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS,
+};
+use quorate_autojoin::why::Said;
+use quorate_base::acl::ApiCaller;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, FleetInterval, RaftId, chain};
+use quorate_http::{NodeError, RaftPeer};
+use quorate_raft::{Raft, Status};
+use quorate_server::protocol::call::{self, CallError};
+use quorate_server::protocol::{Envelope, Request, encode};
+use quorate_server::rpc::{HelloError, Pool, RpcError};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
-use tracing::{info, warn};
 
 use super::{BATCHES_MAX, Batch, Peers};
-use crate::acl::ApiCaller;
-use crate::agent::common::publish;
-use crate::bootstrap::Message;
-use crate::http::{NodeError, RaftPeer};
-use crate::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS};
-use crate::protocol::call::{self, CallError};
-use crate::protocol::{Envelope, Request, encode};
-use crate::raft::{Raft, Status};
-use crate::rpc::{HelloError, Pool, RpcError};
-use crate::types::{ClusterId, FleetInterval, RaftId, chain};
-use crate::why::Said;
+use crate::common::publish;
 
 /// Timeout for one probe. This is enough for a hundred round trips within a datacenter, and for a
 /// server whose disk is busy.
@@ -32,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const LARGE_BYTES: usize = 10_000;
 /// Enough for a large request at 256 kbit/s, and for a lost packet.
 const LARGE_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Interval at which a server probes the other servers. The timeouts in `crate::peers` assume this
+/// Interval at which a server probes the other servers. The timeouts in `quorate_autojoin::peers` assume this
 /// value.
 const SERVER_EVERY: Duration = Duration::from_secs(1);
 /// A server counts as answering this long after its last response. Heartbeats pause while a
@@ -259,7 +261,7 @@ async fn send(peers: &Peers, pool: &Pool, probe: Probe) {
             CallError::Rpc(RpcError::Hello {
                 source: HelloError::Tls(fault),
                 ..
-            }) if fault != crate::tls::Fault::Interrupted
+            }) if fault != quorate_base::tls::Fault::Interrupted
         ),
     });
     peers.table(|table, now| table.record(probe, result, sent, now));

@@ -7,16 +7,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::log::debug;
+use quorate_base::types::Coordinate;
+use quorate_http::{Consistency, Node, NodeError, Read};
+use quorate_server::protocol::upgrade;
+use quorate_state::{Answer, Command, Query};
 use tokio::time::sleep;
-use tracing::debug;
 
 use super::node::AgentNode;
-use crate::acl::{ApiCaller, TokenSetting};
-use crate::agent::running::Parts;
-use crate::http::{Consistency, Node, NodeError, Read};
-use crate::protocol::upgrade;
-use crate::state::{Answer, Command, Query};
-use crate::types::Coordinate;
+use crate::running::Parts;
 
 /// How long the agent waits before it first tries to publish its network coordinate. The coordinate
 /// needs about ten gossip probes to become usable.

@@ -5,15 +5,15 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
-use tracing::info;
+use quorate_api::Reader;
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::log::info;
+use quorate_config::Config;
+use quorate_dns::{Backend, DnsError, Ports, ZonePreference};
 
-use crate::acl::{ApiCaller, TokenSetting};
-use crate::agent::common::runtime;
-use crate::agent::common::tasks::Tasks;
-use crate::agent::running::Parts;
-use crate::api::Reader;
-use crate::config::Config;
-use crate::dns::{Backend, DnsError, Ports, ZonePreference};
+use crate::common::runtime;
+use crate::common::tasks::Tasks;
+use crate::running::Parts;
 
 /// Binds the DNS ports. A socket belongs to the runtime that opens it, so this happens on the
 /// threads that will serve it.
@@ -81,12 +81,12 @@ pub(crate) fn backend(parts: &Parts, reader: &Reader) -> Backend {
 mod tests {
     use hickory_proto::op::{Message, Query as Asked};
     use hickory_proto::rr::{Name, RecordType};
+    use quorate_base::types::Service;
+    use quorate_config::testing::dev_config;
+    use quorate_state::{Command, NodeInfo, Registration};
     use tokio::net::UdpSocket;
 
-    use crate::agent::Agent;
-    use crate::agent::common::dev_config;
-    use crate::state::{Command, NodeInfo, Registration};
-    use crate::types::Service;
+    use crate::Agent;
 
     /// Registers the service `db` on the node `db`.
     fn register(port: u16) -> Command {

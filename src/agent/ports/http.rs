@@ -10,24 +10,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nix::unistd::{Group, User};
+use quorate_api::Reader;
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::{ipv6_loopback_for, why_not_bound};
+use quorate_base::log::{info, warn};
+use quorate_base::tls::Tls;
+use quorate_config::{AgentConfig, ApiPlace, UnixSockets};
+use quorate_http::{Api, Listener};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tracing::{info, warn};
 
 use super::node::AgentNode;
 use super::{statsd, watches};
-use crate::agent::common::AgentError;
-use crate::agent::common::runtime;
-use crate::agent::common::tasks::Tasks;
-use crate::agent::running::Parts;
-use crate::api::Reader;
-use crate::config::{AgentConfig, ApiPlace, UnixSockets};
-use crate::host::{ipv6_loopback_for, why_not_bound};
-use crate::http::{Api, Listener};
-use crate::tls::Tls;
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
+use crate::common::AgentError;
+use crate::common::runtime;
+use crate::common::tasks::Tasks;
+use crate::running::Parts;
 
 /// A bound listener of the HTTP API.
 pub(crate) struct ApiListener {
@@ -245,17 +245,17 @@ mod tests {
     use std::os::unix::fs::MetadataExt as _;
 
     use bytes::Bytes;
+    use quorate_base::tls::Caller;
+    use quorate_base::tls::make::{Ca, Wish};
+    use quorate_config::testing::dev_config;
+    use quorate_http::{Access, Client, ClientError, Got};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
-    use crate::agent::common::dev_config;
-    use crate::agent::{Agent, Reload};
-    use crate::http::{Access, Client, ClientError, Got};
-    use crate::tls::Caller;
-    use crate::tls::make::{Ca, Wish};
+    use crate::{Agent, Reload};
 
     /// The settings of an in-memory server without DNS, extended by the HCL in `text`.
-    fn settings(text: &str) -> crate::config::Config {
+    fn settings(text: &str) -> quorate_config::Config {
         dev_config(&["--dns-port=-1", &format!("--hcl={text}")])
     }
 

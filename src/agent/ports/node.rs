@@ -7,35 +7,35 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
-
-use super::stats;
-use crate::acl::TokenSetting;
-use crate::agent::peers::Prober;
-use crate::agent::running::Parts;
-use crate::agent::running::register;
-use crate::agent::why;
-use crate::api::audit::AgentChange;
-use crate::api::enrolment::Operation;
-use crate::api::fleet::Fleet;
-use crate::api::limits;
-use crate::api::wan::Wan;
-use crate::api::{
+use quorate_api::audit::AgentChange;
+use quorate_api::enrolment::Operation;
+use quorate_api::fleet::Fleet;
+use quorate_api::limits;
+use quorate_api::wan::Wan;
+use quorate_api::{
     AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Source, Workers,
     select_by_queries,
 };
-use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
-use crate::gossip::{KeyChange, KeyringReport, MemberKeys};
-use crate::http::{
+use quorate_autojoin::why::{Details, Report, ServerWord};
+use quorate_base::acl::TokenSetting;
+use quorate_base::types::{Announcement, Coordinate, Member, SessionId, short_list};
+use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
+use quorate_gossip::{KeyChange, KeyringReport, MemberKeys};
+use quorate_http::{
     Abandoned, AutopilotReport, Consistency, Found, Node, NodeError, Own, PeerName,
     RaftConfiguration, Read, SnapshotDownload,
 };
-use crate::protocol::call::{self, Call};
-use crate::protocol::upgrade;
-use crate::serve::backups::successions::show_manual_restore;
-use crate::services::Services;
-use crate::state::{Applied, Command, SessionEntry};
-use crate::types::{Announcement, Coordinate, Member, SessionId, short_list};
-use crate::why::{Details, Report, ServerWord};
+use quorate_server::protocol::call::{self, Call};
+use quorate_server::protocol::upgrade;
+use quorate_server::serve::backups::successions::show_manual_restore;
+use quorate_services::Services;
+use quorate_state::{Applied, Command, SessionEntry};
+
+use super::stats;
+use crate::peers::Prober;
+use crate::running::Parts;
+use crate::running::register;
+use crate::why;
 
 /// The timeout for asking a server that gossip lists as failed. It allows one lost packet.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -161,9 +161,10 @@ impl Source for AgentNode {
             }
             self.parts.denied_lookup.note_rate(caller, &outcome);
             match outcome {
-                Ok(reading) if self.has_missed_token(caller, &reading) => {
-                    Err(ErrorKind::Denied.error(": the agent got its token during the lookup"))
-                }
+                Ok(reading) if self.has_missed_token(caller, &reading) => Err(NodeError::of_kind(
+                    ErrorKind::Denied,
+                    ": the agent got its token during the lookup",
+                )),
                 Ok(mut reading) if caller.datacenter.is_some() => {
                     if self.parts.translates() && self.parts.router.is_remote(caller) {
                         reading.data = reading.data.map(Selected::translated);
@@ -200,7 +201,7 @@ impl Source for AgentNode {
     fn leader_warnings<'a>(
         &'a self,
         caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<Vec<crate::why::ListedWarning>, NodeError>> {
+    ) -> BoxFuture<'a, Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError>> {
         let node = self.for_caller(caller.clone());
         async move { node.ask(call::warnings()).await }.boxed()
     }
@@ -236,15 +237,15 @@ impl Source for AgentNode {
     fn backups<'a>(
         &'a self,
         caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<crate::api::backups::Report, NodeError>> {
+    ) -> BoxFuture<'a, Result<quorate_api::backups::Report, NodeError>> {
         let node = self.for_caller(caller.clone());
         async move { node.ask(call::backups()).await }.boxed()
     }
 
     fn replace_from_backup(
         &self,
-        replacement: crate::api::backups::Replacement,
-    ) -> BoxFuture<'_, Result<Option<crate::api::backups::Replaced>, NodeError>> {
+        replacement: quorate_api::backups::Replacement,
+    ) -> BoxFuture<'_, Result<Option<quorate_api::backups::Replaced>, NodeError>> {
         self.parts.replace_from_backup(replacement).boxed()
     }
 
@@ -459,12 +460,12 @@ impl Node for AgentNode {
 
     fn why_details(&self) -> Details {
         let bootstrap = self.parts.bootstrap.as_ref();
-        Details {
-            founding: bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone()),
-            listings: self.parts.why.listings(),
-            findings: self.parts.why.findings(),
-            warnings: self.parts.why.warnings.now(),
-        }
+        let mut details = Details::default();
+        details.founding = bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone());
+        details.listings = self.parts.why.listings();
+        details.findings = self.parts.why.findings();
+        details.warnings = self.parts.why.warnings.now();
+        details
     }
 
     fn why_changed(&self) -> BoxFuture<'static, ()> {
@@ -508,7 +509,7 @@ impl Node for AgentNode {
 
     fn replace_cluster(
         &self,
-        old: crate::types::ClusterId,
+        old: quorate_base::types::ClusterId,
         clients_follow: bool,
     ) -> BoxFuture<'_, Result<(), NodeError>> {
         self.parts.replace_cluster(old, clients_follow).boxed()

@@ -7,34 +7,34 @@ use bytes::Bytes;
 use ecow::{EcoString, eco_format};
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
-use tracing::info;
+use quorate_api::fleet::NodeReport;
+use quorate_autojoin::bootstrap::{Offer, Speech};
+use quorate_autojoin::peers::Table;
+use quorate_autojoin::why::Said;
+use quorate_base::acl::Pass;
+use quorate_base::host::Clock;
+use quorate_base::log::info;
+use quorate_base::tls::{Fault, Tls};
+use quorate_base::types::{Datacenter, Member, MemberStatus, RaftId, chain};
+use quorate_gossip::Gossip;
+use quorate_gossip::members::alive_servers;
+use quorate_http::{Consistency, NodeError};
+use quorate_raft::{Freshness, Raft};
+use quorate_server::protocol::generations::Generations;
+use quorate_server::protocol::wan::{Target, WanRequest};
+use quorate_server::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
+use quorate_server::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
+use quorate_server::serve::backups::Stores;
+use quorate_server::serve::local::Local;
+use quorate_state::Command;
 
-use crate::acl::Pass;
-use crate::agent::common::runtime;
-use crate::agent::membership::cluster_id::Membership;
-use crate::agent::membership::gossip_keys;
-use crate::agent::peers::Peers;
-use crate::agent::route::Router;
-use crate::agent::server::bootstrap::BootstrapDriver;
-use crate::agent::why::Why;
-use crate::api::fleet::NodeReport;
-use crate::bootstrap::{Offer, Speech};
-use crate::gossip::Gossip;
-use crate::gossip::members::alive_servers;
-use crate::host::Clock;
-use crate::http::{Consistency, NodeError};
-use crate::peers::Table;
-use crate::protocol::generations::Generations;
-use crate::protocol::wan::{Target, WanRequest};
-use crate::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
-use crate::raft::{Freshness, Raft};
-use crate::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
-use crate::serve::backups::Stores;
-use crate::serve::local::Local;
-use crate::state::Command;
-use crate::tls::{Fault, Tls};
-use crate::types::{Datacenter, Member, MemberStatus, RaftId, chain};
-use crate::why::Said;
+use crate::common::runtime;
+use crate::membership::cluster_id::Membership;
+use crate::membership::gossip_keys;
+use crate::peers::Peers;
+use crate::route::Router;
+use crate::server::bootstrap::BootstrapDriver;
+use crate::why::Why;
 
 /// The server port of one server.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl ServerPort {
     fn start(
         self: Arc<Self>,
         caller: &Caller,
-        mut user: crate::api::ApiCaller,
+        mut user: quorate_api::ApiCaller,
         envelope: Envelope,
     ) -> Result<Reply, Refusal> {
         let party = &caller.remote.party;
@@ -217,7 +217,7 @@ impl ServerPort {
         self: Arc<Self>,
         caller: &Caller,
         certified: Certified,
-        (target, mut user, mut envelope): (Option<Target>, crate::api::ApiCaller, Envelope),
+        (target, mut user, mut envelope): (Option<Target>, quorate_api::ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
         let from = &caller.remote.party.datacenter;
         let wan = self.router.datacenters();
@@ -368,7 +368,7 @@ impl ServerPort {
 
 impl Dispatch for ServerPort {
     fn dispatch(self: Arc<Self>, caller: Caller, certified: Certified, payload: Bytes) -> Work {
-        crate::telemetry::series::RPC_REQUEST.count();
+        quorate_base::telemetry::series::RPC_REQUEST.count();
         let decoded = protocol::decode_request(&payload).map_err(malformed);
         let started = decoded.and_then(|(target, user, envelope)| {
             if certified == Certified::Node && matches!(envelope.request, Request::GossipKeys) {
@@ -408,7 +408,7 @@ impl Dispatch for ServerPort {
 )]
 fn serve(
     router: Arc<Router>,
-    user: crate::api::ApiCaller,
+    user: quorate_api::ApiCaller,
     is_last_hop: bool,
     request: Request,
 ) -> impl Future<Output = Result<Response, Refusal>> {
@@ -419,7 +419,9 @@ fn serve(
         let workers = router.workers().for_caller(&user);
         let due = tokio::time::Instant::now() + request.wait();
         let mut response = if is_last_hop {
-            match crate::serve::limits::write_turn(&workers, Some(local), &user, &request).await {
+            match quorate_server::serve::limits::write_turn(&workers, Some(local), &user, &request)
+                .await
+            {
                 Ok(_turn) => local.answer(&user, &request).await,
                 Err(error) => Response::Failed(error),
             }
@@ -435,7 +437,7 @@ fn serve(
 fn forward(
     router: &Router,
     local: &Local,
-    user: crate::api::ApiCaller,
+    user: quorate_api::ApiCaller,
     request: Request,
 ) -> impl Future<Output = Response> {
     // A client may know a server that has a leader, so do not hold its read at one that is cut
@@ -458,7 +460,7 @@ fn forward(
 
 /// Whether a request may be another server's probe. Probes name no caller, because servers of every
 /// version must understand them.
-const fn is_probe(user: &crate::api::ApiCaller, envelope: &Envelope) -> bool {
+const fn is_probe(user: &quorate_api::ApiCaller, envelope: &Envelope) -> bool {
     envelope.is_last_hop
         && !user.is_sent()
         && matches!(

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use quorate_api::ApiCaller;
+use quorate_base::types::chain;
+use quorate_http::{Consistency, NodeError, SnapshotDownload};
+use quorate_server::protocol::wan::Part;
+use quorate_server::protocol::{call, upgrade};
 
-use crate::agent::running::Parts;
-use crate::api::ApiCaller;
-use crate::http::{Consistency, NodeError, SnapshotDownload};
-use crate::protocol::wan::Part;
-use crate::protocol::{call, upgrade};
-use crate::types::chain;
+use crate::running::Parts;
 
 /// Timeout for fetching one chunk. The timeout is long because a state that compresses well yields
 /// few chunks, and the server measures the whole state before the first.

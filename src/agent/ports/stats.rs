@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::agent::peers::datacenters::Datacenters;
-use crate::agent::running::Parts;
-use crate::api::AccessControl as _;
-use crate::api::fleet::Fleet;
-use crate::gossip::{Counters, KeyUse, ShownKeys};
-use crate::http::{AutopilotReport, Stats};
-use crate::protocol::cluster_version::cluster_version;
-use crate::raft::Status;
-use crate::serve::local::Local;
-use crate::services::Counts;
+use quorate_api::AccessControl as _;
+use quorate_api::fleet::Fleet;
+use quorate_gossip::{Counters, KeyUse, ShownKeys};
+use quorate_http::{AutopilotReport, Stats};
+use quorate_raft::Status;
+use quorate_server::protocol::cluster_version::cluster_version;
+use quorate_server::serve::local::Local;
+use quorate_services::Counts;
+
+use crate::peers::datacenters::Datacenters;
+use crate::running::Parts;
 
 /// The keys and values of one section of `quorate info`, such as `raft`.
 type Group = BTreeMap<String, String>;
@@ -268,7 +269,7 @@ fn fleet(summary: &Fleet) -> Group {
 }
 
 /// The last verified backup. With several destinations, that of the one that is furthest behind.
-fn backup(report: &crate::api::backups::Report) -> Option<Group> {
+fn backup(report: &quorate_api::backups::Report) -> Option<Group> {
     let verified = report
         .destinations
         .iter()

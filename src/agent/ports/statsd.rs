@@ -1,11 +1,10 @@
 //! Sends the values of `/v1/agent/metrics` to statsd or Datadog.
 
+use quorate_base::host::Refused;
+use quorate_base::log::warn;
+use quorate_base::telemetry::series::until_next_interval;
+use quorate_http::{Metrics, Node};
 use tokio::net::{UdpSocket, UnixDatagram};
-use tracing::warn;
-
-use crate::host::Refused;
-use crate::http::{Metrics, Node};
-use crate::telemetry::series::until_next_interval;
 
 /// Maximum datagram size in bytes, small enough to avoid IP fragmentation.
 const DATAGRAM_BYTES: usize = 1_400;
@@ -82,7 +81,7 @@ mod tests {
     #[tokio::test]
     async fn datagrams_end_at_line_boundaries() {
         let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let metrics = Metrics::of(&crate::http::fake::FakeNode::default());
+        let metrics = Metrics::of(&quorate_http::testing::FakeNode::default());
         let plain = [metrics.statsd(None), metrics.statsd(None)].concat();
         assert!(plain.concat().len() > DATAGRAM_BYTES);
         assert!(plain.contains(&"quorate.why.ready:0|g\n".to_owned()));

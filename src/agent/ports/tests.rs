@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::poll;
+use quorate_api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
+use quorate_base::tls::make::{Ca, Wish};
+use quorate_base::types::{ClusterId, Health, Service, SessionId, chain};
+use quorate_config::testing::dev_config;
+use quorate_server::protocol::{RaftMessage, call};
+use quorate_state::testing::{check, key_op, lock, on_node, service, session, set};
+use quorate_state::{Answer, Applied, ChecksOf, Command, KvVerb, Query, SessionsOf};
 
-use crate::agent::Agent;
-use crate::agent::common::dev_config;
-use crate::api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
-use crate::protocol::{RaftMessage, call};
-use crate::state::tests::{check, key_op, lock, on_node, service, session, set};
-use crate::state::{Answer, Applied, ChecksOf, Command, KvVerb, Query, SessionsOf};
-use crate::tls::make::{Ca, Wish};
-use crate::types::{ClusterId, Health, Service, SessionId, chain};
+use crate::Agent;
 
 async fn server() -> Agent {
     let config = dev_config(&["--dns-port=-1", "--http-port=-1"]);
@@ -63,9 +63,9 @@ fn web(port: u16, tag: &str, status: Health) -> Command {
 
 #[tokio::test]
 async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_that_it_names() {
-    use crate::protocol::wan::Target;
-    use crate::protocol::{Request, Response, decode, encode_request_to};
-    use crate::rpc::{Identity, Pool};
+    use quorate_server::protocol::wan::Target;
+    use quorate_server::protocol::{Request, Response, decode, encode_request_to};
+    use quorate_server::rpc::{Identity, Pool};
 
     let agent = server().await;
     agent.wait_until_ready().await;
@@ -102,7 +102,7 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
         has_committed: true,
         message: bytes::Bytes::new(),
     });
-    let enrolment = Request::Enrolment(crate::api::enrolment::Operation::Roots);
+    let enrolment = Request::Enrolment(quorate_api::enrolment::Operation::Roots);
     for request in [raft, enrolment, Request::GossipKeys] {
         assert!(send(None, &request).await.is_none(), "{request:?}");
         let refused = send(Some(("dc1", own)), &request).await;
@@ -116,8 +116,8 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
 
 #[tokio::test]
 async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
-    use crate::protocol::{Request, encode_request};
-    use crate::rpc::{Identity, Pool};
+    use quorate_server::protocol::{Request, encode_request};
+    use quorate_server::rpc::{Identity, Pool};
 
     let agent = server().await;
     let says = agent.node().own().says;
@@ -253,9 +253,9 @@ async fn transaction_with_oversized_results_is_refused_before_it_writes() {
         .unwrap();
     let mut ops = vec![key_op(KvVerb::GetTree, "k/"); 127];
     ops.push(key_op(KvVerb::Set, "last"));
-    let refused = Applied::Refused(crate::api::ErrorKind::ResultsTooLarge.message(""));
+    let refused = Applied::Refused(quorate_api::ErrorKind::ResultsTooLarge.message(""));
     assert_eq!(node.apply(Command::Txn(ops)).await, Ok(refused));
-    let read = crate::http::Read {
+    let read = quorate_http::Read {
         query: Query::KvGet { key: "last".into() },
         consistency: Consistency::Default,
         min_index: None,
@@ -334,7 +334,7 @@ async fn raft_message_with_a_client_or_node_certificate_is_refused() {
 
 #[tokio::test]
 async fn dns_lookup_that_began_before_the_agent_had_a_token_fails_instead_of_finding_nothing() {
-    use crate::acl::TokenSetting;
+    use quorate_base::acl::TokenSetting;
 
     let own = query::instances("consul".to_owned()).into_selection();
     let root = "0f0e0d0c-0b0a-4908-8706-050403020100";

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use quorate_api::wan::{FailedOver, Failover, Wan, translate_instance};
+use quorate_api::{ApiCaller, NodeError};
+use quorate_autojoin::peers::datacenters::Listed;
+use quorate_base::types::Member;
+use quorate_gossip::members::alive_servers;
+use quorate_server::protocol::{call, upgrade};
 
-use crate::agent::join::lookup::wan::server_port;
-use crate::agent::peers::datacenters::Datacenters;
-use crate::agent::running::{Parts, join_address};
-use crate::api::wan::{FailedOver, Failover, Wan, translate_instance};
-use crate::api::{ApiCaller, NodeError};
-use crate::gossip::members::alive_servers;
-use crate::peers::datacenters::Listed;
-use crate::protocol::{call, upgrade};
-use crate::types::Member;
+use crate::join::lookup::wan::server_port;
+use crate::peers::datacenters::Datacenters;
+use crate::running::{Parts, join_address};
 
 impl Parts {
     fn table(&self) -> Result<&Datacenters, NodeError> {

@@ -5,20 +5,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::definition::{Seen, WatchDefinition};
+use quorate_base::host::lock;
+use quorate_base::log::{debug, warn};
+use quorate_base::types::{Loose, short_list};
+use quorate_config::AgentConfig;
+use quorate_http::Api;
+use quorate_services::{hand_over, shell};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use tracing::{debug, warn};
-
-use crate::config::AgentConfig;
-use crate::definition::{Seen, WatchDefinition};
-use crate::host::lock;
-use crate::http::Api;
-use crate::services::{hand_over, shell};
-use crate::types::{Loose, short_list};
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
 
 /// Backoff after a failed query, multiplied by the number of consecutive failures.
 const BACKOFF_STEP: Duration = Duration::from_secs(5);

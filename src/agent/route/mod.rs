@@ -17,26 +17,26 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use quorate_api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
+use quorate_autojoin::peers::Probe;
+use quorate_base::acl::DefaultPolicy;
+use quorate_base::host::Host;
+use quorate_base::telemetry::series;
+use quorate_base::types::{Datacenter, ExponentialBackoff, FleetInterval, MemberStatus, chain};
+use quorate_gossip::Gossip;
+use quorate_gossip::members::alive_servers;
+use quorate_http::NodeError;
+use quorate_server::protocol::call::Call;
+use quorate_server::protocol::{self, Request, Response, upgrade};
+use quorate_server::rpc::{Outcome, Pool, RpcError};
+use quorate_server::serve::limits::{Limiter, write_turn};
+use quorate_server::serve::local::Local;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::acl::DefaultPolicy;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::peers::Peers;
-use crate::agent::peers::datacenters::Datacenters;
-use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
-use crate::gossip::Gossip;
-use crate::gossip::members::alive_servers;
-use crate::host::Host;
-use crate::http::NodeError;
-use crate::peers::Probe;
-use crate::protocol::call::Call;
-use crate::protocol::{self, Request, Response, upgrade};
-use crate::rpc::{Outcome, Pool, RpcError};
-use crate::serve::limits::{Limiter, write_turn};
-use crate::serve::local::Local;
-use crate::telemetry::series;
-use crate::types::{Datacenter, ExponentialBackoff, FleetInterval, MemberStatus, chain};
+use crate::membership::evidence::Evidence;
+use crate::peers::Peers;
+use crate::peers::datacenters::Datacenters;
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -382,7 +382,7 @@ impl Router {
             table
                 .servers()
                 .find(fits)
-                .ok_or_else(crate::api::wan::no_path)
+                .ok_or_else(quorate_api::wan::no_path)
         })
     }
 
@@ -473,12 +473,18 @@ impl Router {
         let is_new = since >= upgrade::V0_3;
         let ignores_callers = (is_new || caller.is_sent()) && lacks(upgrade::V0_3);
         if ignores_callers && caller.needs_acls {
-            return Err(ErrorKind::Unenforced.error(&format!(
-                ", but the server at {to} is too old to enforce ACLs; upgrade all servers before \
+            return Err(NodeError::of_kind(
+                ErrorKind::Unenforced,
+                &format!(
+                    ", but the server at {to} is too old to enforce ACLs; upgrade all servers before \
                  setting acl.default_policy to deny"
-            )));
+                ),
+            ));
         } else if is_new && (ignores_callers || (since > upgrade::V0_3 && lacks(since))) {
-            return Err(ErrorKind::TooOld.error(&format!("; upgrade the server at {to} first")));
+            return Err(NodeError::of_kind(
+                ErrorKind::TooOld,
+                &format!("; upgrade the server at {to} first"),
+            ));
         }
         let anonymous = ApiCaller::default();
         let caller = if ignores_callers { &anonymous } else { caller };

@@ -7,22 +7,22 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_api::wan::{FailedOver, Failover, no_path};
+use quorate_api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, NodeError, Select, Selection};
+use quorate_autojoin::peers::datacenters::{Trouble, TroubleKind};
+use quorate_base::telemetry::series;
+use quorate_base::types::{ClusterId, Datacenter, Member, chain};
+use quorate_server::protocol::wan::{Part, Target, WanRequest};
+use quorate_server::protocol::{self, Request, Response, upgrade};
+use quorate_server::rpc::RpcError;
+use quorate_server::serve::limits::LinkId;
+use quorate_server::serve::local::Local;
+use quorate_state::Version;
+use quorate_state::{Answer, PreparedQuery, Query};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Attempt, PAUSE_MAX, Router, after_failure, classify};
-use crate::agent::peers::datacenters::{Datacenters, kind_of};
-use crate::api::wan::{FailedOver, Failover, no_path};
-use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, NodeError, Select, Selection};
-use crate::peers::datacenters::{Trouble, TroubleKind};
-use crate::protocol::wan::{Part, Target, WanRequest};
-use crate::protocol::{self, Request, Response, upgrade};
-use crate::rpc::RpcError;
-use crate::serve::limits::LinkId;
-use crate::serve::local::Local;
-use crate::state::Version;
-use crate::state::{Answer, PreparedQuery, Query};
-use crate::telemetry::series;
-use crate::types::{ClusterId, Datacenter, Member, chain};
+use crate::peers::datacenters::{Datacenters, kind_of};
 
 /// How long a failover waits for one datacenter. One without a leader would hold it for
 /// `rpc_hold_timeout`, and a resolver gives up after five seconds.
@@ -269,7 +269,7 @@ impl Router {
         &'a self,
         caller: &'a ApiCaller,
         select: &'a Select,
-    ) -> futures_util::future::BoxFuture<'a, crate::api::Outcome> {
+    ) -> futures_util::future::BoxFuture<'a, quorate_api::Outcome> {
         Box::pin(self.select(caller, select))
     }
 }
@@ -290,7 +290,7 @@ fn check_version(
     let is_older = |it: &Member| it.says.gossip_addr == to && !upgrade::runs(since, &it.says);
     if since > upgrade::V0_4 && wan.table(|table| table.live_servers(name).any(is_older)) {
         let advice = format!("; upgrade the server of {name} at {to} first");
-        return Err(ErrorKind::TooOld.error(&advice));
+        return Err(NodeError::of_kind(ErrorKind::TooOld, &advice));
     }
     Ok(())
 }

@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use super::Router;
-use crate::api::{
+use quorate_api::{
     ApiCaller, ErrorKind, NodeError, Outcome, Select, Selected, allocate, check_result_size,
 };
-use crate::limits::Rule;
-use crate::protocol::call::{self, CallError};
-use crate::protocol::wan::Part;
-use crate::protocol::{Payload, upgrade};
+use quorate_server::protocol::call::{self, CallError};
+use quorate_server::protocol::wan::Part;
+use quorate_server::protocol::{Payload, upgrade};
+use quorate_state::limits::Rule;
+
+use super::Router;
 
 impl Router {
     /// Routes a read, and fetches its result.

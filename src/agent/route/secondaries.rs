@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_api::warnings::Warnings;
+use quorate_api::{ApiCaller, Replication, ReplicationStatus};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::every;
+use quorate_base::types::{Datacenter, short_list};
+use quorate_server::protocol::call;
+use quorate_server::serve::local::Local;
 use tokio::time::Instant;
 
 use super::Router;
-use crate::api::{ApiCaller, Replication, ReplicationStatus};
-use crate::host::every;
-use crate::protocol::call;
-use crate::serve::local::Local;
-use crate::types::{Datacenter, short_list};
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 

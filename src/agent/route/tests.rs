@@ -5,18 +5,18 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use quorate_api::{Consistency, Reading, Select, Selection};
+use quorate_autojoin::why::Said;
+use quorate_base::host::Real;
+use quorate_base::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};
+use quorate_gossip::{GossipConfig, Tuning};
+use quorate_server::protocol::{Envelope, Payload};
+use quorate_server::rpc::{Caller, Identity, Listener, Refusal, Service};
+use quorate_state::{Applied, Command, Query};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::api::{Consistency, Reading, Select, Selection};
-use crate::gossip::{GossipConfig, Tuning};
-use crate::host::Real;
-use crate::protocol::{Envelope, Payload};
-use crate::rpc::{Caller, Identity, Listener, Refusal, Service};
-use crate::state::{Applied, Command, Query};
-use crate::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};
-use crate::why::Said;
 
 /// Far longer than anything here takes.
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -10,23 +10,23 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use tokio::time::{Instant, timeout};
-
-use super::tokens::Tokens;
-use crate::acl::{
+use quorate_api::{
+    AccessControl, Edit, ErrorKind, NodeError, Replication, ReplicationStatus, Resolution,
+};
+use quorate_base::acl::{
     ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, Object, Resource, Rule, Secret,
     Source, TokenSetting,
 };
-use crate::agent::route::Router;
-use crate::api::{
-    AccessControl, Edit, ErrorKind, NodeError, Replication, ReplicationStatus, Resolution,
-};
-use crate::config::{AclConfig, AgentConfig, DownPolicy};
-use crate::host::{Host, lock};
-use crate::protocol::{Request, Response, call};
-use crate::serve::acl::Link;
-use crate::serve::local::Local;
-use crate::state::Version;
+use quorate_base::host::{Host, lock};
+use quorate_config::{AclConfig, AgentConfig, DownPolicy};
+use quorate_server::protocol::{Request, Response, call};
+use quorate_server::serve::acl::Link;
+use quorate_server::serve::local::Local;
+use quorate_state::Version;
+use tokio::time::{Instant, timeout};
+
+use super::tokens::Tokens;
+use crate::route::Router;
 
 /// Maximum number of cached tokens. A new one evicts the oldest.
 const CACHED_MAX: usize = 4_096;
@@ -134,7 +134,7 @@ impl Access {
             None => self.resolver.at_client(caller, how).await?,
         };
         if authorizer.is_expired(|| self.host.now_ms()) {
-            return Err(ErrorKind::UnknownToken.error(""));
+            return Err(NodeError::of_kind(ErrorKind::UnknownToken, ""));
         }
         Ok(authorizer)
     }
@@ -158,19 +158,22 @@ pub(crate) async fn guard_aliases(parts: Arc<super::Parts>) {
     parts.services.guard_aliases(resolve).await;
 }
 
-/// Weak, because the agent's parts hold the replica.
-impl Link for Weak<super::Parts> {
+/// The ACL replica's way to other datacenters. It is weak, because the agent's parts hold the replica.
+#[derive(Debug)]
+pub(crate) struct ReplicaLink(pub(crate) Weak<super::Parts>);
+
+impl Link for ReplicaLink {
     fn token(&self) -> Option<Secret> {
-        self.upgrade()?.access.tokens.now().replication.clone()
+        self.0.upgrade()?.access.tokens.now().replication.clone()
     }
 
     fn all_run(&self, version: Version, datacenter: &str) -> bool {
-        let parts = self.upgrade();
+        let parts = self.0.upgrade();
         parts.is_some_and(|it| it.router.all_run(version, datacenter))
     }
 
     fn linked(&self) -> Vec<String> {
-        let parts = self.upgrade();
+        let parts = self.0.upgrade();
         let listed = parts.and_then(|it| Some(it.router.datacenters()?.table(|it| it.listed())));
         listed
             .iter()
@@ -185,7 +188,7 @@ impl Link for Weak<super::Parts> {
         caller: ApiCaller,
         request: Request,
     ) -> BoxFuture<'static, Result<Response, NodeError>> {
-        let router = self.upgrade().map(|parts| Arc::clone(&parts.router));
+        let router = self.0.upgrade().map(|parts| Arc::clone(&parts.router));
         let caller = caller.in_datacenter(datacenter);
         async move {
             let router = router.ok_or(NodeError::NoServers)?;
@@ -324,7 +327,7 @@ impl AccessControl for Access {
         self.resolver.policy()
     }
 
-    fn is_enforced_at(&self, server: crate::types::NodeId) -> Option<bool> {
+    fn is_enforced_at(&self, server: quorate_base::types::NodeId) -> Option<bool> {
         self.resolver.router.local()?.guard().is_enforced_at(server)
     }
 

@@ -5,19 +5,19 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_api::fleet::REPORT_INTERVAL;
+use quorate_api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, Selection};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, Secret, TokenSetting};
+use quorate_base::host::{every, lock};
+use quorate_base::log::warn;
+use quorate_base::types::{Reason, join_with, short_list};
+use quorate_raft::Status;
+use quorate_server::serve::acl::agreement;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 use super::Parts;
-use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, Secret, TokenSetting};
-use crate::agent::common::{AgentError, End};
-use crate::api::fleet::REPORT_INTERVAL;
-use crate::api::{AccessControl as _, ErrorKind, NodeError, Outcome, Resolution, Selection};
-use crate::host::{every, lock};
-use crate::raft::Status;
-use crate::serve::acl::agreement;
-use crate::types::{Reason, join_with, short_list};
-use crate::why::{Warning, WarningCode};
+use crate::common::{AgentError, End};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -1,4 +1,4 @@
-//! Compares this machine's clock with those of the servers: tells [`Clock`](crate::host::Clock) the
+//! Compares this machine's clock with those of the servers: tells [`Clock`](quorate_base::host::Clock) the
 //! time of the other voters, and warns of clocks that disagree.
 
 use std::net::SocketAddr;
@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::CLOCK_TOLERANCE_MS;
+use quorate_base::log::warn;
+use quorate_base::types::short_list;
+use quorate_raft::Status;
+use quorate_server::protocol::{Time, call};
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 use super::Parts;
-use crate::host::CLOCK_TOLERANCE_MS;
-use crate::protocol::{Time, call};
-use crate::raft::Status;
-use crate::types::short_list;
-use crate::why::{Warning, WarningCode};
 
 /// How often an agent looks at its own clock, and a server asks the other voters.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

@@ -15,29 +15,29 @@ pub(crate) mod tokens;
 
 use std::sync::Arc;
 
+use quorate_api::{ErrorKind, NodeError};
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{Clock, Host};
+use quorate_base::log::{info, warn};
+use quorate_base::tls::Tls;
+use quorate_base::types::{Address, Reason, join_with};
+use quorate_config::{AgentConfig, JoinSource};
+use quorate_gossip::Gossip;
+use quorate_raft::Raft;
+use quorate_raft::view::RaftView;
+use quorate_server::serve::backups::{BackupStatus, Stores};
+use quorate_services::Services;
 use tokio::sync::{mpsc, watch};
-use tracing::{info, warn};
 
-use crate::agent::common::End;
-use crate::agent::join::lookup::Lookup;
-use crate::agent::join::{enrol_and_join, failures};
-use crate::agent::membership::cluster_id::Membership;
-use crate::agent::membership::conflicts;
-use crate::agent::peers::Peers;
-use crate::agent::route::Router;
-use crate::agent::server::bootstrap::BootstrapDriver;
-use crate::agent::why::Why;
-use crate::api::{ErrorKind, NodeError};
-use crate::config::{AgentConfig, JoinSource};
-use crate::datadir::DataDir;
-use crate::gossip::Gossip;
-use crate::host::{Clock, Host};
-use crate::raft::Raft;
-use crate::raft::view::RaftView;
-use crate::serve::backups::{BackupStatus, Stores};
-use crate::services::Services;
-use crate::tls::Tls;
-use crate::types::{Address, Reason, join_with};
+use crate::common::End;
+use crate::join::lookup::Lookup;
+use crate::join::{enrol_and_join, failures};
+use crate::membership::cluster_id::Membership;
+use crate::membership::conflicts;
+use crate::peers::Peers;
+use crate::route::Router;
+use crate::server::bootstrap::BootstrapDriver;
+use crate::why::Why;
 use reload::Settings;
 
 /// The components of a running agent, shared by its tasks.
@@ -55,7 +55,7 @@ pub(crate) struct Parts {
     pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
     pub(crate) lookup: Lookup,
     /// Set on a client that gets its certificate from the servers.
-    pub(crate) joiner: Option<Arc<crate::enrol::Joiner>>,
+    pub(crate) joiner: Option<Arc<quorate_server::enrol::Joiner>>,
     /// The services registered with this agent.
     pub(crate) services: Services,
     /// Where the machine is, and whether it is about to end.

@@ -4,14 +4,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::why::WarningCode;
+use quorate_base::host::{Host as _, Real, interface_of, run_blocking};
+use quorate_base::log::{info, warn};
+use quorate_config::{AgentConfig, ApiPlace};
 use tokio::time::Instant;
-use tracing::{info, warn};
 
-use crate::agent::running::reload::Reloader;
-use crate::config::{AgentConfig, ApiPlace};
-use crate::host::{Host as _, Real, interface_of, run_blocking};
-use crate::warnings::Warnings;
-use crate::why::WarningCode;
+use crate::running::reload::Reloader;
 
 /// How often the settings are read while the address is gone.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -11,25 +11,25 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use quorate_api::{ApiCaller, ErrorKind};
+use quorate_base::acl::Initiator;
+use quorate_base::types::{Announcement, CONSUL_VERSION, FleetInterval, MemberStatus};
+use quorate_config::{AgentConfig, Config};
+use quorate_gossip::Gossip;
+use quorate_http::{Consistency, Found, NodeError, Read};
+use quorate_raft::view::RaftView;
+use quorate_server::protocol::{call, upgrade};
+use quorate_services::Catalogue;
+use quorate_state::{
+    Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
+};
 use rand::RngExt as _;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::Parts;
 use super::cloud::OwnMachine;
-use crate::acl::Initiator;
-use crate::agent::route::Router;
-use crate::api::{ApiCaller, ErrorKind};
-use crate::config::{AgentConfig, Config};
-use crate::gossip::Gossip;
-use crate::http::{Consistency, Found, NodeError, Read};
-use crate::protocol::{call, upgrade};
-use crate::raft::view::RaftView;
-use crate::services::Catalogue;
-use crate::state::{
-    Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
-};
-use crate::types::{Announcement, CONSUL_VERSION, FleetInterval, MemberStatus};
+use crate::route::Router;
 
 /// How long a blocking read of another node's catalog entry waits for a change.
 const BLOCKING_WAIT: Duration = Duration::from_mins(5);

@@ -6,18 +6,18 @@
 use std::fmt;
 use std::sync::Arc;
 
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::open_regular;
+use quorate_base::log::{error, info, warn};
+use quorate_base::tls::{ClusterSecret, Tls};
+use quorate_config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use quorate_gossip::{Gossip, Keys};
+use quorate_server::enrol::{Issuer, Rules};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::{error, info, warn};
 
-use crate::agent::membership::gossip_keys;
-use crate::config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
-use crate::enrol::{Issuer, Rules};
-use crate::gossip::{Gossip, Keys};
-use crate::host::open_regular;
-use crate::tls::{ClusterSecret, Tls};
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
+use crate::membership::gossip_keys;
 
 /// The callbacks that a running agent uses to reload its configuration and change the log level.
 pub struct Reload {
@@ -34,9 +34,9 @@ impl fmt::Debug for Reload {
 }
 
 /// Like [`Reload`], with all settings.
-pub(crate) struct Reloader {
-    pub(crate) load: Box<dyn Fn() -> Result<AgentConfig, String> + Send + Sync>,
-    pub(crate) set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
+pub struct Reloader {
+    pub load: Box<dyn Fn() -> Result<AgentConfig, String> + Send + Sync>,
+    pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
 }
 
 impl From<Reload> for Reloader {

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-
-use crate::config::{Config, ScriptChecks};
-use crate::datadir::{DataDir, DataDirError};
-use crate::host::Host;
-use crate::services::{FileChange, Keeper, Rules};
-use crate::types::chain;
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::Host;
+use quorate_base::types::chain;
+use quorate_config::{Config, ScriptChecks};
+use quorate_services::{FileChange, Keeper, Rules};
 
 /// Persists the services and checks that were registered through the API.
 #[derive(Debug)]

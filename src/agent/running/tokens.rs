@@ -6,15 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
+use quorate_base::acl::{AgentTokens, ApiCaller, Authorizer, DefaultPolicy, Secret, TokenSetting};
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::lock;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{NodeId, chain};
+use quorate_config::AclConfig;
+use quorate_services::Services;
 use serde::{Deserialize, Serialize};
-use tracing::{info, warn};
-
-use crate::acl::{AgentTokens, ApiCaller, Authorizer, DefaultPolicy, Secret, TokenSetting};
-use crate::config::AclConfig;
-use crate::datadir::{DataDir, DataDirError};
-use crate::host::lock;
-use crate::services::Services;
-use crate::types::{NodeId, chain};
 
 /// Holds the tokens that were set through the API. Consul uses the same name and format.
 const PERSISTED_FILE: &str = "acl-tokens.json";
@@ -253,7 +252,7 @@ impl Tokens {
     }
 }
 
-impl crate::enrol::AgentToken for Tokens {
+impl quorate_server::enrol::AgentToken for Tokens {
     fn secret(&self) -> String {
         let agent = ApiCaller::of(TokenSetting::Agent);
         self.now().identify(&agent).secret().to_owned()

@@ -4,12 +4,11 @@
 
 use std::sync::Arc;
 
+use quorate_base::types::Member;
+use quorate_gossip::members::{alive_servers, holder};
+use quorate_raft::Raft;
+use quorate_raft::view::RaftView;
 use tokio::sync::watch;
-
-use crate::gossip::members::{alive_servers, holder};
-use crate::raft::Raft;
-use crate::raft::view::RaftView;
-use crate::types::Member;
 
 /// Gives raft the gossiped addresses of live servers. Repeats this whenever the raft configuration
 /// changes, because raft ignores a server's address until the server is in the configuration.
@@ -44,14 +43,14 @@ mod tests {
     use bytes::Bytes;
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
+    use quorate_base::host::Storage;
+    use quorate_base::types::MemberStatus;
+    use quorate_base::types::RaftId;
+    use quorate_base::types::testing::server;
+    use quorate_raft::{Peer, RaftConfig, Transport, TransportError};
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::host::Storage;
-    use crate::http::fake::server;
-    use crate::raft::{Peer, RaftConfig, Transport, TransportError};
-    use crate::types::MemberStatus;
-    use crate::types::RaftId;
 
     /// A transport that reports the address of each raft message, and drops the message.
     struct Seen(mpsc::Sender<SocketAddr>);

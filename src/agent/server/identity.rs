@@ -3,18 +3,18 @@
 
 use std::collections::BTreeSet;
 
+use quorate_autojoin::bootstrap::{Ledger, Seat};
+use quorate_base::datadir::owner::{Found, Log, Owner, Progress};
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, NodeId, RaftId};
+use quorate_config::Config;
+use quorate_raft::offline;
 use serde::{Deserialize, Serialize};
-use tracing::{info, warn};
 
 use super::bootstrap::{EMPTY_LOG_MARKER, RECORD as LEDGER};
 use super::rejoin_age;
-use crate::agent::membership::cluster_id::{PREDECESSORS, RECORD as CLUSTER};
-use crate::bootstrap::{Ledger, Seat};
-use crate::config::Config;
-use crate::datadir::owner::{Found, Log, Owner, Progress};
-use crate::datadir::{DataDir, DataDirError};
-use crate::raft::offline;
-use crate::types::{ClusterId, NodeId, RaftId};
+use crate::membership::cluster_id::{PREDECESSORS, RECORD as CLUSTER};
 
 /// Records that a server has stored its data as a backup, and starts without it (ADR 62). The methods
 /// do blocking I/O.

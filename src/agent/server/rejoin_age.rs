@@ -10,14 +10,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{CLOCK_TOLERANCE_MS, Clock};
+use quorate_base::log::warn;
+use quorate_base::types::{RaftId, chain};
+use quorate_raft::offline;
 use tokio::time::Instant;
-use tracing::warn;
 
-use crate::agent::common::AgentError;
-use crate::datadir::DataDir;
-use crate::host::{CLOCK_TOLERANCE_MS, Clock};
-use crate::raft::offline;
-use crate::types::{RaftId, chain};
+use crate::common::AgentError;
 
 /// Name of a file in the data directory. The file records when this server was last running, in
 /// milliseconds since the Unix epoch.
@@ -106,8 +106,9 @@ fn clock_jumped(then_ms: u64, now_ms: u64, passed: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::host::Real;
+
     use super::*;
-    use crate::host::Real;
 
     #[test]
     fn start_fails_after_rejoin_age() {

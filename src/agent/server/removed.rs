@@ -3,14 +3,14 @@
 
 use std::path::PathBuf;
 
+use quorate_autojoin::why::Said;
+use quorate_base::datadir::DataDir;
+use quorate_base::telemetry::rfc3339;
+use quorate_base::types::{ClusterId, RaftId, Reason};
+use quorate_state::RemovalEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::agent::common::AgentError;
-use crate::datadir::DataDir;
-use crate::state::RemovalEntry;
-use crate::telemetry::rfc3339;
-use crate::types::{ClusterId, RaftId, Reason};
-use crate::why::Said;
+use crate::common::AgentError;
 
 /// Name of a file in the data directory. The file records that an operator removed this server.
 pub(crate) const RECORD: &str = "removed";
@@ -65,8 +65,9 @@ pub(crate) fn as_said(message: &str) -> Said {
 
 #[cfg(test)]
 mod tests {
+    use quorate_state::Removal;
+
     use super::*;
-    use crate::state::Removal;
 
     fn verdict() -> Verdict {
         let removal = Removal {
@@ -114,6 +115,6 @@ mod tests {
 
     #[test]
     fn bytes_of_the_record_are_pinned() {
-        crate::formats::pin::<Verdict>("record-removed");
+        quorate_formats::pin::<Verdict>("record-removed");
     }
 }

@@ -1,12 +1,13 @@
 //! Keeps a server that has just started from being ready until the cluster can count on it, because
 //! an operator or a scheduler stops the next server at that moment.
 
-use crate::agent::server::leader::zones;
-use crate::gossip::members::{alive_servers, expected};
-use crate::raft::{Raft, Status};
-use crate::serve::stopping::draining_servers;
-use crate::types::Member;
-use crate::why::Awaited;
+use quorate_autojoin::why::Awaited;
+use quorate_base::types::Member;
+use quorate_gossip::members::{alive_servers, expected};
+use quorate_raft::{Raft, Status};
+use quorate_server::serve::stopping::draining_servers;
+
+use crate::server::leader::zones;
 
 /// The progress of a server, new or returning, until it is ready for the first time.
 #[derive(Debug)]

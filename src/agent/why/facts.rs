@@ -3,26 +3,26 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_autojoin::why::{Facts, Said, Voter};
+use quorate_base::host::Host;
+use quorate_base::tls::Tls;
+use quorate_base::types::{Member, MemberStatus, NodeId};
+use quorate_gossip::Gossip;
+use quorate_gossip::members::{alive_servers, other_servers};
+use quorate_raft::view::RaftView;
+use quorate_raft::{Raft, Status};
+use quorate_server::enrol::{Issuer, Joiner};
+use quorate_server::rpc::Pool;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Why;
 use super::peers::{leader_unreached, port_unreached};
-use crate::agent::membership::cluster_id::Membership;
-use crate::agent::membership::conflicts;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::peers::Peers;
-use crate::agent::server::bootstrap::BootstrapDriver;
-use crate::enrol::{Issuer, Joiner};
-use crate::gossip::Gossip;
-use crate::gossip::members::{alive_servers, other_servers};
-use crate::host::Host;
-use crate::raft::view::RaftView;
-use crate::raft::{Raft, Status};
-use crate::rpc::Pool;
-use crate::tls::Tls;
-use crate::types::{Member, MemberStatus, NodeId};
-use crate::why::{Facts, Said, Voter};
+use crate::membership::cluster_id::Membership;
+use crate::membership::conflicts;
+use crate::membership::evidence::Evidence;
+use crate::peers::Peers;
+use crate::server::bootstrap::BootstrapDriver;
 
 /// How long this agent keeps reporting that another agent used the wrong gossip key. A joining
 /// agent retries within 30 s by default, so the report stays up while the problem persists.
@@ -47,7 +47,7 @@ pub(crate) struct Inputs {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) joiner: Option<Arc<Joiner>>,
     pub(crate) issuer: Option<Arc<Issuer>>,
-    pub(crate) backups: Arc<crate::serve::backups::BackupStatus>,
+    pub(crate) backups: Arc<quorate_server::serve::backups::BackupStatus>,
 }
 
 /// Collects the facts that determine whether the agent is ready. It remembers some earlier values,
@@ -210,11 +210,11 @@ fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
 }
 
 /// The join sources. A client that waits to enrol has no gossip key yet, which is no mistake.
-fn sources(inputs: &Inputs) -> Vec<crate::why::Source> {
+fn sources(inputs: &Inputs) -> Vec<quorate_autojoin::why::Source> {
     let (mut sources, moved) = (inputs.why.sources(), conflicts::moved(&inputs.gossip));
     for source in &mut sources {
         source.refused.retain(|it| {
-            it.reason != crate::types::Reason::NodeIdConflict || !moved.contains(&it.address)
+            it.reason != quorate_base::types::Reason::NodeIdConflict || !moved.contains(&it.address)
         });
     }
     let Some(issuer) = inputs
@@ -227,7 +227,7 @@ fn sources(inputs: &Inputs) -> Vec<crate::why::Source> {
     for source in &mut sources {
         source.refused.retain(|it| {
             let addr = it.address.parse::<std::net::SocketAddr>();
-            it.reason != crate::types::Reason::KeyMismatch
+            it.reason != quorate_base::types::Reason::KeyMismatch
                 || !addr.is_ok_and(|addr| issuer.is_awaited_by(addr.ip()))
         });
     }
@@ -236,9 +236,10 @@ fn sources(inputs: &Inputs) -> Vec<crate::why::Source> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::RaftId;
+    use quorate_raft::{Peer, ServerState};
+
     use super::*;
-    use crate::raft::{Peer, ServerState};
-    use crate::types::RaftId;
 
     fn gatherer() -> Gatherer {
         Gatherer {

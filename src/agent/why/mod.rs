@@ -1,5 +1,5 @@
 //! Runs the loop that determines whether the agent is ready, and if not, why. The checks are in
-//! [`why`](crate::why). The loop logs each change of status and publishes it to the rest of the
+//! [`why`](quorate_autojoin::why). The loop logs each change of status and publishes it to the rest of the
 //! agent.
 //!
 //! This module also tracks how long the agent has had its current status. The loop doubles as the
@@ -20,19 +20,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_api::warnings::{Warnings, is_settling, log_readiness};
+use quorate_autojoin::why::{Finding, Listing, Report, Said, Source, WarningCode, diagnose};
+use quorate_base::host::{every, lock};
+use quorate_base::types::Reason;
+use quorate_raft::view::RaftView;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::agent::common::publish;
-use crate::agent::join::SourceStatus;
-use crate::agent::peers::ServerReason;
-use crate::raft::view::RaftView;
-use crate::types::Reason;
-use crate::warnings::{Warnings, is_settling, log_readiness};
-use crate::why::{Finding, Listing, Report, Said, Source, WarningCode, diagnose};
+use crate::common::publish;
+use crate::join::SourceStatus;
+use crate::peers::ServerReason;
 use facts::Gatherer;
-
-use crate::host::{every, lock};
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
 
@@ -309,7 +308,7 @@ impl Publisher {
 
 /// Events that may change the readiness status.
 struct Events {
-    members: watch::Receiver<Arc<[crate::types::Member]>>,
+    members: watch::Receiver<Arc<[quorate_base::types::Member]>>,
     source_statuses: watch::Receiver<Vec<SourceStatus>>,
     leaving: watch::Receiver<Option<Vec<String>>>,
     removed: watch::Receiver<Option<Said>>,

@@ -5,20 +5,21 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use quorate_api::backups::BackupAvailability;
+use quorate_autojoin::why::{LostCluster, Observations, ProbedServer, Stall, unbound_warning};
+use quorate_base::host::lock;
+use quorate_base::types::{Member, Reason};
+use quorate_gossip::members::{alive, alive_servers, holder, other_servers};
+use quorate_raft::Status;
+
 use super::Inputs;
-use crate::api::backups::BackupAvailability;
-use crate::gossip::members::{alive, alive_servers, holder, other_servers};
-use crate::host::lock;
-use crate::raft::Status;
-use crate::types::{Member, Reason};
-use crate::why::{LostCluster, Observations, ProbedServer, Stall, unbound_warning};
 
 /// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
 const SLOW_DISK: Duration = Duration::from_secs(1);
 
 pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Observations {
     let (own, members) = (inputs.gossip.own(), inputs.gossip.servers());
-    let status = inputs.raft.as_ref().map(crate::raft::Raft::status);
+    let status = inputs.raft.as_ref().map(quorate_raft::Raft::status);
     let servers = other_servers(&members, own.node_id).filter_map(|member| {
         let role = member.says.server()?;
         let error = inputs.peers.table(|table, _| table.failure(role.raft_id));

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use crate::agent::peers::Peers;
-use crate::gossip::Gossip;
-use crate::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
-use crate::types::{MemberStatus, Reason};
-use crate::why::{Said, ServerWord};
+use quorate_autojoin::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
+use quorate_autojoin::why::{Said, ServerWord};
+use quorate_base::types::{MemberStatus, Reason};
+use quorate_gossip::Gossip;
+
+use crate::peers::Peers;
 
 /// Builds the status message saying that the leader cannot reach this server at `own`. Other
 /// servers may disagree on who leads, so `leaders` can have several entries.

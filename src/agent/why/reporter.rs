@@ -6,14 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::fleet::{NodeReport, REPORT_INTERVAL};
+use quorate_autojoin::why::{ListedWarning, WarningCode};
+use quorate_base::types::{FleetInterval, Reason};
+use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
 
 use super::{Inputs, Why};
-use crate::agent::route::Router;
-use crate::api::fleet::{NodeReport, REPORT_INTERVAL};
-use crate::protocol::{call, upgrade};
-use crate::types::{FleetInterval, Reason};
-use crate::why::{ListedWarning, WarningCode};
+use crate::route::Router;
 
 /// The pause between two attempts to report a change.
 const CHANGE_INTERVAL: FleetInterval = FleetInterval {

@@ -2,23 +2,25 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::types::{Locality, ServiceAddress, Weights};
+use quorate_state::{CatalogNode, CheckEntry, Instance, ServiceEntry, SessionEntry};
+
 use super::matching::{
     Compiled, Condition, boolean, json, list, map, number, text, text_map, texts,
 };
-use crate::state::{CatalogNode, CheckEntry, Instance, ServiceEntry, SessionEntry};
-use crate::types::{Locality, ServiceAddress, Weights};
 
 /// Defines a function that compiles a condition for a type. A row has the form
 /// `"Selector" => kind(value)`, where `kind` compiles the condition for that value. A last row
 /// `_ => kind(value)` takes all other selectors.
+#[macro_export]
 macro_rules! fields {
     ($($vis:vis fn $name:ident($it:ident: $type:ty) {
         $($selector:literal => $kind:ident($value:expr),)*
         $(_ => $other_kind:ident($other:expr),)?
     })*) => {$(
         $vis fn $name(
-            condition: $crate::api::filter::matching::Condition,
-        ) -> $crate::api::filter::matching::Compiled<$type> {
+            condition: $crate::filter::matching::Condition,
+        ) -> $crate::filter::matching::Compiled<$type> {
             match condition.name() {
                 $(Some($selector) => {
                     let matches = $kind(condition.step())?;
@@ -37,10 +39,9 @@ macro_rules! fields {
         }
     )*};
 }
-pub(crate) use fields;
 
 fields! {
-    pub(crate) fn node(it: CatalogNode) {
+    pub fn node(it: CatalogNode) {
         "ID" => text(it.info.id.map(|id| id.to_string()).unwrap_or_default()),
         "Node" => text(it.info.name.as_str()),
         "Address" => text(it.info.address),
@@ -54,7 +55,7 @@ fields! {
         "ModifyIndex" => number(it.modify_index.into()),
     }
 
-    pub(crate) fn service(it: ServiceEntry) {
+    pub fn service(it: ServiceEntry) {
         "Kind" => text(it.service.kind),
         "ID" => text(it.service.id),
         "Service" => text(it.service.name),
@@ -74,7 +75,7 @@ fields! {
         "ModifyIndex" => number(it.modify_index.into()),
     }
 
-    pub(crate) fn check(it: CheckEntry) {
+    pub fn check(it: CheckEntry) {
         "Node" => text(it.node),
         "CheckID" => text(it.check.id),
         "Name" => text(it.check.name),
@@ -94,13 +95,13 @@ fields! {
         "ModifyIndex" => number(it.modify_index.into()),
     }
 
-    pub(crate) fn health_instance(it: Instance) {
+    pub fn health_instance(it: Instance) {
         "Node" => node(it.node),
         "Service" => service(it.service),
         "Checks" => checks(it.checks),
     }
 
-    pub(crate) fn catalog_instance(it: Instance) {
+    pub fn catalog_instance(it: Instance) {
         "ID" => text(it.node.info.id.map(|id| id.to_string()).unwrap_or_default()),
         "Node" => text(it.node.info.name.as_str()),
         "Address" => text(it.node.info.address),
@@ -126,7 +127,7 @@ fields! {
         "ModifyIndex" => number(it.service.modify_index.into()),
     }
 
-    pub(crate) fn session(it: SessionEntry) {
+    pub fn session(it: SessionEntry) {
         "ID" => text(it.session.id.to_string()),
         "Name" => text(it.session.name),
         "Node" => text(it.session.node),

@@ -3,22 +3,22 @@
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
+use quorate_base::types::parse_switch;
 use serde_json::Value;
 
 use super::{FilterError, Test};
-use crate::types::parse_switch;
 
 /// Decides whether a value matches.
-pub(crate) type Predicate<T> = Box<dyn Fn(&T) -> bool>;
+pub type Predicate<T> = Box<dyn Fn(&T) -> bool>;
 /// A predicate, or why the comparison does not suit the type.
-pub(crate) type Compiled<T> = Result<Predicate<T>, FilterError>;
+pub type Compiled<T> = Result<Predicate<T>, FilterError>;
 
 /// Decides whether a collection has an item or a key.
 type Contains<T> = fn(&T, &str) -> bool;
 
 /// A comparison such as `Service.Meta.env == prod`.
 #[derive(Debug)]
-pub(crate) struct Condition {
+pub struct Condition {
     selector: Vec<String>,
     /// How many names of `selector` have been followed.
     depth: usize,
@@ -37,18 +37,18 @@ impl Condition {
     }
 
     /// The next name of the selector, if there is one.
-    pub(crate) fn name(&self) -> Option<&str> {
+    pub fn name(&self) -> Option<&str> {
         self.selector.get(self.depth).map(String::as_str)
     }
 
     /// Follows the next name of the selector.
-    pub(crate) const fn step(mut self) -> Self {
+    pub const fn step(mut self) -> Self {
         self.depth += 1;
         self
     }
 
     /// The error for a field of this `kind`: the selector goes on, or the operator does not suit.
-    pub(crate) fn error(&self, kind: &'static str) -> FilterError {
+    pub fn error(&self, kind: &'static str) -> FilterError {
         let selector = self.selector.join(".");
         let operator = match self.test {
             _ if self.name().is_some() => return FilterError::Selector(selector),
@@ -147,14 +147,14 @@ impl Condition {
     }
 }
 
-pub(crate) fn text(it: Condition) -> Compiled<str> {
+pub fn text(it: Condition) -> Compiled<str> {
     if it.name().is_some() {
         return Err(it.error("a string"));
     }
     Ok(Box::new(move |own| it.test_text(own) != it.is_negated))
 }
 
-pub(crate) fn number(it: Condition) -> Compiled<i128> {
+pub fn number(it: Condition) -> Compiled<i128> {
     it.equals("a number", |text| text.parse().ok())
 }
 
@@ -167,7 +167,7 @@ pub(crate) fn texts(it: Condition) -> Compiled<[String]> {
     it.collection("a list", <[String]>::is_empty, Some(contains))
 }
 
-pub(crate) fn text_map(it: Condition) -> Compiled<BTreeMap<String, String>> {
+pub fn text_map(it: Condition) -> Compiled<BTreeMap<String, String>> {
     map(it, text)
 }
 

@@ -13,9 +13,9 @@
 //! The length and nesting depth of a filter are limited. So is the compiled size of its regular
 //! expressions, because matching time grows with that size times the length of the input.
 
-pub(crate) mod fields;
+pub mod fields;
 mod lexer;
-pub(crate) mod matching;
+pub mod matching;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -50,7 +50,7 @@ const GROUPS_MAX: usize = 32;
 
 /// An error from parsing a filter, or from applying it to an object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum FilterError {
+pub enum FilterError {
     #[error("expression is too long: {0} bytes, at most {BYTES_MAX} bytes are allowed")]
     Long(usize),
     #[error("parentheses and `not` are nested more than {DEPTH_MAX} deep")]
@@ -114,7 +114,7 @@ enum Test {
 ///
 /// # Errors
 /// See [`apply`].
-pub(crate) fn retain<T: 'static>(
+pub fn retain<T: 'static>(
     items: &mut Vec<T>,
     text: &str,
     fields: fn(Condition) -> Compiled<T>,
@@ -153,7 +153,7 @@ pub(crate) fn apply<T: 'static, R>(
 }
 
 /// Estimates the work of filtering this many rows, as a number of plain rows.
-pub(crate) fn cost(text: &str, rows: usize) -> usize {
+pub fn cost(text: &str, rows: usize) -> usize {
     // A regular expression can take milliseconds for a single item, so it is never small work.
     let patterns = 16 * text.matches("matches").count();
     (rows + patterns).saturating_mul(1 + text.len() / 256 + patterns)

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use quorate_base::types::{Service, ServiceAddress};
+use quorate_state::ServiceEntry;
 
-use super::fields::{self, fields};
+use super::fields;
 use super::matching::{number, text, text_map, texts};
 use super::*;
-use crate::state::ServiceEntry;
-use crate::types::{Service, ServiceAddress};
+use crate::fields;
 
 fields! {
     fn member(it: BTreeMap<String, String>) {

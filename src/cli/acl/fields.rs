@@ -1,11 +1,11 @@
 //! The flags with which each kind of ACL object is created and updated.
 
+use quorate_base::acl::{Kind, Secret};
+use quorate_config::AclRules;
 use serde_json::{Map, Value, json};
 
-use crate::acl::{Kind, Secret};
 use crate::cli::kv::read_data;
 use crate::cli::{Failure, World};
-use crate::config::AclRules;
 
 /// How much of a file is read. The agent refuses a body long before that.
 const TEXT_BYTES_MAX: u64 = 8 << 20;

@@ -1,8 +1,7 @@
 //! The help of the commands that all kinds of ACL objects share.
 
 use clap::Arg;
-
-use crate::acl::Kind;
+use quorate_base::acl::Kind;
 
 /// The sentence that describes a command, such as `acl policy create`.
 pub(super) fn about(kind: Kind, verb: &str) -> String {

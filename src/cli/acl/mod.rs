@@ -5,13 +5,13 @@ mod help;
 mod objects;
 mod print;
 
+use quorate_base::acl::{Kind, Secret};
 use serde_json::{Value, json};
 
 use super::connect::{AgentOptions, ServerOptions};
 use super::format::{Format, print_json};
 use super::out::sanitize_line;
 use super::{DONE, Failure, NOTHING, World};
-use crate::acl::{Kind, Secret};
 use fields::{
     AuthMethodFields, BindingRuleFields, PolicyFields, RoleFields, TokenFields, read_text,
 };

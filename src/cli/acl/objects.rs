@@ -1,14 +1,14 @@
 //! The commands that every kind of ACL object has: create, read, update, delete and list.
 
+use quorate_base::acl::{ANONYMOUS_ID, Kind};
+use quorate_http::{Client, ClientError, Got};
 use serde_json::{Value, json};
 
 use super::fields::{Fields, Mode};
 use super::help::{about, example, own};
 use super::{Common, print};
-use crate::acl::{ANONYMOUS_ID, Kind};
 use crate::cli::format::print_json;
 use crate::cli::{Failure, World};
-use crate::http::{Client, ClientError, Got};
 
 const PATH: &str = "/v1/acl/";
 

@@ -1,9 +1,9 @@
 //! Prints ACL objects with Consul's labels, which scripts search for.
 
+use quorate_base::acl::Kind;
 use serde_json::Value;
 
 use super::Common;
-use crate::acl::Kind;
 use crate::cli::format::print_json;
 use crate::cli::out::{sanitize, sanitize_line};
 use crate::cli::{Failure, World};

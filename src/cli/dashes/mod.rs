@@ -13,8 +13,7 @@ use std::path::PathBuf;
 
 use clap::builder::PossibleValue;
 use clap::{Arg, ArgAction, Command};
-
-use crate::config::{nearest, parse_switch, replacing_join};
+use quorate_config::{nearest, parse_switch, replacing_join};
 
 /// An invalid command-line flag. If Go's `flag` package has an error for the same mistake, this
 /// error's message starts with Go's wording.

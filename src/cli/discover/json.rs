@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_base::types::chain;
 use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Host, Instance, redact};
 use serde_json::{Value, json};
 
 use super::lookups::{Finished, Lookups, Outcome};
 use super::{Count, World, explain};
-use crate::types::chain;
 
 /// Waits for all lookups, then prints their results as one JSON object. Errors appear both in the
 /// JSON and on standard error.

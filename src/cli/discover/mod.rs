@@ -19,11 +19,11 @@ mod strings;
 use std::error::Error;
 use std::path::PathBuf;
 
+use quorate_config::{JoinSource, parse_duration};
 use quorate_providers::{Io, Limits, QueryError};
 
 use self::lookups::{Lookups, Outcome};
 use super::{DONE, FAILED, Failure, NOTHING, PARTIAL, World};
-use crate::config::{JoinSource, parse_duration};
 
 /// Why a timeout of zero is refused.
 const ZERO_TIMEOUT: &str = "must be greater than zero; use a number and a unit, such as 10s";

@@ -2,12 +2,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_http::{Client, LockedKvJson};
 use serde::de::DeserializeOwned;
 
 use super::{PATH, missing_key, one_key};
 use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::{Failure, World};
-use crate::http::{Client, LockedKvJson};
 
 /// Width of the field name column in `-detailed` output: the longest name plus six spaces.
 const NAME_WIDTH: usize = 17;

@@ -11,8 +11,9 @@ mod transfer;
 use std::fs::File;
 use std::io::Read;
 
+use quorate_http::{ClientError, Got};
+
 use super::{Failure, World};
-use crate::http::{ClientError, Got};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Kv {

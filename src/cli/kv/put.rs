@@ -1,10 +1,11 @@
 //! `kv put`.
 
+use quorate_base::types::decode;
+use quorate_config::WRITE_BYTES_MAX;
+
 use super::{PATH, is_done, is_refusal, missing_key, read_data, too_many, without_slash};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::{Failure, World};
-use crate::config::WRITE_BYTES_MAX;
-use crate::types::decode;
 
 /// Write a key
 ///

@@ -1,13 +1,13 @@
 //! The `kv export` and `kv import` commands. They use the same JSON format as Consul.
 
+use quorate_base::types::{Loose, decode};
+use quorate_http::LockedKvJson;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::{PATH, one_key, read_data, without_slash};
 use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
 use crate::cli::{Failure, World};
-use crate::http::LockedKvJson;
-use crate::types::{Loose, decode};
 
 /// Maximum input size for `kv import`, in bytes. This is ten times the size of a typical key-value
 /// store.

@@ -11,13 +11,13 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use quorate_base::types::duration;
+use quorate_http::{Client, ClientError, Got, LockedKvJson};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::cli::connect::ServerOptions;
-use crate::http::{Client, ClientError, Got, LockedKvJson};
-use crate::types::duration;
 
 const KV: &str = "/v1/kv/";
 /// Magic numbers that mark a key as belonging to a lock or a semaphore. They are stored in the

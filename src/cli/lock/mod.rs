@@ -9,6 +9,7 @@ mod watcher;
 
 use std::time::Duration;
 
+use quorate_config::parse_duration;
 use tokio::time::sleep;
 
 use self::child::Child;
@@ -16,7 +17,6 @@ use self::contender::{Contender, LockError, RETRY};
 use super::connect::{AgentOptions, ServerOptions};
 use super::process::{Interrupt, program_command};
 use super::{DONE, Failure, World};
-use crate::config::parse_duration;
 
 /// The exit code of `lock` if `-child-exit-code` is set and the child program failed.
 const CHILD_FAILED: u8 = 2;

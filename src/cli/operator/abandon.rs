@@ -1,10 +1,10 @@
 //! `operator bootstrap abandon`: cancels a stuck attempt to bootstrap a cluster.
 
 use bytes::Bytes;
+use quorate_http::AbandonedJson;
 
 use crate::cli::connect::AgentOptions;
 use crate::cli::{Failure, World};
-use crate::http::AbandonedJson;
 
 /// Abandon a bootstrap that is waiting for permanently lost servers
 ///

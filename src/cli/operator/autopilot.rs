@@ -1,12 +1,13 @@
 //! `operator autopilot`: autopilot's settings and server health.
 
+use quorate_http::{
+    AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, Client, GoDuration,
+};
+
 use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::out::sanitize_line;
 use crate::cli::{Failure, World};
-use crate::http::{
-    AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, Client, GoDuration,
-};
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 

@@ -2,16 +2,16 @@
 
 use std::num::NonZeroU32;
 
+use quorate_api::limits::{AgentReport, Prefix, Report, quota_warning};
+use quorate_base::types::{bytes, short_list};
+use quorate_http::Client;
+use quorate_state::limits::quota::Thresholds;
 use serde_json::json;
 
-use crate::api::limits::{AgentReport, Prefix, Report, quota_warning};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
-use crate::http::Client;
-use crate::limits::quota::Thresholds;
-use crate::types::{bytes, short_list};
 
 const LIMITS: &str = "/v1/operator/limits";
 
@@ -126,7 +126,7 @@ pub(in crate::cli) async fn warn_if_full(
     params: &[(&str, &str)],
     world: &mut World,
 ) {
-    let (report, _unreported) = crate::http::noting_acls(Box::pin(fetch(client, params))).await;
+    let (report, _unreported) = quorate_http::noting_acls(Box::pin(fetch(client, params))).await;
     if let Some(report) = report {
         warn(&report, world);
     }

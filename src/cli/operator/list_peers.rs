@@ -1,10 +1,11 @@
 //! `operator raft list-peers`: lists the raft configuration.
 
+use quorate_http::{RaftConfigurationJson, RaftServerJson};
+
 use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
-use crate::http::{RaftConfigurationJson, RaftServerJson};
 
 /// List the servers in the raft configuration
 #[derive(Debug, clap::Args)]

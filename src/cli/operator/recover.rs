@@ -6,11 +6,12 @@
 
 use std::path::PathBuf;
 
-use crate::agent::recover::{self, Plan};
+use quorate_agent::recover::{self, Plan};
+use quorate_base::datadir::DataDir;
+use quorate_base::types::chain;
+use quorate_raft::offline::{StoredPeer, missing_log};
+
 use crate::cli::{Failure, World};
-use crate::datadir::DataDir;
-use crate::raft::offline::{StoredPeer, missing_log};
-use crate::types::chain;
 
 /// Recover from quorum loss by creating a new cluster from a stopped server's data
 ///

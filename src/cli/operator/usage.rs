@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_http::{Client, ClientError};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,6 @@ use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
-use crate::http::{Client, ClientError};
 
 /// Count services, their instances, and nodes
 #[derive(Debug, clap::Args)]

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use quorate_api::archive::Archive;
+use quorate_base::acl::Kind;
+use quorate_state::{Answer, ChecksOf, PreparedRead, Query, SessionsOf, State};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::acl::Kind;
-use crate::api::archive::Archive;
 use crate::cli::format::Format;
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
-use crate::state::{Answer, ChecksOf, PreparedRead, Query, SessionsOf, State};
 
 /// Verify a snapshot, and show how many entries of each type it has
 ///
@@ -51,7 +51,7 @@ impl Inspect {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let compressed = super::fetch(super::only(&self.files)?, None, &self.keys, world).await?;
         let invalid = |error| Failure::new(format!("Error reading snapshot: {error}"));
-        let Archive { meta, state } = Archive::load(compressed).map_err(invalid)?;
+        let Archive { meta, state } = quorate_http::archive::load(compressed).map_err(invalid)?;
         let (state, report) = state;
         let (types, keys) = (by_type(&state), self.by_prefix(&state));
         if self.format.is_json() {

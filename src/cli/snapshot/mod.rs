@@ -110,7 +110,7 @@ impl Restore {
 }
 
 /// The agent's datacenter. A URL may have the backups of others too.
-async fn own_datacenter(client: &crate::http::Client) -> Result<String, Failure> {
+async fn own_datacenter(client: &quorate_http::Client) -> Result<String, Failure> {
     let own = client.get("/v1/agent/self", "", &[]).await;
     let own = own.and_then(|it| it.json::<serde_json::Value>());
     let own = own.map_err(Failure::context("Error restoring snapshot"))?;
@@ -168,7 +168,7 @@ async fn fetch(
 fn open(path: &Path) -> Result<BufReader<File>, Failure> {
     let opened = File::open(path).and_then(|file| {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
-        if file.fill_buf()?.starts_with(crate::bucket::MAGIC) {
+        if file.fill_buf()?.starts_with(quorate_server::bucket::MAGIC) {
             let url = format!("file://{}", std::path::absolute(path)?.display());
             let advice = format!("it is an encrypted backup; give it as {url}, with its key");
             return Err(std::io::Error::other(advice));

@@ -5,14 +5,14 @@ use std::io::{self, Seek as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use quorate_api::archive::Archive;
+use quorate_autojoin::backup::Location;
+use quorate_http::{Client, ClientError};
 use serde_json::Value;
 
 use super::stored;
-use crate::api::archive::Archive;
-use crate::backup::Location;
 use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::{Failure, World};
-use crate::http::{Client, ClientError};
 
 /// Save keys, nodes, services, checks and sessions to a file, or as a backup at a URL
 #[derive(Debug, clap::Args)]

@@ -7,22 +7,21 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
+use quorate_autojoin::backup::{Head, Location, Name, Position};
+use quorate_base::telemetry::rfc3339;
+use quorate_base::tls::ClusterSecret;
+use quorate_base::types::{ClusterId, bytes, short_list};
+use quorate_config::GossipKey;
 use quorate_providers::Io;
+use quorate_server::bucket::{Bucket, BucketError, Keys, Label};
+use quorate_state::{Answer, Query};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::PROGRESS_INTERVAL;
-use crate::api::archive::Archive;
-use crate::backup::{Head, Location, Name, Position};
-use crate::bucket::{Bucket, BucketError, Keys, Label};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, Out, World};
-use crate::config::GossipKey;
-use crate::state::{Answer, Query};
-use crate::telemetry::rfc3339;
-use crate::tls::ClusterSecret;
-use crate::types::{ClusterId, bytes, short_list};
 
 /// A key in base64 is far shorter.
 const KEY_FILE_BYTES_MAX: u64 = 1_024;
@@ -147,7 +146,7 @@ pub(super) async fn upload(
         rand::random(),
     );
     let label = Label {
-        taken_ms: crate::host::Host::now_ms(&crate::host::Real),
+        taken_ms: quorate_base::host::Host::now_ms(&quorate_base::host::Real),
         position: Position::at(index),
         ..Label::default()
     };
@@ -193,7 +192,7 @@ fn is_empty(mut snapshot: &File) -> io::Result<bool> {
     if snapshot.metadata()?.len() > EMPTY_BYTES_MAX {
         return Ok(false);
     }
-    let (state, _) = Archive::load(snapshot)?.state;
+    let (state, _) = quorate_http::archive::load(snapshot)?.state;
     snapshot.rewind()?;
     let has_services = matches!(state.answer(&Query::ServiceNames),
         Answer::Services(services) if services.iter().any(|service| service.name != "consul"));

@@ -8,13 +8,13 @@ use std::path::Path;
 
 use clap::Command;
 use clap::error::ErrorKind;
+use quorate_config::settings;
+use quorate_config::testing::RULE_FIELDS;
 use regex_lite::Regex;
 
 use super::pages::leaves;
 use super::run_alone;
 use crate::cli::dashes::from_go_style;
-use crate::config::settings;
-use crate::config::tests::rule_fields::FIELDS;
 
 /// Adds what stands between backticks below `path`, outside comments and tests.
 fn collect(path: &Path, quotes: &mut BTreeSet<String>) {
@@ -107,7 +107,7 @@ fn advised_flags_exist() {
 #[test]
 fn advised_settings_exist() {
     let keys = settings::all().map(|setting| setting.key);
-    let keys = keys.chain(FIELDS.iter().map(|(field, _)| *field));
+    let keys = keys.chain(RULE_FIELDS.iter().map(|(field, _)| *field));
     let keys: Vec<_> = keys.map(|key| format!(".{key}.")).collect();
     let mut wrong = quotes(&["src"], "^[a-z]+([._][a-z0-9]+)+($| = )");
     // A message may name a block, or a setting without its block.

@@ -1,7 +1,8 @@
 //! `operator autopilot`.
 
+use quorate_http::testing::serve_fake;
+
 use super::{done, failed, run};
-use crate::http::fake::serve_fake;
 
 #[tokio::test]
 async fn get_config_lists_settings() {
@@ -81,7 +82,7 @@ Servers:
     let ran = run(&served, &["operator", "autopilot", "state", "-format=json"]).await;
     let shown: serde_json::Value = serde_json::from_str(&ran.stdout).unwrap();
     assert_eq!(shown["FailureTolerance"], 1);
-    served.node.fail(crate::http::NodeError::NoLeader);
+    served.node.fail(quorate_http::NodeError::NoLeader);
     let text =
         "Error querying Autopilot state: Unexpected response code: 500 (No cluster leader)\n";
     let ran = run(&served, &["operator", "autopilot", "state"]).await;

@@ -1,7 +1,8 @@
 //! The commands on the catalog, events, exports and watches.
 
+use quorate_agent::testing::DevAgent;
+
 use super::{done, failed, run};
-use crate::agent::DevAgent;
 
 #[tokio::test]
 async fn nodes_and_services_are_listed_in_columns() {

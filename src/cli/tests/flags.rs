@@ -1,9 +1,9 @@
 //! What the flags of all commands have in common.
 
+use quorate_http::testing::serve_fake;
 use serde_json::{Value, json};
 
 use super::{done, failed, run, run_alone};
-use crate::http::fake::serve_fake;
 
 #[tokio::test]
 async fn all_mistakes_in_flags_are_reported_at_once_with_one_line_each() {
@@ -51,7 +51,7 @@ async fn flags_may_be_repeated_empty_or_state_the_default_as_scripts_write_them(
 
 #[tokio::test]
 async fn results_are_printed_as_json() {
-    let served = crate::agent::DevAgent::start().await;
+    let served = quorate_agent::testing::DevAgent::start().await;
     for (line, at, wanted) in [
         ("members", "/0/Name", json!("server")),
         ("catalog nodes", "/0/Meta/rack", json!("a")),

@@ -2,13 +2,13 @@
 
 use std::io::{Cursor, Write as _};
 
+use quorate_agent::testing::DevAgent;
+use quorate_http::testing::serve_fake;
+use quorate_http::{Consistency, NodeError};
+use quorate_state::Query;
 use tempfile::NamedTempFile;
 
 use super::{Captured, done, failed, run, run_in};
-use crate::agent::DevAgent;
-use crate::http::fake::serve_fake;
-use crate::http::{Consistency, NodeError};
-use crate::state::Query;
 
 #[tokio::test]
 async fn get_prints_each_output_form() {

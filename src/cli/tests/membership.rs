@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use quorate_base::types::Member;
+use quorate_http::NodeError;
+use quorate_http::testing::serve_fake;
+
 use super::{Ran, done, failed, run};
-use crate::http::NodeError;
-use crate::http::fake::serve_fake;
-use crate::types::Member;
 
 #[tokio::test]
 async fn join_counts_successful_addresses() {

@@ -1,8 +1,9 @@
 //! `operator raft remove-peer`, `transfer-leader`, `recover`, and `operator bootstrap abandon`.
 
+use quorate_http::NodeError;
+use quorate_http::testing::serve_fake;
+
 use super::{Ran, done, failed, run, run_alone};
-use crate::http::NodeError;
-use crate::http::fake::serve_fake;
 
 #[tokio::test]
 async fn remove_peer_takes_address_or_id() {

@@ -46,7 +46,7 @@ async fn reference_says_what_each_command_does() {
     page.push_str("\n## Commands of Consul that are absent\n\n");
     page.push_str(&absent_commands().await);
     page.push('\n');
-    crate::config::tests::generated::check("commands.md", "the commands in src/cli", &page);
+    quorate_formats::check_page("commands.md", "the commands in src/cli", &page);
 }
 
 /// The flags that are accepted but hidden in the help. Those of settings have their own page.

@@ -9,12 +9,12 @@ use axum::Router;
 use axum::http::{HeaderMap, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_http::testing::serve_fake;
 use tempfile::NamedTempFile;
 use tokio::net::TcpListener;
 
 use super::{Captured, done, failed, run, run_alone, run_in};
 use crate::cli::{Out, run_to_code};
-use crate::http::fake::serve_fake;
 
 #[tokio::test]
 async fn help_succeeds_and_unknown_command_fails() {
@@ -144,11 +144,11 @@ async fn version_prints_in_all_spellings() {
     let (mut world, captured) = Captured::world([]);
     let words = ["/usr/bin/consul", "version"].map(OsString::from);
     assert_eq!(run_to_code(words.into(), &mut world).await, 0);
-    let told = format!("Consul v{}\n{version}", crate::types::CONSUL_VERSION);
+    let told = format!("Consul v{}\n{version}", quorate_base::types::CONSUL_VERSION);
     assert_eq!(captured.stdout(), told);
     let json = run_alone(&["version", "-format=json"]).await.stdout;
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
-    assert_eq!(json["Version"], crate::types::CONSUL_VERSION);
+    assert_eq!(json["Version"], quorate_base::types::CONSUL_VERSION);
     assert_eq!(json["QuorateVersion"], env!("CARGO_PKG_VERSION"));
 }
 
@@ -271,7 +271,7 @@ async fn flags_take_one_or_two_dashes_and_end_at_first_argument() {
 async fn restore_warns_of_the_quota_if_the_answer_does_not() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let agent = format!("-http-addr={}", listener.local_addr().unwrap());
-    let report = crate::api::limits::Report {
+    let report = quorate_api::limits::Report {
         quota: 1 << 20,
         bytes: 2 << 20,
         ..Default::default()

@@ -1,11 +1,12 @@
 //! The output and exit code of `info -why`, and `reload`.
 
+use quorate_autojoin::why::Said;
+use quorate_base::types::Reason;
+use quorate_http::NodeError;
+use quorate_http::testing::serve_fake;
+
 use super::{Ran, done, failed, run, run_in};
 use crate::cli::tests::Captured;
-use crate::http::NodeError;
-use crate::http::fake::serve_fake;
-use crate::types::Reason;
-use crate::why::Said;
 
 #[tokio::test]
 async fn waiting_agent_prints_details_and_exits_with_2() {

@@ -1,8 +1,9 @@
 //! `tls ca create`: makes the CA that all agents of a cluster trust.
 
+use quorate_base::tls::make::Ca;
+
 use super::{check_word, save};
 use crate::cli::{Failure, World};
-use crate::tls::make::Ca;
 
 /// Create a CA: DOMAIN-agent-ca.pem for every agent, and DOMAIN-agent-ca-key.pem, which must be
 /// kept secret

@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use quorate_base::tls::make::Wish;
+
 use super::{check_word, file_names, save};
 use crate::cli::{Failure, World};
-use crate::tls::make::Wish;
 
 /// A placeholder in the default paths of the CA's certificate and key. It is replaced with the
 /// value of `-domain`.

@@ -10,8 +10,9 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use quorate_base::tls::make::Made;
+
 use super::{Failure, World};
-use crate::tls::make::Made;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Tls {

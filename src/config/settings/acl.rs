@@ -1,9 +1,10 @@
 //! Settings of ACLs.
 
+use quorate_base::acl::DefaultPolicy;
+
 use super::needs::{ACLS, PRIMARY};
 use super::reader::Reader;
-use crate::acl::DefaultPolicy;
-use crate::config::{ConfigError, DownPolicy, Mode, ProofKind};
+use crate::{ConfigError, DownPolicy, Mode, ProofKind};
 
 settings! {
     /// Enforce access control lists. Set it on the servers first, then on the clients.

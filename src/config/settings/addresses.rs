@@ -9,8 +9,8 @@ use serde_json::json;
 use super::field::Plain as _;
 use super::needs::{HTTPS_CERTIFICATE, HTTPS_PORT};
 use super::reader::Reader;
-use crate::config::http::UNIX;
-use crate::config::{ApiAddress, ConfigError};
+use crate::http::UNIX;
+use crate::{ApiAddress, ConfigError};
 
 settings! {
     /// IP address that gossip and the server port listen on. Defaults to 127.0.0.1 with -dev. All

@@ -3,15 +3,15 @@
 use std::error::Error;
 use std::time::Duration;
 
+use quorate_autojoin::backup::{Credentials, Location};
+use quorate_base::types::{Loose, short_list};
 use serde_json::Value;
 
 use super::Kind;
 use super::field::Field;
 use super::needs::{BACKUPS, CLOUD_FOR_RESTORE, SERVER};
 use super::reader::{Reader, duration};
-use crate::backup::{Credentials, Location};
-use crate::config::{ConfigError, GossipKey, Mode};
-use crate::types::{Loose, short_list};
+use crate::{ConfigError, GossipKey, Mode};
 
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
@@ -56,7 +56,7 @@ impl Field for Location {
     }
 }
 
-impl Field for crate::config::Destinations {
+impl Field for crate::Destinations {
     const KIND: Kind = Kind::Map;
 
     fn show(&self) -> Value {
@@ -87,11 +87,11 @@ fn old_keys(it: &mut Reader<'_>) -> Option<Vec<GossipKey>> {
 }
 
 /// Earlier versions ignored this block, so no value of it stops the agent.
-fn snapshot_agent(it: &mut Reader<'_>) -> Option<crate::config::Destinations> {
+fn snapshot_agent(it: &mut Reader<'_>) -> Option<crate::Destinations> {
     let block = it.value().filter(|_| it.config.mode == Mode::Server)?;
     let read = read_block(it, serde_json::to_value(block).unwrap_or_default());
     let read = read.map_err(|why| ignore(it, format!("snapshot_agent has no effect: {why}")));
-    read.ok().map(crate::config::Destinations)
+    read.ok().map(crate::Destinations)
 }
 
 /// Reports a destination that gets no backups, now and for as long as the agent runs.

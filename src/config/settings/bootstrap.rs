@@ -1,12 +1,12 @@
 //! Settings of the bootstrap.
 
 use figment::value::Value;
+use quorate_autojoin::bootstrap::MEMBERS_MAX;
 use serde_json::json;
 
 use super::reader::Reader;
-use crate::bootstrap::MEMBERS_MAX;
-use crate::config::merged::plain_text;
-use crate::config::{BootstrapSafety, ConfigError, Mode};
+use crate::merged::plain_text;
+use crate::{BootstrapSafety, ConfigError, Mode};
 
 /// The URL of Consul's advice about how many servers to run. It is included in warnings about the
 /// cluster size.

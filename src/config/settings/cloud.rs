@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_base::types::chain;
 use quorate_providers::plugins;
 
 use super::needs::{CLIENT, CLOUD};
 use super::reader::{Reader, duration};
-use crate::config::{JoinSource, Mode};
-use crate::types::chain;
+use crate::{JoinSource, Mode};
 
 settings! {
     /// Folder with provider plug-ins. A program quorate-provider-NAME in it makes provider=NAME work.

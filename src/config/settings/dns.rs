@@ -5,7 +5,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use super::addresses::parse_ip;
 use super::needs::{DNS_CACHE, PREFER_ZONE, RECURSORS, ZONE};
 use super::reader::{Reader, duration};
-use crate::config::RecursorStrategy;
+use crate::RecursorStrategy;
 
 /// The default port of a recursor.
 const DNS_PORT: u16 = 53;

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use quorate_base::types::{JoinTokenText, NodeId};
 use serde_json::{Value, json};
 
 use super::Kind;
@@ -13,12 +14,11 @@ use super::needs::{
     SERVERS_CA,
 };
 use super::reader::{Reader, duration};
-use crate::config::enrolment::{
+use crate::enrolment::{
     Authorization, CERTIFICATE_TTL_MAX, CaDigests, JoinRule, Platform, ProofKind,
     is_platform_audience,
 };
-use crate::config::{ConfigError, Mode, mask};
-use crate::types::{JoinTokenText, NodeId};
+use crate::{ConfigError, Mode, mask};
 
 /// The shortest life of a node certificate. A client looks at its certificate once a second.
 const CERTIFICATE_TTL_MIN: Duration = Duration::from_secs(4);
@@ -258,7 +258,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
     for (text, instead) in settings.secure_join.flaws() {
         it.report.warn_without_effect(format!("{text}: {instead}"));
     }
-    let denies = it.config.acl.default_policy() == Some(crate::acl::DefaultPolicy::Deny);
+    let denies = it.config.acl.default_policy() == Some(quorate_base::acl::DefaultPolicy::Deny);
     if settings.auto_encrypt.allow_tls && !denies {
         it.report.warn(
             "auto_encrypt.allow_tls gives a certificate to everyone who reaches the server port; \
@@ -311,7 +311,7 @@ pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
         *authorization = None;
     }
     let has_own_keys = |it: &Authorization| {
-        let keys = crate::types::Loose::new(it.jwt.clone());
+        let keys = quorate_base::types::Loose::new(it.jwt.clone());
         let keys = keys.and_then(|mut jwt| jwt.texts("jwt_validation_pub_keys"));
         keys.is_ok_and(|keys| !keys.is_empty())
     };

@@ -7,19 +7,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use quorate_base::acl::{DefaultPolicy, Secret};
+use quorate_base::telemetry::Facility;
+use quorate_base::tls::MinVersion;
+use quorate_base::types::duration::format_short;
+use quorate_base::types::{Datacenter, NodeId, NodeName};
 use serde_json::{Value, json};
 
 use super::Kind;
 use super::reader::{COUNT_MAX, Reader, duration};
-use crate::acl::{DefaultPolicy, Secret};
-use crate::config::{
+use crate::{
     ApiAddress, BootstrapSafety, DownPolicy, GossipKey, LogLevel, Mode, RecursorStrategy,
     ScriptChecks, Texts, mask,
 };
-use crate::telemetry::Facility;
-use crate::tls::MinVersion;
-use crate::types::duration::format_short;
-use crate::types::{Datacenter, NodeId, NodeName};
 
 /// Implemented by the type of every `Config` field that stores a setting.
 pub(super) trait Field {

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::field::Plain as _;
 use super::needs::{HTTPS_PORT, UNIX_SOCKET, WEB_PAGE};
 use super::reader::Reader;
-use crate::config::WRITE_BYTES_MAX;
+use crate::WRITE_BYTES_MAX;
 
 /// Upper bound for the settings that limit the size of KV values and transactions. A key and its
 /// value must fit in one raft command, so this leaves 64 KiB for the key.

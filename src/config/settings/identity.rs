@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::str::FromStr as _;
 
+use quorate_base::types::{Datacenter, NodeId, NodeName};
+
 use super::reader::Reader;
-use crate::config::ConfigError;
-use crate::types::{Datacenter, NodeId, NodeName};
+use crate::ConfigError;
 
 /// Limits for the `node_meta` setting: the number of pairs, and the lengths of names and values.
 /// They match Consul's.

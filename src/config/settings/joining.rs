@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::needs::JOIN_ENTRY;
 use super::reader::{Reader, duration};
-use crate::config::{GossipKey, JoinSource, Texts};
+use crate::{GossipKey, JoinSource, Texts};
 
 /// Maximum number of extra gossip keys in `encrypt_accept`. Each key adds a decryption attempt per
 /// datagram. Key rotation needs only one extra key, so a long list means that old keys were never

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::field::Plain as _;
 use super::reader::{Reader, duration};
-use crate::config::Mode;
+use crate::Mode;
 
 /// Minimum `server_rejoin_age_max`, as in Consul.
 const REJOIN_AGE_MIN: Duration = Duration::from_hours(6);

@@ -1,15 +1,15 @@
 //! Settings for the rate of requests, and for the audit log.
 
+use quorate_base::telemetry::AuditSink;
+use quorate_base::types::Loose;
 use serde_json::{Value, json};
 
 use super::Kind;
 use super::field::Field;
 use super::needs::{AUDIT, CLIENT, RATE_MODE, REQUEST_RATE, RPC_RATE, SERVER};
 use super::reader::Reader;
-use crate::config::Mode;
-use crate::config::limits::{AuditConfig, Rate, RateMode};
-use crate::telemetry::AuditSink;
-use crate::types::Loose;
+use crate::Mode;
+use crate::limits::{AuditConfig, Rate, RateMode};
 
 settings! {
     /// On a client: how many requests a second it sends to the servers. Further ones get 429. -1
@@ -124,7 +124,7 @@ fn parse_sink(named: &Value) -> Result<Option<AuditSink>, Box<dyn std::error::Er
         return Err("rotate_duration is below one second; give a unit, as in \"24h\"".into());
     }
     let kept = sink.number::<usize>("rotate_max_files")?;
-    let rotation = crate::telemetry::Rotation {
+    let rotation = quorate_base::telemetry::Rotation {
         max_bytes: sink.number("rotate_bytes")?.unwrap_or(default.max_bytes),
         max_age: max_age.unwrap_or(default.max_age),
         kept: kept.or(default.kept).filter(|it| *it > 0),

@@ -1,11 +1,11 @@
 //! Settings of the log.
 
+use quorate_base::telemetry::Facility;
 use serde_json::{Value, json};
 
 use super::needs::{LOG_FILE, SYSLOG};
 use super::reader::{COUNT_MAX, Reader};
-use crate::config::{AgentConfig, LogLevel};
-use crate::telemetry::Facility;
+use crate::{AgentConfig, LogLevel};
 
 /// Upper bound for the `log_rotate_bytes` setting: 16 TiB. No disk for logs will hold that much.
 const ROTATE_BYTES_MAX: i64 = 1 << 44;

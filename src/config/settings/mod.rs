@@ -165,7 +165,7 @@ const fn joined() -> [Setting; count()] {
 
 /// Returns every recognized setting: first [`SETTINGS`], then the Consul settings that have no
 /// effect in Quorate.
-pub(crate) fn all() -> impl Iterator<Item = &'static Setting> {
+pub fn all() -> impl Iterator<Item = &'static Setting> {
     let unsupported = [consul::ROWS, consul_access::ROWS, consul_mesh::ROWS];
     SETTINGS.iter().chain(unsupported.into_iter().flatten())
 }

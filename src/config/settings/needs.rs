@@ -3,8 +3,9 @@
 //! Settings that only tune a server, such as `performance.raft_multiplier`, do not need [`SERVER`],
 //! because servers and clients commonly share a file.
 
-use crate::cloud::{META_REGION, META_ZONE};
-use crate::config::{AgentConfig, ApiPlace, Mode, ProofKind, RateMode};
+use quorate_autojoin::cloud::{META_REGION, META_ZONE};
+
+use crate::{AgentConfig, ApiPlace, Mode, ProofKind, RateMode};
 
 /// A condition on the rest of the configuration.
 #[derive(Debug, Clone, Copy)]

@@ -12,10 +12,10 @@ use std::time::Duration;
 use figment::value::Value;
 
 use super::Setting;
-use crate::config::machine::Machine;
-use crate::config::merged::{Merged, plain_text};
-use crate::config::report::Report;
-use crate::config::{AgentConfig, ConfigError, QueryCheck, mask, parse_duration};
+use crate::machine::Machine;
+use crate::merged::{Merged, plain_text};
+use crate::report::Report;
+use crate::{AgentConfig, ConfigError, QueryCheck, mask, parse_duration};
 
 /// Upper bound for numeric settings such as `raft_trailing_logs`. It keeps their values within 32
 /// bits.

@@ -1,14 +1,14 @@
 //! Settings with which servers take their credentials from one secret.
 
+use quorate_base::acl::DefaultPolicy;
+use quorate_base::tls::ClusterSecret;
 use serde_json::Value;
 
 use super::Kind;
 use super::field::{Field, Plain as _};
 use super::reader::Reader;
-use crate::acl::DefaultPolicy;
-use crate::config::secret::SecretCommand;
-use crate::config::{ConfigError, Mode, mask};
-use crate::tls::ClusterSecret;
+use crate::secret::SecretCommand;
+use crate::{ConfigError, Mode, mask};
 
 settings! {
     /// On servers: the file from `quorate secure-join init`. It turns on mutual TLS, gossip

@@ -1,12 +1,14 @@
 //! Settings of services, checks and sessions.
 
+use quorate_base::definition::{
+    CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition,
+};
+use quorate_base::types::{Health, Loose};
 use serde_json::{Value, json};
 
 use super::needs::TLS_FILES;
 use super::reader::{COUNT_MAX, Reader};
-use crate::config::ScriptChecks;
-use crate::definition::{CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition};
-use crate::types::{Health, Loose};
+use crate::ScriptChecks;
 
 /// The error message for a script check that is configured while script checks are disabled.
 const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::field::Field;
 use super::needs::Need;
 use super::reader::Reader;
-use crate::config::AgentConfig;
+use crate::AgentConfig;
 
 /// The type of a setting. A value of the wrong type is converted if possible. For example, `"8500"`
 /// is accepted as a number.
@@ -30,7 +30,7 @@ pub enum Kind {
 
 impl Kind {
     /// The name of the type in errors.
-    pub(in crate::config) const fn wanted(self) -> &'static str {
+    pub(crate) const fn wanted(self) -> &'static str {
         match self {
             Self::Switch => "true or false",
             Self::Integer => "a whole number",

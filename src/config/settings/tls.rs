@@ -1,9 +1,10 @@
 //! Settings of TLS.
 
+use quorate_base::tls::{self, MinVersion};
+
 use super::needs::HTTPS_PORT;
 use super::reader::Reader;
-use crate::config::ConfigError;
-use crate::tls::{self, MinVersion};
+use crate::ConfigError;
 
 settings! {
     /// PEM file with the CA certificates that other agents' certificates must be signed by.

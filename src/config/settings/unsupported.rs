@@ -5,7 +5,7 @@ use figment::value::Value;
 
 use super::Verdict;
 use super::reader::Reader;
-use crate::config::merged::plain_text;
+use crate::merged::plain_text;
 
 /// Reports the unsupported settings in use. Settings for the same missing feature share a warning.
 pub(super) fn check(it: &mut Reader<'_>) {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::needs::{SERVER, WAN_PORT};
 use super::reader::{Reader, duration};
-use crate::config::{JoinSource, Mode, Texts, mask};
+use crate::{JoinSource, Mode, Texts, mask};
 
 /// Minimum `reconnect_timeout_wan`, as for `reconnect_timeout`.
 const RECONNECT_MIN: Duration = Duration::from_hours(8);

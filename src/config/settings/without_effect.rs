@@ -7,8 +7,8 @@ use figment::value::Value;
 use super::needs::Need;
 use super::reader::Reader;
 use super::{Kind, SETTINGS, Setting};
-use crate::config::merged::{Merged, plain_text};
-use crate::config::{AgentConfig, parse_duration};
+use crate::merged::{Merged, plain_text};
+use crate::{AgentConfig, parse_duration};
 
 /// Reports the settings without effect. Those that lack the same thing share a warning.
 pub(super) fn check(reader: &mut Reader<'_>) {
@@ -34,7 +34,7 @@ pub(super) fn check(reader: &mut Reader<'_>) {
 }
 
 /// The first need of `setting` that is not met, if the operator has asked for the setting.
-pub(in crate::config) fn unmet_need(
+pub(crate) fn unmet_need(
     setting: &Setting,
     config: &AgentConfig,
     merged: &Merged,

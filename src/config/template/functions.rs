@@ -9,7 +9,7 @@ use super::Value;
 use super::interface::{
     Flags, Interface, NOT_FORWARDED, PRIVATE, address, contains, is_in, mask, number,
 };
-use crate::config::nearest::nearest;
+use crate::nearest::nearest;
 
 /// The names of the functions, for suggestions after a spelling mistake.
 const NAMES: [&str; 24] = [

@@ -2,25 +2,25 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub(in crate::config) use nix::net::if_::InterfaceFlags as Flags;
+pub(crate) use nix::net::if_::InterfaceFlags as Flags;
 
 /// An address of an interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::config) struct Interface {
+pub(crate) struct Interface {
     /// Name of the interface.
-    pub(in crate::config) name: String,
+    pub(crate) name: String,
     /// The address.
-    pub(in crate::config) addr: IpAddr,
+    pub(crate) addr: IpAddr,
     /// The prefix length.
-    pub(in crate::config) bits: u32,
+    pub(crate) bits: u32,
     /// Properties of the interface.
-    pub(in crate::config) flags: Flags,
+    pub(crate) flags: Flags,
     /// Whether the default route uses this interface.
-    pub(in crate::config) is_default: bool,
+    pub(crate) is_default: bool,
 }
 
 /// Ranges of RFC 6890 that go-sockaddr treats as private.
-pub(in crate::config) const PRIVATE: &[&str] = &[
+pub(crate) const PRIVATE: &[&str] = &[
     "0.0.0.0/8",
     "10.0.0.0/8",
     "100.64.0.0/10",
@@ -65,7 +65,7 @@ pub(super) const NOT_FORWARDED: &[&str] = &[
 ];
 
 /// Whether an address is in one of the ranges.
-pub(in crate::config) fn is_in(addr: IpAddr, ranges: &[impl AsRef<str>]) -> bool {
+pub(crate) fn is_in(addr: IpAddr, ranges: &[impl AsRef<str>]) -> bool {
     ranges
         .iter()
         .any(|range| contains(range.as_ref(), addr) == Some(true))

@@ -180,7 +180,7 @@ fn conditions_choose_an_address() {
 
 #[test]
 fn only_an_interface_that_is_named_without_a_condition_is_awaited() {
-    let interfaces = crate::config::machine::Machine::any().interfaces;
+    let interfaces = crate::machine::Machine::any().interfaces;
     for (text, is_awaited) in [
         (r#"{{ GetInterfaceIP "vpn0" }}"#, true),
         (r#"127.0.0.1 {{ GetInterfaceIP "docker0" }}"#, true),

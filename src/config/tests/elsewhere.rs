@@ -1,8 +1,8 @@
 //! Settings of Consul without effect here: warnings, and errors if ignoring them would be unsafe.
 
 use super::{config, load, mistakes};
-use crate::config::settings::{self, Verdict};
-use crate::config::{Kind, command};
+use crate::settings::{self, Verdict};
+use crate::{Kind, command};
 
 const DATA: &str = "--data-dir=/data";
 
@@ -28,18 +28,14 @@ fn deny_policy_never_yields_open_api() {
         let flags = [DATA, &format!("--hcl={text}")];
         let policy = config(&flags).acl.default_policy();
         assert_eq!(
-            policy == Some(crate::acl::DefaultPolicy::Deny),
+            policy == Some(quorate_base::acl::DefaultPolicy::Deny),
             denies,
             "{text}"
         );
         // The public `Config` has no room for ACLs.
         let matches =
             command().get_matches_from([&["agent", "--bind=127.0.0.1"], &flags[..]].concat());
-        assert_eq!(
-            crate::config::load(&matches, |_| Ok(())).is_err(),
-            denies,
-            "{text}"
-        );
+        assert_eq!(crate::load(&matches, |_| Ok(())).is_err(), denies, "{text}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! An empty value, as a template writes for an unset variable, never gives more access.
 
 use super::{config, load};
-use crate::config::{Group, Kind, SETTINGS, Setting};
+use crate::{Group, Kind, SETTINGS, Setting};
 
 const SERVER: [&str; 2] = ["--data-dir=/data", "--server"];
 const KEY: &str = "--hcl=encrypt = \"MDEyMzQ1Njc4OWFiY2RlZg==\"";

@@ -4,11 +4,11 @@
 use serde_json::{Value, json};
 
 use super::{load_on, machine};
-use crate::config::LoadedAgent;
+use crate::LoadedAgent;
 
 fn example(name: &str) -> Result<LoadedAgent, String> {
     let path = format!(
-        "--config-file={}/src/config/tests/examples/{name}",
+        "--config-file={}/tests/examples/{name}",
         env!("CARGO_MANIFEST_DIR")
     );
     load_on(&machine(), &[&path]).map_err(|errors| errors.to_string())
@@ -175,12 +175,9 @@ fn zeros_empty_values_and_short_forms_of_generated_files_are_accepted() {
 #[test]
 fn every_key_has_the_value_that_consul_reports() {
     let shown = example("every-key.hcl").unwrap().config.describe();
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/src/config/tests/examples/every-key.tsv"
-    );
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/examples/every-key.tsv");
     let reported = std::fs::read_to_string(path).unwrap();
-    for setting in crate::config::settings::all().filter(|setting| setting.is_used()) {
+    for setting in crate::settings::all().filter(|setting| setting.is_used()) {
         let key = setting.key;
         let row = reported
             .lines()

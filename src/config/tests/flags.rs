@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use clap::error::ErrorKind;
 
 use super::{config, load};
-use crate::config::{Kind, Setting, command, settings};
+use crate::{Kind, Setting, command, settings};
 
 /// For each setting a value that is not its default, as it is written in a file and as a flag.
 pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
@@ -302,7 +302,10 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
 /// The value of a sample in a file. A secret file is generated, so that no key is in the sources.
 pub(super) fn sample(key: &str, in_file: &str) -> String {
     match key {
-        "secure_join.secret" => format!("{:?}", crate::tls::ClusterSecret::new().unwrap().reveal()),
+        "secure_join.secret" => format!(
+            "{:?}",
+            quorate_base::tls::ClusterSecret::new().unwrap().reveal()
+        ),
         _ => in_file.to_owned(),
     }
 }
@@ -348,7 +351,7 @@ fn every_setting_has_effect_and_matches_its_flag() {
     assert_eq!(sampled, table);
     for (setting, (key, in_file, in_flag)) in used().zip(SAMPLES) {
         // A warning must not count as the setting's effect.
-        let loaded = |words: &[&str]| crate::config::AgentConfig {
+        let loaded = |words: &[&str]| crate::AgentConfig {
             without_effect: Vec::new(),
             ..config(words)
         };
@@ -364,7 +367,7 @@ fn every_setting_has_effect_and_matches_its_flag() {
 #[test]
 fn boolean_flag_does_not_consume_next_argument() {
     let config = config(&["--server", "--node=a", "--log-json=false"]);
-    assert!(config.mode == crate::config::Mode::Server && !config.log_json);
+    assert!(config.mode == crate::Mode::Server && !config.log_json);
     assert!(load(&["--server", "false"]).is_err());
 }
 

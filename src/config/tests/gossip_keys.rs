@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::load;
-use crate::config::GossipKey;
+use crate::GossipKey;
 
 const DATA: &str = "--data-dir=/data";
 

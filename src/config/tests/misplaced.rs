@@ -1,10 +1,11 @@
 //! A secret in a setting that is not meant for it is refused, and never quoted.
 
+use quorate_base::tls::ClusterSecret;
+use quorate_base::types::JoinTokenText;
+
 use super::config;
 use super::empty::{hcl, told};
-use crate::config::SETTINGS;
-use crate::tls::ClusterSecret;
-use crate::types::JoinTokenText;
+use crate::SETTINGS;
 
 #[test]
 fn no_setting_shows_a_misplaced_secret() {

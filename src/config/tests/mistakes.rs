@@ -1,8 +1,8 @@
 //! Errors and warnings with their texts, none of which contains a secret.
 
 use super::{Files, load, load_on, machine, mistakes};
-use crate::config::machine::Machine;
-use crate::config::{Kind, SETTINGS, settings};
+use crate::machine::Machine;
+use crate::{Kind, SETTINGS, settings};
 
 const DATA: &str = "--data-dir=/data";
 

@@ -3,10 +3,10 @@
 
 use std::fmt::Write as _;
 
-use crate::config::settings::{self, SETTINGS, Setting, Verdict};
+use crate::settings::{self, SETTINGS, Setting, Verdict};
 
 fn check(page: &str, wanted: &str) {
-    super::generated::check(page, "the table of settings in src/config/settings", wanted);
+    quorate_formats::check_page(page, "the table of settings in src/config/settings", wanted);
 }
 
 /// Keeps Markdown from taking a placeholder for an HTML tag.

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{Files, config, load};
-use crate::config::ScriptChecks;
+use crate::ScriptChecks;
 
 #[test]
 fn singular_and_plural_definitions_merge() {

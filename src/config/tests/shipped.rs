@@ -7,8 +7,8 @@ use std::path::PathBuf;
 
 use super::flags::{SAMPLES, company};
 use super::{config, load_given, machine};
-use crate::config::command::CommandLine;
-use crate::config::{Kind, SETTINGS, Setting, command};
+use crate::command::CommandLine;
+use crate::{Kind, SETTINGS, Setting, command};
 
 /// The width of comment lines.
 const COLUMNS: usize = 96;
@@ -17,7 +17,7 @@ const COLUMNS: usize = 96;
 const BETTER_UNSET: &str = "retry_interval";
 
 fn path(name: &str) -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "config", name]
+    [env!("CARGO_MANIFEST_DIR"), "../../config", name]
         .iter()
         .collect()
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Files, config, load};
-use crate::config::{ConfigErrors, load_files};
+use crate::{ConfigErrors, load_files};
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "a table of expected values")]
@@ -127,8 +127,8 @@ fn empty_command_line_gives_defaults() {
 fn public_load_warns_about_settings_outside_config() {
     let warnings = |text: &str| {
         let words = ["agent", "--dev", &format!("--hcl={text}")];
-        let matches = crate::config::command().get_matches_from(words);
-        crate::config::load(&matches, |_| Ok(())).unwrap().warnings
+        let matches = crate::command().get_matches_from(words);
+        crate::load(&matches, |_| Ok(())).unwrap().warnings
     };
     assert_eq!(warnings("dns_config.use_cache = false"), [""; 0]);
     assert_eq!(
@@ -437,10 +437,8 @@ fn explain_shows_source_of_each_setting() {
         "--encrypt=MDEyMzQ1Njc4OWFiY2RlZg==",
         &files.flag("a.hcl"),
     ];
-    let matches = crate::config::command()
-        .try_get_matches_from(words)
-        .unwrap();
-    let told = crate::config::explain(&matches, super::check_query).unwrap();
+    let matches = crate::command().try_get_matches_from(words).unwrap();
+    let told = crate::explain(&matches, super::check_query).unwrap();
     let of = |key: &str| {
         let one = told.iter().find(|one| one.key == key).unwrap();
         let note = one.note.as_deref().unwrap_or_default();

@@ -1,7 +1,8 @@
 //! The TLS blocks: their combined settings, and contradictions.
 
+use quorate_base::tls::MinVersion;
+
 use super::{config, load, mistakes};
-use crate::tls::MinVersion;
 
 /// A configuration with files in the defaults, and more settings in both blocks.
 fn blocks(defaults: &str, rpc: &str) -> String {

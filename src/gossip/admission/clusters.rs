@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_base::types::ClusterId;
 use tokio::time::Instant;
 
 use super::CLUSTERS_MAX;
-use crate::gossip::wire::Record;
-use crate::types::ClusterId;
+use crate::wire::Record;
 
 /// How long a new agent remembers a cluster after the last contact with it. An idle agent retries
 /// its `retry_join` entries every five minutes. The cluster is remembered twice as long, so it is

@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::types::{Announcement, ClusterId};
+
 use super::CLUSTERS_MAX;
-use crate::gossip::wire::{MemberList, Record};
-use crate::types::{Announcement, ClusterId};
+use crate::wire::{MemberList, Record};
 
 /// When a peer's member list is set aside to be merged later, it is cut to this many members. The
 /// next exchange of member lists supplies the rest.

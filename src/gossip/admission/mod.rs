@@ -14,6 +14,7 @@ mod deferred;
 
 use std::collections::BTreeSet;
 
+use quorate_base::types::{Announcement, ClusterId, NodeId, Role};
 use tokio::time::Instant;
 
 use self::clusters::MetClusters;
@@ -22,7 +23,6 @@ use super::conflict::{Conflict, ConflictKind, Party, RefusedBy};
 use super::table::{List, Table, Update, rules};
 use super::wire::swim::State;
 use super::wire::{MemberList, News, RECORDS_MAX, Record};
-use crate::types::{Announcement, ClusterId, NodeId, Role};
 
 /// Maximum number of clusters that an agent remembers while it has no cluster of its own. A small
 /// limit is enough: as soon as an agent has met two clusters, it refuses to join either.

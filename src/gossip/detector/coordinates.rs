@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_base::types::{Coordinate, NodeId, Real};
 use tokio::time::Instant;
 
 use super::payload::{add_item, items, take_header};
 use super::vivaldi::Vivaldi;
-use crate::gossip::wire::Position;
-use crate::gossip::wire::swim::{Header, Message};
-use crate::types::{Coordinate, NodeId, Real};
+use crate::wire::Position;
+use crate::wire::swim::{Header, Message};
 
 /// For how many members round-trip times are kept. In a larger cluster, earlier times are minutes
 /// old when a member is probed again.

@@ -36,8 +36,8 @@ use super::config::{TICK, Tuning};
 use super::identity::Identity;
 use super::table::{Entry, Table};
 use super::wire::swim::{Member, State};
-use crate::types::{MemberStatus, NodeId};
 pub(crate) use payload::read_news;
+use quorate_base::types::{MemberStatus, NodeId};
 pub(crate) use suspicion::Check;
 pub(crate) use swim::{Phase, Rejected};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::gossip::config::Spread;
+use crate::config::Spread;
 
 /// Minimum interval between gossip rounds, so that updates from many joins are batched into few
 /// datagrams.

@@ -2,11 +2,11 @@
 //! announcements.
 
 use bytes::{Buf as _, BufMut as _};
+use quorate_base::types::NodeId;
 use serde::de::DeserializeOwned;
 
-use crate::gossip::wire::swim::{Header, Member, Message};
-use crate::gossip::wire::{News, PAYLOAD_BYTES_MAX, parse_news};
-use crate::types::NodeId;
+use crate::wire::swim::{Header, Member, Message};
+use crate::wire::{News, PAYLOAD_BYTES_MAX, parse_news};
 
 /// The size of the number of states, and of the length in front of an item.
 pub(super) const PREFIX_BYTES: usize = size_of::<u16>();

@@ -3,11 +3,11 @@
 //! Random probes alone sometimes miss a member of a large cluster for several seconds. With the
 //! ring, every member is probed every second.
 
+use quorate_base::types::NodeId;
 use tokio::time::Instant;
 
-use crate::gossip::identity::Identity;
-use crate::gossip::table::List;
-use crate::types::NodeId;
+use crate::identity::Identity;
+use crate::table::List;
 
 /// Ring probing requires at least this many other live members. In ring probing, each agent pings
 /// the next member in node id order. With one other member, every random probe goes to it.

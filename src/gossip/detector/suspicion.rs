@@ -12,11 +12,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::health::LATE;
-use crate::gossip::call::Partner;
-use crate::gossip::config::Tuning;
-use crate::gossip::error::GossipError;
-use crate::gossip::identity::Identity;
-use crate::gossip::wire::swim::Member;
+use crate::call::Partner;
+use crate::config::Tuning;
+use crate::error::GossipError;
+use crate::identity::Identity;
+use crate::wire::swim::Member;
 
 /// The interval between pings to a member that is suspected of having failed. Ten pings fit into
 /// the default suspicion timeout of 2 s. Even at 25% packet loss, the chance that all ten go
@@ -188,10 +188,11 @@ mod tests {
     use std::io;
     use std::net::SocketAddr;
 
+    use quorate_base::types::NodeId;
+
     use super::*;
-    use crate::gossip::error::Step;
-    use crate::gossip::testing::says;
-    use crate::types::NodeId;
+    use crate::error::Step;
+    use crate::testing::says;
 
     fn connect(kind: ErrorKind) -> GossipError {
         GossipError::Connect {

@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 
+use quorate_base::types::{Announcement, NodeId};
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
@@ -12,12 +13,11 @@ use super::pace::{Pace, Urgency, transmissions};
 use super::payload::{PREFIX_BYTES, add_item, add_states, encode};
 use super::queue::Queue;
 use super::{LARGE_CLUSTER, SERVERS_CONTACTED};
-use crate::gossip::config::Spread;
-use crate::gossip::identity::Identity;
-use crate::gossip::table::{Entry, Table};
-use crate::gossip::wire::swim::{Header, Member, Message, State};
-use crate::gossip::wire::{Intent, IntentKind, News, PAYLOAD_BYTES_MAX, encode_news};
-use crate::types::{Announcement, NodeId};
+use crate::config::Spread;
+use crate::identity::Identity;
+use crate::table::{Entry, Table};
+use crate::wire::swim::{Header, Member, Message, State};
+use crate::wire::{Intent, IntentKind, News, PAYLOAD_BYTES_MAX, encode_news};
 
 /// How many members are drawn at a time to be probed in turn. In a cluster up to this size, each
 /// member is thus probed once per round.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 
-use crate::gossip::identity::Identity;
+use crate::identity::Identity;
 
 /// The event that a timer fires.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +49,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::gossip::testing::says;
+    use crate::testing::says;
 
     fn probe(token: u8) -> Due {
         Due::Suspicion(Identity::of(&says("s", token.into()), 0))

@@ -6,7 +6,7 @@
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::gossip::wire::Position;
+use crate::wire::Position;
 
 /// The network coordinate that an agent starts with, before it has measured any round-trip time.
 /// `error` is at its maximum, and `height` is at its minimum.

@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::gossip::error::GossipError;
-use crate::host::{Datagrams, Host, Listener};
+use quorate_base::host::{Datagrams, Host, Listener};
+
+use crate::error::GossipError;
 
 /// Maximum number of attempts to find a free port when port 0 is requested. The port that the
 /// operating system picks for TCP may already be in use for UDP.
@@ -58,9 +59,9 @@ mod tests {
     use std::net::TcpListener;
 
     use futures_util::future::BoxFuture;
+    use quorate_base::host::{Real, Store, Stream};
 
     use super::*;
-    use crate::host::{Real, Store, Stream};
 
     fn any_port() -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], 0))

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::host::Datagrams;
+use quorate_base::log::debug;
 use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until};
-use tracing::debug;
 
 use super::Driver;
-use crate::gossip::knock::{ANSWER, KNOCK};
-use crate::gossip::machine::Machine;
-use crate::gossip::wire::DATAGRAM_BYTES_MAX;
-use crate::host::Datagrams;
+use crate::knock::{ANSWER, KNOCK};
+use crate::machine::Machine;
+use crate::wire::DATAGRAM_BYTES_MAX;
 
 /// Maximum number of datagrams to read in a row before running timers.
 ///

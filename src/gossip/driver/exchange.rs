@@ -3,21 +3,21 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_base::host::Stream;
+use quorate_base::log::debug;
+use quorate_base::types::NodeId;
 use tokio::io::BufWriter;
 use tokio::time::{Instant, timeout_at};
-use tracing::debug;
 
 use super::Driver;
-use crate::gossip::call::Partner;
-use crate::gossip::error::{GossipError, Step};
-use crate::gossip::key::Fingerprint;
-use crate::gossip::machine::Machine;
-use crate::gossip::wire::{
+use crate::call::Partner;
+use crate::error::{GossipError, Step};
+use crate::key::Fingerprint;
+use crate::machine::Machine;
+use crate::wire::{
     Encryption, Header, Lineage, Malformed, Message, Mismatch, Side, StreamError, malformed,
     read_body, read_header, write_message,
 };
-use crate::host::Stream;
-use crate::types::NodeId;
 
 /// Joins the agent at `addr` by exchanging member lists with it.
 ///

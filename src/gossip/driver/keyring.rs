@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use futures_util::{FutureExt as _, StreamExt, stream};
-use tracing::{debug, info};
+use quorate_base::host::{Volume, lock};
+use quorate_base::log::{debug, info};
+use quorate_base::types::{Announcement, MemberStatus};
 
 use super::Driver;
 use super::exchange::request;
-use crate::gossip::key::Key;
-use crate::gossip::keys::{KeyChange, Keys};
-use crate::gossip::wire::{Encryption, KeyringRequest, KeyringResponse, Message};
-use crate::host::{Volume, lock};
-use crate::types::{Announcement, MemberStatus};
+use crate::key::Key;
+use crate::keys::{KeyChange, Keys};
+use crate::wire::{Encryption, KeyringRequest, KeyringResponse, Message};
 
 /// Maximum number of members contacted concurrently. At 20 ms per disk write, updating 1,000
 /// members takes a third of a second.
@@ -42,11 +42,11 @@ pub struct MemberKeys {
 
 /// The result of a keyring operation.
 #[derive(Debug, Default)]
-pub(crate) struct KeyringReport {
+pub struct KeyringReport {
     /// The members that took part. An error here means that the operation has failed.
-    pub(crate) members: Vec<MemberKeys>,
+    pub members: Vec<MemberKeys>,
     /// The members that were left to fetch the keys by themselves, each with its error.
-    pub(crate) skipped: Vec<MemberKeys>,
+    pub skipped: Vec<MemberKeys>,
 }
 
 /// Reads the keyrings of all live members, and applies the change if there is one. `fetching` gets
@@ -237,7 +237,7 @@ pub(crate) async fn store_current(driver: &Arc<Driver>) {
         stored
     };
     if let Err(error) = storage.work(work).await {
-        tracing::warn!(target: "agent", error, "cannot update the keyring file");
+        quorate_base::log::warn!(target: "agent", error, "cannot update the keyring file");
     }
 }
 

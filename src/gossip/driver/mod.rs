@@ -15,9 +15,9 @@ mod streams;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
+use quorate_base::log::debug;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
-use tracing::debug;
 
 use super::call::Call;
 use super::config::Tuning;
@@ -26,10 +26,11 @@ use super::key::Fingerprint;
 use super::keyring::Keyring;
 use super::machine::{Effects, Machine};
 use super::table::Table;
-use crate::host::{Datagrams, Host, lock};
 pub(crate) use bind::{Sockets, bind};
 pub(crate) use datagrams::run_datagrams;
 pub(crate) use exchange::{exchange, join, lineage, ping};
+use quorate_base::host::{Datagrams, Host, lock};
+
 use published::Published;
 pub(crate) use streams::{run_calls, run_listener};
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use quorate_base::log::info;
+use quorate_base::types::{Member, NodeId};
 use tokio::sync::watch;
-use tracing::info;
 
-use crate::gossip::table::Roster;
-use crate::types::{Member, NodeId};
+use crate::table::Roster;
 
 /// The latest member list.
 #[derive(Debug)]

@@ -5,22 +5,22 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::host::Stream;
+use quorate_base::log::debug;
+use quorate_base::types::Announcement;
 use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
-use tracing::debug;
 
 use super::exchange::{exchange, read, write};
 use super::{Driver, keyring};
-use crate::gossip::call::Partner;
-use crate::gossip::error::GossipError;
-use crate::gossip::knock::{Greeting, KNOCK};
-use crate::gossip::table::Table;
-use crate::gossip::wire::{
+use crate::call::Partner;
+use crate::error::GossipError;
+use crate::knock::{Greeting, KNOCK};
+use crate::table::Table;
+use crate::wire::{
     Header, Lineage, Message, Mismatch, Side, StreamError, malformed, read_header, write_mismatch,
 };
-use crate::host::Stream;
-use crate::types::Announcement;
 
 /// How long the remote peer may take to send its header.
 const HEADER_DEADLINE: Duration = Duration::from_secs(2);

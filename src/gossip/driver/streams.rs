@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::host::{Listener, OldestFirst, Refused, descriptor_share};
+use quorate_base::log::warn;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tracing::warn;
 
 use super::Driver;
 use super::exchange::{exchange, ping};
 use super::serve::serve;
-use crate::gossip::call::Call;
-use crate::gossip::detector::Check;
-use crate::host::{Listener, OldestFirst, Refused, descriptor_share};
+use crate::call::Call;
+use crate::detector::Check;
 
 /// Maximum number of concurrent outgoing push/pulls.
 const CALLS_AT_ONCE: usize = 8;

@@ -20,6 +20,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::types::{Announcement, ClusterId, MemberStatus, NodeId};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::Instant;
@@ -41,7 +42,6 @@ use super::wire::swim::State;
 use super::wire::{
     Dropped, Encryption, MemberList, Message, Mismatch, check_size, has_cluster_tag,
 };
-use crate::types::{Announcement, ClusterId, MemberStatus, NodeId};
 
 /// How long an agent waits between announcing that it will leave and declaring itself down. This
 /// allows four gossip rounds of 20 ms. The agent waits longer if the cluster has more than two

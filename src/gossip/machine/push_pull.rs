@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use tokio::time::Instant;
 
 use super::report::Report;
-use crate::gossip::admission::Admission;
-use crate::gossip::call::Partner;
-use crate::gossip::conflict::Conflict;
-use crate::gossip::detector::Phase;
-use crate::gossip::error::GossipError;
-use crate::gossip::identity::Identity;
-use crate::gossip::table::Table;
-use crate::gossip::wire::{MemberList, Message};
+use crate::admission::Admission;
+use crate::call::Partner;
+use crate::conflict::Conflict;
+use crate::detector::Phase;
+use crate::error::GossipError;
+use crate::identity::Identity;
+use crate::table::Table;
+use crate::wire::{MemberList, Message};
 
 /// The result of exchanging member lists with a peer. `Ok` identifies the peer. `Err` says why the
 /// peer's list was not merged.

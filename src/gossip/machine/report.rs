@@ -5,20 +5,20 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::host::{LogLimiter, Refusal};
+use quorate_base::log::{debug, warn};
+use quorate_base::types::{NodeId, NodeName, Reason};
 use tokio::time::Instant;
-use tracing::{debug, warn};
 
-use crate::gossip::conflict::{Conflict, ConflictKind, Party};
-use crate::gossip::conflict_log::{ConflictLog, SeenConflict};
-use crate::gossip::counters::Counters;
-use crate::gossip::detector::Rejected;
-use crate::gossip::error::GossipError;
-use crate::gossip::key::Fingerprint;
-use crate::gossip::keys::{KeyUse, KeyUses};
-use crate::gossip::table::{List, Table};
-use crate::gossip::wire::Mismatch;
-use crate::host::{LogLimiter, Refusal};
-use crate::types::{NodeId, NodeName, Reason};
+use crate::conflict::{Conflict, ConflictKind, Party};
+use crate::conflict_log::{ConflictLog, SeenConflict};
+use crate::counters::Counters;
+use crate::detector::Rejected;
+use crate::error::GossipError;
+use crate::key::Fingerprint;
+use crate::keys::{KeyUse, KeyUses};
+use crate::table::{List, Table};
+use crate::wire::Mismatch;
 
 /// The agent warns that UDP may be blocked if one member misses this many UDP probes in a minute
 /// but answers over TCP each time.

@@ -4,18 +4,18 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_base::types::MemberStatus;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use tokio::time::Instant;
 
-use crate::gossip::admission::TAUGHT_MAX;
-use crate::gossip::call::{Call, FollowUps};
-use crate::gossip::config::TICK;
-use crate::gossip::detector::LARGE_CLUSTER;
-use crate::gossip::identity::Identity;
-use crate::gossip::table::{Entry, List};
-use crate::types::MemberStatus;
+use crate::admission::TAUGHT_MAX;
+use crate::call::{Call, FollowUps};
+use crate::config::TICK;
+use crate::detector::LARGE_CLUSTER;
+use crate::identity::Identity;
+use crate::table::{Entry, List};
 
 /// For this long after a member's failure, the agent makes frequent reconnection attempts, one per
 /// second. The goal is to recover within 10 s once a network partition ends.

@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_base::types::{Announcement, ClusterId, NodeId};
 use tokio::time::Instant;
 
-use crate::gossip::call::Call;
-use crate::gossip::wire::Record;
-use crate::types::{Announcement, ClusterId, NodeId};
+use crate::call::Call;
+use crate::wire::Record;
 
 /// How long to remember that a live member's node id was announced from a new address. The time
 /// counts from the most recent such announcement.

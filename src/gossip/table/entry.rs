@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::types::{Announcement, Member, MemberStatus};
 use tokio::time::Instant;
 
-use crate::gossip::identity::{Identity, Life};
-use crate::gossip::wire::swim::{self, State};
-use crate::gossip::wire::{Intent, IntentKind, Record};
-use crate::types::{Announcement, Member, MemberStatus};
+use crate::identity::{Identity, Life};
+use crate::wire::swim::{self, State};
+use crate::wire::{Intent, IntentKind, Record};
 
 /// How long to keep a member in the member list after it has left. Serf calls this
 /// `TombstoneTimeout`.

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_base::types::{Announcement, ClusterId, MemberStatus, NodeId};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use tokio::time::Instant;
 
 use super::{Entry, Roster};
-use crate::bootstrap::Predecessors;
-use crate::gossip::identity::Identity;
-use crate::types::{Announcement, ClusterId, MemberStatus, NodeId};
+use crate::identity::Identity;
 
 /// Members that are down, and since when; the oldest first.
 type Down = Vec<(Instant, NodeId)>;
@@ -269,7 +269,7 @@ impl List {
 #[cfg(test)]
 impl List {
     /// The visible members, sorted by name, and found without the roster.
-    pub(crate) fn members(&self) -> Vec<crate::types::Member> {
+    pub(crate) fn members(&self) -> Vec<quorate_base::types::Member> {
         let visible = self.iter().filter(|it| self.is_visible(it));
         let mut members: Vec<_> = visible.map(Entry::member).collect();
         members.sort_by(|a, b| a.says.name.cmp(&b.says.name));

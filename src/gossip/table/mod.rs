@@ -26,10 +26,10 @@ use super::conflict::Conflict;
 use super::identity::Identity;
 use super::wire::swim::{Member, State};
 use super::wire::{Intent, IntentKind, Record};
-use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
 pub(crate) use list::{List, NameOwners};
-pub(crate) use roster::Roster;
+use quorate_base::types::{Announcement, MemberStatus, NodeId};
+pub use roster::Roster;
 
 /// How many failed members are kept, and how many that have left: as many as the largest tested
 /// cluster has. Beyond that, the clients that went down first are forgotten early.

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-
-use crate::types::{Member, MemberStatus, NodeId};
+use quorate_base::types::{Member, MemberStatus, NodeId};
 
 /// The visible members at one moment. Cloning takes constant time, because clones share what has
 /// not changed. For the same reason, comparing two rosters takes time only for what has.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Roster {
+pub struct Roster {
     by_id: OrdMap<NodeId, Member>,
     servers: Arc<[Member]>,
     /// The number of members of each status, indexed by its code.
@@ -18,10 +17,10 @@ pub(crate) struct Roster {
 }
 
 /// One member before and after it changed. `None` means that it was or is not listed.
-pub(crate) type Change<'a> = (Option<&'a Member>, Option<&'a Member>);
+pub(super) type Change<'a> = (Option<&'a Member>, Option<&'a Member>);
 
 impl Roster {
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
@@ -31,35 +30,32 @@ impl Roster {
     }
 
     /// The number of members that are alive.
-    pub(crate) fn alive(&self) -> usize {
+    pub fn alive(&self) -> usize {
         self.count(MemberStatus::Alive)
     }
 
-    pub(crate) fn get(&self, node_id: NodeId) -> Option<&Member> {
+    pub fn get(&self, node_id: NodeId) -> Option<&Member> {
         self.by_id.get(&node_id)
     }
 
     /// All members, in the order of node ids.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Member> {
+    pub fn iter(&self) -> impl Iterator<Item = &Member> {
         self.by_id.values()
     }
 
     /// The servers of any status, sorted by name. The allocation changes only if one of them does.
-    pub(crate) const fn servers(&self) -> &Arc<[Member]> {
+    pub const fn servers(&self) -> &Arc<[Member]> {
         &self.servers
     }
 
     /// Whether no member other than `own` is alive.
-    pub(crate) fn is_alone(&self, own: NodeId) -> bool {
+    pub fn is_alone(&self, own: NodeId) -> bool {
         let is_alive = self.get(own).map(|it| it.status) == Some(MemberStatus::Alive);
         self.alive() <= usize::from(is_alive)
     }
 
     /// The members that differ from `before`. A slow reader skips states, but misses no member.
-    pub(crate) fn changes_since<'a>(
-        &'a self,
-        before: &'a Self,
-    ) -> impl Iterator<Item = Change<'a>> {
+    pub fn changes_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Change<'a>> {
         before.by_id.diff(&self.by_id).map(|item| match item {
             DiffItem::Add(_, new) => (None, Some(new)),
             DiffItem::Update { old, new } => (Some(old.1), Some(new.1)),
@@ -95,9 +91,9 @@ impl Roster {
     }
 }
 
-#[cfg(test)]
 impl Roster {
-    pub(crate) fn of(members: &[Member]) -> Self {
+    /// A roster of these members, for tests.
+    pub fn of(members: &[Member]) -> Self {
         let mut roster = Self::default();
         for member in members {
             roster.set(member.says.node_id, Some(member));

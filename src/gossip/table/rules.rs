@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::types::{Announcement, ClusterId, MemberStatus};
+
 use super::{Entry, List};
-use crate::gossip::conflict::{Conflict, ConflictKind, Party};
-use crate::gossip::wire::Record;
-use crate::gossip::wire::swim::State;
-use crate::types::{Announcement, ClusterId, MemberStatus};
+use crate::conflict::{Conflict, ConflictKind, Party};
+use crate::wire::Record;
+use crate::wire::swim::State;
 
 type Verdict = Result<(), Box<Conflict>>;
 

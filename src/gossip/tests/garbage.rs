@@ -4,7 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
 use super::*;
-use crate::gossip::GossipError;
+use crate::GossipError;
 
 /// Sends bytes to the stream port and waits until the agent closes.
 async fn send_stream(agent: &Gossip, bytes: &[u8]) {

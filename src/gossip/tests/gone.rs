@@ -86,15 +86,12 @@ async fn left_agent_cannot_join_or_be_joined() {
     let agents = pool(2).await;
     agents[1].leave().await;
     let out = agents[1].join(&[agents[0].local_addr()]).await;
-    assert!(matches!(
-        out.failed[0].1,
-        crate::gossip::GossipError::Stopped
-    ));
+    assert!(matches!(out.failed[0].1, crate::GossipError::Stopped));
     let late = start(announcement("s3", 3));
     let into = late.join(&[agents[1].local_addr()]).await;
     assert!(matches!(
         into.failed[0].1,
-        crate::gossip::GossipError::LeavingThere { .. }
+        crate::GossipError::LeavingThere { .. }
     ));
     assert_eq!(late.members().len(), 1);
 }

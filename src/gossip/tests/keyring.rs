@@ -4,12 +4,12 @@ use futures_util::FutureExt as _;
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::gossip::KeyChange::{self, Install, Remove, Use};
-use crate::gossip::testing::key;
-use crate::gossip::wire::{
+use crate::KeyChange::{self, Install, Remove, Use};
+use crate::testing::key;
+use crate::wire::{
     KeyringRequest, Message, Mismatch, Side, StreamError, read_body, read_header, write_message,
 };
-use crate::gossip::{Keyring, KeyringFile, Options, StoredKeyring};
+use crate::{Keyring, KeyringFile, Options, StoredKeyring};
 
 fn agent(number: u16, keys: Keys, options: Options) -> Gossip {
     let mut config = config(announcement(&format!("s{number}"), number));

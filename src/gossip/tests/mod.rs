@@ -11,12 +11,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::host::Real;
+use quorate_base::types::{Announcement, ClusterId, Member, MemberStatus, NodeId};
 use tokio::time::timeout;
 
 use super::testing::{keys, says};
 use super::{ConflictKind, Gossip, GossipConfig, Keys, RefusedBy, SeenConflict, Tuning};
-use crate::host::Real;
-use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId};
 
 /// Far longer than anything here takes; a test that meets it has failed.
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -4,7 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::gossip::{GossipError, RefusedBy};
+use crate::{GossipError, RefusedBy};
 
 /// Asserts that a join is refused, and returns the conflict that both agents report.
 async fn refused(from: &Gossip, to: &Gossip) -> ConflictKind {

@@ -3,10 +3,11 @@
 //! Layout: magic (2 bytes), version (1), mode (1: plain or encrypted), cluster tag (8), payload.
 //! The tag is the upper half of the cluster id, or zero if the sender has no cluster yet.
 
+use quorate_base::types::ClusterId;
+
 use super::{MAGIC, Mismatch, VERSION};
-use crate::gossip::key::{Key, OVERHEAD_BYTES};
-use crate::gossip::keys::{Decrypted, Keys};
-use crate::types::ClusterId;
+use crate::key::{Key, OVERHEAD_BYTES};
+use crate::keys::{Decrypted, Keys};
 
 /// Maximum datagram size in bytes. Fits in an Ethernet frame with room for a tunnel header.
 pub(crate) const DATAGRAM_BYTES_MAX: usize = 1_400;
@@ -156,7 +157,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::gossip::testing::keys;
+    use crate::testing::keys;
 
     fn encryption(byte: Option<u8>) -> Encryption {
         Encryption::new(byte.map(|byte| keys(byte, &[])))

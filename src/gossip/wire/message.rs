@@ -2,14 +2,15 @@
 
 use std::net::SocketAddr;
 
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_base::types::{ClusterId, NodeId};
+
 use super::Malformed;
 use super::record::{Record, encode_record, take_record};
 use super::swim::State;
-use crate::bootstrap::Predecessors;
-use crate::gossip::conflict::Conflict;
-use crate::gossip::error::GossipError;
-use crate::gossip::keys::{KeyChange, Keys};
-use crate::types::{ClusterId, NodeId};
+use crate::conflict::Conflict;
+use crate::error::GossipError;
+use crate::keys::{KeyChange, Keys};
 
 /// Maximum number of records in a member list that is sent; versions up to 0.3 refuse more. A list
 /// that is received may have this many live members, and of the others this many are read.
@@ -232,8 +233,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::gossip::conflict::{ConflictKind, Party};
-    use crate::gossip::testing::record;
+    use crate::conflict::{ConflictKind, Party};
+    use crate::testing::record;
 
     fn list(others: u16) -> Message {
         Message::List(Box::new(MemberList {

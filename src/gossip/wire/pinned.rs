@@ -1,11 +1,12 @@
 //! Tests that pin the exact wire format. If one fails, clusters of mixed versions would break.
 
+use quorate_base::types::{Announcement, ClusterId, NodeId, RaftId, Role, ServerRole};
+
 use super::swim::State;
 use super::*;
-use crate::gossip::identity::Identity;
-use crate::gossip::testing::{key, keys, says};
-use crate::gossip::{Conflict, ConflictKind, KeyChange, Party};
-use crate::types::{Announcement, ClusterId, NodeId, RaftId, Role, ServerRole};
+use crate::identity::Identity;
+use crate::testing::{key, keys, says};
+use crate::{Conflict, ConflictKind, KeyChange, Party};
 
 const CLUSTER: Option<ClusterId> = Some(ClusterId::new(7 << 64));
 

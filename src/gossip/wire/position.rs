@@ -12,7 +12,7 @@ const KIND: u8 = 0x40;
 /// round-trip times in seconds, and real round trips take under a second.
 const NUMBER_MAX: f64 = 10.0;
 
-/// The wire format of a network [`Coordinate`](crate::types::Coordinate). As in Consul, it has
+/// The wire format of a network [`Coordinate`](quorate_base::types::Coordinate). As in Consul, it has
 /// eight dimensions, and distances are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Position {

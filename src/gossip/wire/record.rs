@@ -4,13 +4,13 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate_base::types::{Announcement, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::Malformed;
 use super::swim::State;
-use crate::gossip::error::GossipError;
-use crate::gossip::identity::{Identity, Life};
-use crate::types::{Announcement, NodeId};
+use crate::error::GossipError;
+use crate::identity::{Identity, Life};
 
 /// Maximum encoded size of one member's record, in bytes. A record must fit in an encrypted
 /// datagram alongside the header of its SWIM message. That header takes up to 220 bytes.
@@ -188,7 +188,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::gossip::testing::says;
+    use crate::testing::says;
 
     #[test]
     fn broadcasts_round_trip() {

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::gossip::identity::Identity;
+use crate::identity::Identity;
 
 /// The start of every datagram's payload.
 #[derive(Debug, Serialize, Deserialize)]

@@ -3,17 +3,17 @@
 //! An object with a field that Quorate does not know, such as the `Rules` of a legacy token, is an
 //! error. Without the field it might have other rights.
 
+use quorate_api::login::Claims;
+use quorate_base::acl::{Body, Kind, Links, MANAGEMENT_ID, Object};
+use quorate_config::AclRules;
+use quorate_state::State;
 use rmpv::Value;
 
 use super::consul::{Outcome, Reader, loose, text};
 use super::records::{bytes, field};
 use super::report::Report;
-use crate::acl::{Body, Kind, Links, MANAGEMENT_ID, Object};
-use crate::config::AclRules;
-use crate::http::json::acl::{decode, id_field};
-use crate::http::server::reply::Refusal;
-use crate::login::Claims;
-use crate::state::State;
+use crate::json::acl::{decode, id_field};
+use crate::server::reply::Refusal;
 
 /// The seconds from the year 1, where Go's time begins, to 1970.
 const SECONDS_TO_1970: i128 = 62_135_596_800;

@@ -8,17 +8,17 @@ use std::io::{self, BufRead};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::acl::Kind;
+use quorate_base::types::{Health, Loose, duration};
+use quorate_state::{Import, KvEntry, LockedEntry, NodeInfo, PreparedQuery, RowIndexes, State};
 use rmpv::Value;
 
 use super::records::{self, bytes, field, invalid, json};
 use super::report::Report;
-use crate::acl::Kind;
-use crate::http::json::autopilot::AutopilotConfigJson;
-use crate::http::json::catalog_body::{check_of, node_of, service_of, session};
-use crate::http::server::reply::Refusal;
-use crate::http::v1::coordinate::CoordinateJson;
-use crate::state::{Import, KvEntry, LockedEntry, NodeInfo, PreparedQuery, RowIndexes, State};
-use crate::types::{Health, Loose, duration};
+use crate::json::autopilot::AutopilotConfigJson;
+use crate::json::catalog_body::{check_of, node_of, service_of, session};
+use crate::server::reply::Refusal;
+use crate::v1::coordinate::CoordinateJson;
 
 /// The first byte of Consul's state: a msgpack map with one entry.
 pub(super) const FIRST_BYTE: u8 = 0x81;

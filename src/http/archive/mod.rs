@@ -11,41 +11,39 @@ mod tests_of_consul;
 use std::io::{self, BufRead as _, BufReader, Read};
 
 use flate2::read::GzDecoder;
+use quorate_api::archive::Archive;
+use quorate_state::State;
+use quorate_state::codec::DecodeError;
 
-use crate::api::archive::Archive;
-use crate::state::State;
-use crate::state::codec::DecodeError;
 use report::Report;
 
 /// A decoded state, with a report if it was converted from Consul's format.
 type Loaded = (State, Option<Report>);
 
-impl Archive {
-    /// Like [`Self::unpack`], and decodes the state.
-    pub(crate) fn load(packed: impl Read) -> io::Result<Archive<Loaded>> {
-        let Archive { meta, state } = Self::unpack(packed, decode)?;
-        let state = state.map_err(io::Error::other)?;
-        Ok(Archive { meta, state })
-    }
+/// Like [`Archive::unpack`], and decodes the state.
+pub fn load(packed: impl Read) -> io::Result<Archive<Loaded>> {
+    let Archive { meta, state } = Archive::unpack(packed, decode)?;
+    let state = state.map_err(io::Error::other)?;
+    Ok(Archive { meta, state })
+}
 
-    /// Fails if no valid archive can start with `head`.
-    pub(crate) fn check_start(head: &[u8]) -> io::Result<()> {
-        /// Stands for the bytes that have not arrived yet.
-        struct Pending;
-        impl Read for Pending {
-            fn read(&mut self, _buf: &mut [u8]) -> io::Result<usize> {
-                Err(io::ErrorKind::WouldBlock.into())
-            }
+/// Fails if no valid archive can start with `head`.
+pub(crate) fn check_start(head: &[u8]) -> io::Result<()> {
+    /// Stands for the bytes that have not arrived yet.
+    struct Pending;
+    impl Read for Pending {
+        fn read(&mut self, _buf: &mut [u8]) -> io::Result<usize> {
+            Err(io::ErrorKind::WouldBlock.into())
         }
-        let mut plain = Vec::new();
-        match GzDecoder::new(head).read_to_end(&mut plain) {
-            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
-            _ => {}
-        }
-        match Self::read_tar(plain.as_slice().chain(Pending), decode) {
-            Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
-            _ => Ok(()),
-        }
+    }
+    let mut plain = Vec::new();
+    match GzDecoder::new(head).read_to_end(&mut plain) {
+        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
+        _ => {}
+    }
+    match Archive::read_tar(plain.as_slice().chain(Pending), decode) {
+        Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
+        _ => Ok(()),
     }
 }
 
@@ -95,24 +93,24 @@ mod tests {
     #[test]
     fn truncated_archive_is_rejected_but_is_valid_prefix() {
         let packed = packed();
-        assert_eq!(Archive::load(&packed[..]).unwrap().meta.id, "2-1-7");
+        assert_eq!(load(&packed[..]).unwrap().meta.id, "2-1-7");
         for len in 0..packed.len() {
-            assert!(Archive::load(&packed[..len]).is_err(), "{len}");
-            Archive::check_start(&packed[..len]).unwrap();
+            assert!(load(&packed[..len]).is_err(), "{len}");
+            check_start(&packed[..len]).unwrap();
         }
     }
 
     #[test]
     fn modified_and_recompressed_state_is_rejected() {
         for offset in [8, 9] {
-            let error = Archive::load(&changed(offset)[..]).err().unwrap();
+            let error = load(&changed(offset)[..]).err().unwrap();
             assert_eq!(error.to_string(), "the checksum of state.bin is wrong");
         }
     }
 
     #[test]
     fn wrong_file_is_rejected_by_its_prefix() {
-        let error = |head: &[u8]| Archive::check_start(head).unwrap_err().to_string();
+        let error = |head: &[u8]| check_start(head).unwrap_err().to_string();
         assert_eq!(error(b"not an archive at all"), "invalid gzip header");
         let foreign = changed(0);
         assert!(error(&foreign[..foreign.len() - 20]).contains("format is unknown"));

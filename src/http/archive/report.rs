@@ -14,7 +14,7 @@ const LINE_CHARS_MAX: usize = 300;
 /// The outcome of an import, by kind of object, such as `keys`.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Report {
+pub struct Report {
     imported: BTreeMap<&'static str, usize>,
     /// Imported objects that behave differently than in Consul.
     different: BTreeMap<&'static str, Named>,
@@ -53,7 +53,7 @@ impl Report {
     }
 
     /// The report for people.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let mut text = String::from("This snapshot was saved by Consul.\nImported:\n");
         for (kind, count) in &self.imported {
             let _infallible = writeln!(text, "  {kind}: {count}");

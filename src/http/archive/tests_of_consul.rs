@@ -1,11 +1,11 @@
 //! Consul's snapshots with records that are old, unusual or damaged.
 
 use proptest::prelude::*;
+use quorate_base::types::{Health, META_ON_CONSUL};
+use quorate_state::{Answer, Query, SessionsOf};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::state::{Answer, Query, SessionsOf};
-use crate::types::{Health, META_ON_CONSUL};
 
 /// Saved by Consul itself; `make.sh` next to it shows what it holds.
 const SAVED: &[u8] = include_bytes!("../../../tests/agents/from_consul/consul.snap");
@@ -48,10 +48,10 @@ fn saved_state_bin() -> Vec<u8> {
 
 #[test]
 fn truncated_snapshot_is_rejected_but_is_valid_prefix() {
-    assert!(Archive::load(SAVED).unwrap().state.1.is_some());
+    assert!(load(SAVED).unwrap().state.1.is_some());
     for len in (0..SAVED.len()).step_by(397) {
-        assert!(Archive::load(&SAVED[..len]).is_err(), "{len}");
-        Archive::check_start(&SAVED[..len]).unwrap();
+        assert!(load(&SAVED[..len]).is_err(), "{len}");
+        check_start(&SAVED[..len]).unwrap();
     }
 }
 
@@ -76,7 +76,7 @@ fn import_names_a_binding_rule_that_cannot_be_evaluated() {
 
 #[test]
 fn import_keeps_token_expiry_and_acl_bootstrap_index() {
-    let (state, _) = Archive::load(SAVED).unwrap().state;
+    let (state, _) = load(SAVED).unwrap().state;
     let token = state
         .acls()
         .by_secret("00000000-aaaa-bbbb-cccc-000000000003");
@@ -88,7 +88,7 @@ fn import_keeps_token_expiry_and_acl_bootstrap_index() {
 
 #[test]
 fn legacy_type_is_accepted_only_beside_the_management_policy() {
-    let management = json!([{"ID": crate::acl::MANAGEMENT_ID}]);
+    let management = json!([{"ID": quorate_base::acl::MANAGEMENT_ID}]);
     for (policies, is_accepted) in [(management, true), (json!([]), false)] {
         let token = json!({"AccessorID": SESSION, "SecretID": "s", "Type": "management", "Policies": policies});
         let read = consul::read(&mut &state_bin(&[(17, token)])[..]);

@@ -3,10 +3,10 @@
 
 use std::cell::Cell;
 
+use quorate_base::types::ErrorKind;
 use reqwest::{Response, StatusCode, Url};
 
 use super::Token;
-use crate::types::ErrorKind;
 
 /// The endpoints below `/v1/` that leave out what the caller may not read, instead of refusing.
 const LISTS: [&str; 11] = [
@@ -30,34 +30,34 @@ tokio::task_local! {
 /// What responses have said about the caller's token.
 #[derive(Debug, Clone, Copy, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
-pub(crate) struct Seen {
-    pub(crate) has_token: bool,
+pub struct Seen {
+    pub has_token: bool,
     /// The token was to come from a file, which is empty.
-    pub(crate) has_empty_file: bool,
+    pub has_empty_file: bool,
     /// The last request was a login or the ACL bootstrap, which no token would help.
     asks_for_token: bool,
     /// The agent said that ACLs hid something.
-    pub(crate) is_filtered: bool,
+    pub is_filtered: bool,
     /// A list was read without a token under default deny. As in Consul, the agent does not tell
     /// such a caller whether it hid anything.
     listed_anonymously: bool,
     /// A request that needs a token was refused.
-    pub(crate) is_denied: bool,
-    pub(crate) is_unknown: bool,
+    pub is_denied: bool,
+    pub is_unknown: bool,
 }
 
 impl Seen {
     /// What has been seen within the enclosing [`noting_acls`].
-    pub(crate) fn so_far() -> Self {
+    pub fn so_far() -> Self {
         SEEN.try_with(Cell::get).unwrap_or_default()
     }
 
     /// Whether something that the results lack may exist all the same.
-    pub(crate) const fn may_hide(self) -> bool {
+    pub const fn may_hide(self) -> bool {
         self.is_filtered || self.listed_anonymously
     }
 
-    pub(crate) fn note_empty_file() {
+    pub fn note_empty_file() {
         Self {
             has_empty_file: true,
             ..Self::so_far()
@@ -71,7 +71,7 @@ impl Seen {
 }
 
 /// Awaits `work`, and tells what the responses that it got have said about its token.
-pub(crate) async fn noting_acls<T>(work: impl Future<Output = T>) -> (T, Seen) {
+pub async fn noting_acls<T>(work: impl Future<Output = T>) -> (T, Seen) {
     let noting = async { (work.await, Seen::so_far()) };
     SEEN.scope(Cell::default(), noting).await
 }

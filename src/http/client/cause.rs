@@ -5,10 +5,10 @@ use std::error::Error;
 use std::io;
 use std::path::Path;
 
+use quorate_base::tls::TlsError;
 use rustls::{AlertDescription, CertificateError};
 
 use super::url::host_and_port;
-use crate::tls::TlsError;
 
 /// Why a client cannot be created from an [`Access`](super::Access).
 #[derive(Debug, thiserror::Error)]

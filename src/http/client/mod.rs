@@ -19,15 +19,15 @@ use bytes::{Bytes, BytesMut};
 use reqwest::{Method, Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
 
-pub(crate) use acls::{Seen, noting_acls};
+pub use acls::{Seen, noting_acls};
 use cause::innermost;
 pub use cause::{AccessError, ClientError};
 use liveness::Liveness;
 pub use plain::plain_http;
+use quorate_base::tls;
 pub(super) use url::encode_path;
-use url::{Target, host_and_port, parse_address};
 
-use crate::tls;
+use url::{Target, host_and_port, parse_address};
 
 /// The default address of the agent.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:8500";
@@ -181,7 +181,7 @@ impl Client {
         };
         let mut builder = reqwest::Client::builder()
             .tls_backend_preconfigured(tls)
-            .proxy(reqwest::Proxy::custom(crate::host::proxy_for))
+            .proxy(reqwest::Proxy::custom(quorate_base::host::proxy_for))
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
@@ -297,7 +297,8 @@ impl Client {
     }
 
     /// Sends a request with any method and a body. Every status except 200 is an error.
-    pub(crate) async fn request(
+    #[doc(hidden)]
+    pub async fn request(
         &self,
         method: Method,
         endpoint: &str,

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
+use quorate_api::limits::WARNING_HEADER;
 use reqwest::{Body, Method, Response, StatusCode};
 
 use super::{Client, ClientError, innermost, read, status_error};
-use crate::api::limits::WARNING_HEADER;
 
 /// A timeout that in practice never expires. It is needed because reqwest lets a request replace
 /// the client's timeout, but not disable it.
@@ -19,16 +19,16 @@ const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// The streamed body of a successful (200) response.
 #[derive(Debug)]
-pub(crate) struct Download(Response);
+pub struct Download(Response);
 
 impl Download {
     /// The agent's warning for the operator.
-    pub(crate) fn warning(&self) -> Option<&str> {
+    pub fn warning(&self) -> Option<&str> {
         self.0.headers().get(WARNING_HEADER)?.to_str().ok()
     }
 
     /// The next bytes; `None` at the end.
-    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, String> {
+    pub async fn next(&mut self) -> Result<Option<Bytes>, String> {
         let chunk = self.0.chunk().await;
         chunk.map_err(|error| innermost(&error, None))
     }
@@ -60,7 +60,8 @@ impl hyper::body::Body for Upload {
 impl Client {
     /// Sends a request without a timeout, and streams the response. Uses PUT if there is a file to
     /// upload, and GET otherwise.
-    pub(crate) async fn stream(
+    #[doc(hidden)]
+    pub async fn stream(
         &self,
         endpoint: &str,
         params: &[(&str, &str)],

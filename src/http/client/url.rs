@@ -54,7 +54,7 @@ pub(super) fn host_and_port(url: &Url) -> String {
 
 /// Percent-encodes a path. If any segment is `.` or `..`, the slashes are encoded too, so that URL
 /// parsing doesn't resolve those segments.
-pub(in crate::http) fn encode_path(path: &str) -> String {
+pub(crate) fn encode_path(path: &str) -> String {
     const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')
         .remove(b'.')

@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_api::ReplicationStatus;
+use quorate_base::acl::{
+    AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, Object, Policy, Role, Token,
+    template,
+};
+use quorate_base::types::{Loose, LooseError, duration, is_blank, is_same_field};
+use quorate_state::acl::Scope;
 use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value, json};
 use time::format_description::well_known::Rfc3339;
 use time::{OffsetDateTime, UtcOffset};
 
-use crate::acl::{
-    AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, Object, Policy, Role, Token,
-    template,
-};
-use crate::api::ReplicationStatus;
-use crate::http::server::reply::Refusal;
-use crate::state::acl::Scope;
-use crate::types::{Loose, LooseError, duration, is_blank, is_same_field};
+use crate::server::reply::Refusal;
 
 /// Fields that a client sends back as it got them.
 const READ_ONLY: [&str; 4] = ["Hash", "CreateTime", "CreateIndex", "ModifyIndex"];
@@ -87,7 +87,7 @@ fn time(nanos: u64, offset_minutes: i32) -> Option<String> {
 }
 
 /// The response of `/v1/acl/replication`. `Held` is not Consul's.
-pub(in crate::http) fn encode_status(status: &ReplicationStatus) -> Value {
+pub(crate) fn encode_status(status: &ReplicationStatus) -> Value {
     let at = |ms: Option<u64>| {
         let shown = ms.and_then(|ms| time(ms.saturating_mul(1_000_000), 0));
         shown.unwrap_or_else(|| "0001-01-01T00:00:00Z".to_owned())
@@ -124,7 +124,7 @@ pub(in crate::http) fn encode_status(status: &ReplicationStatus) -> Value {
 }
 
 /// An object in JSON. A list shows no policy's rules and no auth method's configuration.
-pub(in crate::http) fn encode(object: &Object, is_in_list: bool) -> Map<String, Value> {
+pub(crate) fn encode(object: &Object, is_in_list: bool) -> Map<String, Value> {
     let (id, description) = (object.id.as_str(), object.description.as_str());
     let indexes = Fields::default()
         .put("CreateIndex", object.create_index)
@@ -184,7 +184,7 @@ pub(in crate::http) fn encode(object: &Object, is_in_list: bool) -> Map<String, 
 }
 
 /// The field that identifies an object.
-pub(in crate::http) const fn id_field(kind: Kind) -> &'static str {
+pub(crate) const fn id_field(kind: Kind) -> &'static str {
     match kind {
         Kind::Token => "AccessorID",
         Kind::AuthMethod => "Name",
@@ -194,10 +194,7 @@ pub(in crate::http) const fn id_field(kind: Kind) -> &'static str {
 
 /// Reads an object, and a token's `ExpirationTTL`. An unknown field is an error, because a
 /// misspelled `Expiration` or `Datacenters` would grant more than intended.
-pub(in crate::http) fn decode(
-    kind: Kind,
-    mut from: Loose,
-) -> Result<(Object, Option<Duration>), Refusal> {
+pub(crate) fn decode(kind: Kind, mut from: Loose) -> Result<(Object, Option<Duration>), Refusal> {
     let (id, description) = (from.text(id_field(kind))?, from.text("Description")?);
     let mut ttl = None;
     let body = match kind {

@@ -7,15 +7,14 @@ use std::net::SocketAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_api::node::{Own, RaftConfiguration, RaftPeer, Stats};
+use quorate_base::types::{Announcement, CONSUL_VERSION, Member, NodeId, Role};
+use quorate_state::{KvEntry, LockedEntry, NodeEntry};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::api::node::{Own, RaftConfiguration, RaftPeer, Stats};
-use crate::state::{KvEntry, LockedEntry, NodeEntry};
-use crate::types::{Announcement, CONSUL_VERSION, Member, NodeId, Role};
-
 /// The date of every build, so that builds are reproducible. Clients need a valid date.
-pub(in crate::http) const BUILD_DATE: &str = "1970-01-01T00:00:01Z";
+pub(crate) const BUILD_DATE: &str = "1970-01-01T00:00:01Z";
 
 /// A member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,7 +140,7 @@ pub struct SelfConfigJson {
 impl SelfJson {
     /// Builds the response of `/v1/agent/self`. `member` is this agent's own entry in the member
     /// list.
-    pub(in crate::http) fn new(own: Own, member: &Member) -> Self {
+    pub(crate) fn new(own: Own, member: &Member) -> Self {
         let datacenter = own.says.datacenter.to_string();
         let primary = own
             .settings
@@ -345,7 +344,7 @@ pub struct RaftServerJson {
 
 impl RaftConfigurationJson {
     /// Converts a raft configuration to JSON. Each server's node id is looked up in `members`.
-    pub(in crate::http) fn new(configuration: RaftConfiguration, members: &[Member]) -> Self {
+    pub(crate) fn new(configuration: RaftConfiguration, members: &[Member]) -> Self {
         let servers = configuration.peers.into_iter();
         Self {
             servers: servers.map(|peer| raft_server(peer, members)).collect(),

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_api::node::{AutopilotReport, AutopilotServer};
+use quorate_base::telemetry::rfc3339;
+use quorate_base::types::duration;
+use quorate_base::types::{AutopilotConfig, MemberStatus};
+use quorate_state::AutopilotEntry;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
-
-use crate::api::node::{AutopilotReport, AutopilotServer};
-use crate::state::AutopilotEntry;
-use crate::telemetry::rfc3339;
-use crate::types::duration;
-use crate::types::{AutopilotConfig, MemberStatus};
 
 /// A duration that is written in Go's notation, such as `"10s"`. Deserialisation also accepts a
 /// number of nanoseconds, because Go encodes durations that way in JSON.
@@ -110,9 +109,9 @@ impl AutopilotConfigJson {
     ///
     /// # Errors
     /// The body is not an object, or has an unknown or repeated key.
-    pub(in crate::http) fn from_body(body: &[u8]) -> Result<Self, String> {
+    pub(crate) fn from_body(body: &[u8]) -> Result<Self, String> {
         let wrong = |error: serde_json::Error| error.to_string();
-        let given = crate::types::decode::json(body).and_then(serde_json::from_value);
+        let given = quorate_base::types::decode::json(body).and_then(serde_json::from_value);
         let given: Map<String, Value> = given.map_err(wrong)?;
         let shown = serde_json::to_value(Self::default()).map_err(wrong)?;
         let known: Vec<&String> = shown.as_object().into_iter().flat_map(Map::keys).collect();
@@ -161,9 +160,9 @@ impl From<AutopilotConfigJson> for AutopilotConfig {
 /// The response of `/v1/operator/autopilot/health`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct HealthJson {
+pub(crate) struct HealthJson {
     /// Whether all servers are healthy; `false` if no servers are listed.
-    pub(in crate::http) healthy: bool,
+    pub(crate) healthy: bool,
     failure_tolerance: u64,
     /// The health of each server. After an election, this is null until the new leader has checked
     /// the servers.

@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::types::{Locality, Service, ServiceAddress, Weights};
+use quorate_state::{CatalogNode, CheckEntry, Instance, NodeItems, ServiceEntry, SessionEntry};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::http::json::schema::{self, CONNECT, DEFINITION, PROXY, Schema};
-use crate::state::{CatalogNode, CheckEntry, Instance, NodeItems, ServiceEntry, SessionEntry};
-use crate::types::{Locality, Service, ServiceAddress, Weights};
+use crate::json::schema::{self, CONNECT, DEFINITION, PROXY, Schema};
 
 /// A node.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct CatalogNodeJson {
+pub(crate) struct CatalogNodeJson {
     #[serde(rename = "ID")]
     id: String,
-    pub(in crate::http) node: String,
+    pub(crate) node: String,
     address: String,
     datacenter: String,
     tagged_addresses: BTreeMap<String, String>,
@@ -51,11 +51,11 @@ struct WeightsJson {
 /// A service instance without node fields, for responses that describe the node separately.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct NodeServiceJson {
+pub(crate) struct NodeServiceJson {
     #[serde(skip_serializing_if = "String::is_empty")]
     kind: String,
     #[serde(rename = "ID")]
-    pub(in crate::http) id: String,
+    pub(crate) id: String,
     service: String,
     tags: Vec<String>,
     address: String,
@@ -79,10 +79,10 @@ pub(in crate::http) struct NodeServiceJson {
 /// One object that holds both a service instance and its node.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct ServiceNodeJson {
+pub(crate) struct ServiceNodeJson {
     #[serde(rename = "ID")]
     id: String,
-    pub(in crate::http) node: String,
+    pub(crate) node: String,
     address: String,
     datacenter: String,
     tagged_addresses: BTreeMap<String, String>,
@@ -110,10 +110,10 @@ pub(in crate::http) struct ServiceNodeJson {
 /// A check.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct CheckJson {
-    pub(in crate::http) node: String,
+pub(crate) struct CheckJson {
+    pub(crate) node: String,
     #[serde(rename = "CheckID")]
-    pub(in crate::http) check_id: String,
+    pub(crate) check_id: String,
     name: String,
     status: &'static str,
     notes: String,
@@ -135,8 +135,8 @@ pub(in crate::http) struct CheckJson {
 /// An instance of a service with its node and checks.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct InstanceJson {
-    pub(in crate::http) node: CatalogNodeJson,
+pub(crate) struct InstanceJson {
+    pub(crate) node: CatalogNodeJson,
     service: NodeServiceJson,
     checks: Vec<CheckJson>,
 }
@@ -144,19 +144,19 @@ pub(in crate::http) struct InstanceJson {
 /// A node with its services by id.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct NodeServicesJson<S> {
-    pub(in crate::http) node: Option<CatalogNodeJson>,
-    pub(in crate::http) services: S,
+pub(crate) struct NodeServicesJson<S> {
+    pub(crate) node: Option<CatalogNodeJson>,
+    pub(crate) services: S,
 }
 
 /// A session.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct SessionJson {
+pub(crate) struct SessionJson {
     #[serde(rename = "ID")]
     id: String,
     name: String,
-    pub(in crate::http) node: String,
+    pub(crate) node: String,
     /// The lock delay, in nanoseconds.
     lock_delay: u64,
     behavior: &'static str,
@@ -252,7 +252,7 @@ impl From<&Instance> for ServiceNodeJson {
 
 impl CheckJson {
     /// Replaces an empty `ServiceTags` list with null, to match the format of transaction results.
-    pub(in crate::http) fn in_txn(mut self) -> Self {
+    pub(crate) fn in_txn(mut self) -> Self {
         self.service_tags = self.service_tags.filter(|tags| !tags.is_empty());
         self
     }

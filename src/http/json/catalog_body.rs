@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::http::json::schema::{self, CONNECT, DEFINITION, PROXY, Schema};
-use crate::http::json::unknown::refuse_mistakes;
-use crate::http::server::reply::Refusal;
-use crate::state::{NodeInfo, Registration, SERF_HEALTH};
-use crate::types::{
+use quorate_base::types::{
     Check, Locality, Loose, NodeId, NodeName, Service, ServiceAddress, Session, SessionBehavior,
     SessionId, Weights, duration, is_same_field,
 };
+use quorate_state::{NodeInfo, Registration, SERF_HEALTH};
+
+use crate::json::schema::{self, CONNECT, DEFINITION, PROXY, Schema};
+use crate::json::unknown::refuse_mistakes;
+use crate::server::reply::Refusal;
 
 /// Fields whose data belongs elsewhere in a registration, by the object in which they are found.
 const MISPLACED_IN_NODE: &str = "Meta Tags Port Weights Definition ServiceID ServiceName \
@@ -29,10 +30,7 @@ const LOCK_DELAY: Duration = Duration::from_secs(15);
 const SECONDS_BELOW: u64 = 1_000;
 
 /// The body of `PUT /v1/catalog/register`.
-pub(in crate::http) fn registration(
-    mut body: Loose,
-    datacenter: &str,
-) -> Result<Registration, Refusal> {
+pub(crate) fn registration(mut body: Loose, datacenter: &str) -> Result<Registration, Refusal> {
     let skip_node_update = body.flag("SkipNodeUpdate")?;
     let mut service = None;
     if let Some(mut given) = body.object("Service")? {
@@ -76,7 +74,7 @@ pub(in crate::http) fn registration(
 
 /// Parses a node. `meta` names the JSON field that holds the node's metadata. With
 /// `is_lookup`, an id is enough, and also stands in for the name.
-pub(in crate::http) fn node_of(
+pub(crate) fn node_of(
     body: &mut Loose,
     meta: &str,
     datacenter: &str,
@@ -110,7 +108,7 @@ pub(in crate::http) fn node_of(
 
 /// Parses a service instance in the catalog's JSON format, where the `Service` field holds the
 /// service name.
-pub(in crate::http) fn service_of(body: &mut Loose) -> Result<Service, Refusal> {
+pub(crate) fn service_of(body: &mut Loose) -> Result<Service, Refusal> {
     let (id, name) = (body.text("ID")?, body.text("Service")?);
     Ok(Service {
         id: if id.is_empty() { name.clone() } else { id },
@@ -131,7 +129,7 @@ pub(in crate::http) fn service_of(body: &mut Loose) -> Result<Service, Refusal> 
 }
 
 /// Refuses a service that cannot be stored.
-pub(in crate::http) fn valid_service(service: Service) -> Result<Service, Refusal> {
+pub(crate) fn valid_service(service: Service) -> Result<Service, Refusal> {
     if service.name.is_empty() {
         let when = if service.id.is_empty() {
             ""
@@ -150,7 +148,7 @@ pub(in crate::http) fn valid_service(service: Service) -> Result<Service, Refusa
 
 /// Parses a health check, and returns the name of its node together with the check. The name is
 /// empty if the body has no `Node` field.
-pub(in crate::http) fn check_of(body: &mut Loose) -> Result<(String, Check), Refusal> {
+pub(crate) fn check_of(body: &mut Loose) -> Result<(String, Check), Refusal> {
     let node = body.text("Node")?;
     let id = body.text("CheckID")?;
     let name = body.text("Name")?;
@@ -204,7 +202,7 @@ fn kind_of(definition: &str) -> &'static str {
 }
 
 /// Parses the body of `PUT /v1/session/create`. `own` is the default of `Node`, if it has one.
-pub(in crate::http) fn session(
+pub(crate) fn session(
     mut body: Loose,
     own: Option<&str>,
     id: SessionId,

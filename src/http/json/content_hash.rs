@@ -8,10 +8,10 @@
 //! There is one difference from Consul: service mesh settings are hashed as JSON text. A service
 //! with such settings therefore gets a different hash.
 
-use crate::types::Service;
+use quorate_base::types::Service;
 
 /// The hash in hexadecimal digits.
-pub(in crate::http) fn content_hash(service: &Service) -> String {
+pub(crate) fn content_hash(service: &Service) -> String {
     let tags = service.tags.iter().map(|tag| text(tag)).fold(0, pair);
     let meta = service.meta.iter();
     let meta = meta.map(|(key, value)| (key.as_str(), text(value)));

@@ -14,11 +14,10 @@ pub(super) mod why;
 
 use std::io::{self, Write as _};
 
+use quorate_api::{INLINE_BYTES_MAX, NodeError, allocate};
+use quorate_base::types::bytes::format;
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
-
-use crate::api::{INLINE_BYTES_MAX, NodeError, allocate};
-use crate::types::bytes::format;
 
 /// Large enough that a small response needs no reallocation.
 const BODY_CAPACITY: usize = 512;

@@ -1,15 +1,14 @@
 //! JSON types for the operator endpoints, except the raft configuration.
 
+use quorate_api::node::Abandoned;
 use serde::{Deserialize, Serialize};
-
-use crate::api::node::Abandoned;
 
 /// The response of `/v1/operator/raft/transfer-leader`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct SuccessJson {
+pub(crate) struct SuccessJson {
     /// Always true; failures are reported with an HTTP error status.
-    pub(in crate::http) success: bool,
+    pub(crate) success: bool,
 }
 
 /// The response of `/v1/operator/bootstrap/abandon`. Consul does not have this endpoint.

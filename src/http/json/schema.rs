@@ -4,14 +4,14 @@
 //! Go clients fail on a whole list if one field of one entry has the wrong type. So a request with
 //! such a field is refused, and one that is already stored is left out of responses.
 
+use quorate_base::types::{Loose, duration, is_blank};
 use serde_json::{Map, Value};
 
-use crate::http::server::reply::Refusal;
-use crate::types::{Loose, duration, is_blank};
+use crate::server::reply::Refusal;
 
 /// The type of a field.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::http) enum Kind {
+pub(crate) enum Kind {
     Text,
     Flag,
     Number,
@@ -31,9 +31,9 @@ pub(in crate::http) enum Kind {
 use Kind::{Any, Flag, Header, List, Nanos, Number, Object, Text, Texts, Time};
 
 /// The fields of an object: each type with the names that have it.
-pub(in crate::http) type Schema = &'static [(Kind, &'static str)];
+pub(crate) type Schema = &'static [(Kind, &'static str)];
 
-pub(in crate::http) const DEFINITION: Schema = &[
+pub(crate) const DEFINITION: Schema = &[
     (Text, "HTTP Method Body TLSServerName TCP UDP GRPC H2PING"),
     (Text, "DockerContainerID Shell OSService"),
     (Text, "AliasNode AliasService SessionName"),
@@ -46,9 +46,9 @@ pub(in crate::http) const DEFINITION: Schema = &[
     (Header, "Header"),
 ];
 
-pub(in crate::http) const CONNECT: Schema = &[(Flag, "Native")];
+pub(crate) const CONNECT: Schema = &[(Flag, "Native")];
 
-pub(in crate::http) const PROXY: Schema = &[
+pub(crate) const PROXY: Schema = &[
     (Text, "DestinationServiceName DestinationServiceID Mode"),
     (Text, "LocalServiceAddress LocalServiceSocketPath"),
     (Number, "LocalServicePort"),
@@ -89,7 +89,7 @@ const LOGS: Schema = &[
 
 /// Converts the field `name` of a request to the text that is stored, which is empty if nothing is
 /// set. Fails if a field in it has the wrong type.
-pub(in crate::http) fn parse(
+pub(crate) fn parse(
     name: &'static str,
     value: Option<Value>,
     schema: Schema,
@@ -105,7 +105,7 @@ pub(in crate::http) fn parse(
 }
 
 /// Converts stored text to an object for a response; `None` if nothing valid is set.
-pub(in crate::http) fn show(text: &str, schema: Schema) -> Option<Value> {
+pub(crate) fn show(text: &str, schema: Schema) -> Option<Value> {
     if text.is_empty() {
         return None;
     }

@@ -3,23 +3,23 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::types::{Health, Service};
+use quorate_services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use quorate_state::CheckEntry;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::http::json::content_hash::content_hash;
-use crate::http::json::schema::{self, PROXY};
-use crate::services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
-use crate::state::CheckEntry;
-use crate::types::{Health, Service};
+use crate::json::content_hash::content_hash;
+use crate::json::schema::{self, PROXY};
 
 /// A service.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct AgentServiceJson {
+pub(crate) struct AgentServiceJson {
     #[serde(skip_serializing_if = "String::is_empty")]
     kind: String,
     #[serde(rename = "ID")]
-    pub(in crate::http) id: String,
+    pub(crate) id: String,
     service: String,
     tags: Vec<String>,
     meta: BTreeMap<String, String>,
@@ -43,7 +43,7 @@ pub(in crate::http) struct AgentServiceJson {
 }
 
 impl AgentServiceJson {
-    pub(in crate::http) fn new(service: &Service, datacenter: &str) -> Self {
+    pub(crate) fn new(service: &Service, datacenter: &str) -> Self {
         let tagged = service.tagged_addresses.iter().map(|(name, tagged)| {
             let address = json!({"Address": tagged.address, "Port": tagged.port});
             (name.clone(), address)
@@ -74,7 +74,7 @@ impl AgentServiceJson {
 
     /// Fills in the `ContentHash` field. Also returns the hash, so that the caller can send it in a
     /// response header.
-    pub(in crate::http) fn hashed(mut self, service: &Service) -> (Self, String) {
+    pub(crate) fn hashed(mut self, service: &Service) -> (Self, String) {
         let hash = content_hash(service);
         self.content_hash.clone_from(&hash);
         (self, hash)
@@ -84,18 +84,14 @@ impl AgentServiceJson {
 /// A service with its checks and their aggregated status.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(in crate::http) struct ServiceHealthJson<C> {
+pub(crate) struct ServiceHealthJson<C> {
     aggregated_status: &'static str,
     service: Option<AgentServiceJson>,
     checks: Option<Vec<C>>,
 }
 
 impl<C> ServiceHealthJson<C> {
-    pub(in crate::http) fn new(
-        status: AggregatedStatus,
-        service: AgentServiceJson,
-        checks: Vec<C>,
-    ) -> Self {
+    pub(crate) fn new(status: AggregatedStatus, service: AgentServiceJson, checks: Vec<C>) -> Self {
         Self {
             aggregated_status: status.as_str(),
             service: Some(service),
@@ -104,7 +100,7 @@ impl<C> ServiceHealthJson<C> {
     }
 
     /// The response for a service that does not exist.
-    pub(in crate::http) const fn nothing() -> Self {
+    pub(crate) const fn nothing() -> Self {
         Self {
             aggregated_status: Health::Critical.as_str(),
             service: None,
@@ -115,7 +111,7 @@ impl<C> ServiceHealthJson<C> {
 
 /// The overall health of a service, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::http) enum AggregatedStatus {
+pub(crate) enum AggregatedStatus {
     /// The worst state of its checks.
     Health(Health),
     /// The service or its node is in maintenance mode.
@@ -124,7 +120,7 @@ pub(in crate::http) enum AggregatedStatus {
 
 impl AggregatedStatus {
     /// Aggregates the checks of a service and its node; the worst status wins.
-    pub(in crate::http) fn of(checks: &[CheckEntry]) -> Self {
+    pub(crate) fn of(checks: &[CheckEntry]) -> Self {
         let statuses = checks.iter().map(|entry| {
             let id = &entry.check.id;
             if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) {
@@ -136,7 +132,7 @@ impl AggregatedStatus {
         statuses.max().unwrap_or(Self::Health(Health::Passing))
     }
 
-    pub(in crate::http) const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Health(health) => health.as_str(),
             Self::Maintenance => "maintenance",

@@ -4,10 +4,10 @@
 //! registration may have extra fields, but no misspelt or misplaced one, whose data would be lost.
 //! Lists of names are separated by spaces.
 
+use quorate_base::types::{Loose, is_blank, is_same_field};
 use serde_json::Value;
 
-use crate::http::server::reply::Refusal;
-use crate::types::{Loose, is_blank, is_same_field};
+use crate::server::reply::Refusal;
 
 /// Fields that Consul's clients send with any object, and that change nothing.
 const HARMLESS: &str = "CreateIndex ModifyIndex Datacenter Token WriteRequest";
@@ -16,13 +16,13 @@ const HARMLESS: &str = "CreateIndex ModifyIndex Datacenter Token WriteRequest";
 const SCOPES: &str = "Namespace Partition PeerName";
 
 /// Refuses the fields that remain in `body`, except for the `harmless` ones.
-pub(in crate::http) fn refuse_all(body: &Loose, harmless: &str) -> Result<(), Refusal> {
+pub(crate) fn refuse_all(body: &Loose, harmless: &str) -> Result<(), Refusal> {
     refuse(body, harmless, |_, _| true)
 }
 
 /// Refuses the remaining fields that have data and are either among the `misplaced` ones, or look
 /// like a misspelling of a field that is missing.
-pub(in crate::http) fn refuse_mistakes(body: &Loose, misplaced: &str) -> Result<(), Refusal> {
+pub(crate) fn refuse_mistakes(body: &Loose, misplaced: &str) -> Result<(), Refusal> {
     refuse(body, "", |name, value| {
         !is_blank(value) && (lists(misplaced, name) || body.is_misspelt(name))
     })

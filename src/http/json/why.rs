@@ -2,13 +2,12 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use serde::{Deserialize, Serialize};
-
-use crate::telemetry::rfc3339;
-use crate::why::{
+use quorate_autojoin::why::{
     Details, Finding, Founding, Gap, ListedWarning, Listing, Problem, Refused, Report, ServerWord,
     Source, WarningCode,
 };
+use quorate_base::telemetry::rfc3339;
+use serde::{Deserialize, Serialize};
 
 /// Whether the agent is ready to serve, and if not, why.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -43,7 +42,7 @@ pub struct WhyJson {
 /// separate type because adding fields to the public [`WhyJson`] would be a breaking change.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct DetailedWhyJson {
+pub struct DetailedWhyJson {
     code: String,
     line: String,
     meaning: String,
@@ -52,7 +51,7 @@ pub(crate) struct DetailedWhyJson {
     since: String,
     since_seconds: f64,
     live: bool,
-    pub(crate) ready: bool,
+    pub ready: bool,
     formed: bool,
     sources: Vec<DetailedSourceJson>,
     /// The progress of the cluster bootstrap that this server is waiting for. Null on a client
@@ -72,11 +71,11 @@ pub(crate) struct DetailedWhyJson {
 /// The parts of `/v1/agent/why` that `status` and `info -why` print.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct WarnedWhyJson {
+pub struct WarnedWhyJson {
     #[serde(flatten)]
-    pub(crate) why: WhyJson,
+    pub why: WhyJson,
     #[serde(default)]
-    pub(crate) cause: String,
+    pub cause: String,
     #[serde(default)]
     warnings: Vec<ListedWarning>,
     /// An agent of an earlier version sends only the warnings.
@@ -85,7 +84,7 @@ pub(crate) struct WarnedWhyJson {
 
 impl WarnedWhyJson {
     /// The findings after the reason.
-    pub(crate) fn other_findings(&self) -> Vec<FindingJson> {
+    pub fn other_findings(&self) -> Vec<FindingJson> {
         let reasons = usize::from(!self.why.ready);
         match &self.findings {
             Some(findings) => findings.iter().skip(reasons).cloned().collect(),
@@ -97,17 +96,17 @@ impl WarnedWhyJson {
 /// A check that has not passed, or a warning.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct FindingJson {
+pub struct FindingJson {
     /// The name of the check; empty for a warning.
     check: String,
     /// `failed`, `unknown` or `warning`.
-    pub(crate) result: String,
-    pub(crate) code: String,
+    pub result: String,
+    pub code: String,
     cause: String,
-    pub(crate) line: String,
+    pub line: String,
     /// Empty for a check after the first. It may only show an effect of the first, and its advice,
     /// such as a recovery, could then do harm.
-    pub(crate) advice: String,
+    pub advice: String,
 }
 
 impl FindingJson {
@@ -265,7 +264,7 @@ pub struct ServerWhyJson {
 }
 
 impl DetailedWhyJson {
-    pub(in crate::http) fn new(report: Report, mut details: Details) -> Self {
+    pub(crate) fn new(report: Report, mut details: Details) -> Self {
         // The reason may have changed between the two reads, or the checks may not have run yet.
         let first = details.findings.first();
         if first.is_none_or(|first| first.problem.said.reason != report.said.reason) {
@@ -325,7 +324,7 @@ impl DetailedWhyJson {
     }
 
     /// Removes whatever names a machine, for a caller that may not read this agent.
-    pub(in crate::http) fn redact(&mut self) {
+    pub(crate) fn redact(&mut self) {
         const LINE: &str = ListedWarning::HIDDEN;
         const ADVICE: &str = "To see the cause and its remedy, use a token with agent:read. \
             `-token-file=DATA_DIR/agent-recovery-token` works even without servers.";
@@ -351,7 +350,7 @@ impl DetailedWhyJson {
     }
 
     /// Removes the names of tokens, nodes and keys, for a caller that may not read them all.
-    pub(in crate::http) fn hide_callers(&mut self) {
+    pub(crate) fn hide_callers(&mut self) {
         const LINE: &str = ListedWarning::CALLERS_HIDDEN;
         let code = WarningCode::StateFilledBy.as_str();
         for warning in self
@@ -373,7 +372,7 @@ impl DetailedWhyJson {
     /// Hashes this readiness report. A client passes the hash back as `?hash` to wait for the
     /// report to change. Elapsed times and countdowns are not hashed, because they change
     /// constantly.
-    pub(in crate::http) fn content_hash(&self) -> String {
+    pub(crate) fn content_hash(&self) -> String {
         let mut ageless = self.clone();
         ageless.since_seconds = 0.0;
         for source in &mut ageless.sources {

@@ -1,9 +1,10 @@
 //! Gauges that keep existing Consul dashboards and alerts working. The names here are Consul's,
 //! minus the `consul.` prefix.
 
+use quorate_api::node::{Node, Own};
+use quorate_base::types::{CONSUL_VERSION, MemberStatus};
+
 use super::Gauge;
-use crate::api::node::{Node, Own};
-use crate::types::{CONSUL_VERSION, MemberStatus};
 
 /// Gauges taken from the output of `quorate info`, as (gauge name, section, key in that section).
 const FROM_INFO: &[(&str, &str, &str)] = &[

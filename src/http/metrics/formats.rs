@@ -2,15 +2,15 @@
 
 use std::fmt::Write as _;
 
+use quorate_base::telemetry::rfc3339;
+use quorate_base::telemetry::series::{INTERVAL, Kind};
 use serde_json::{Value, json};
 
 use super::{Gauge, Metrics};
-use crate::telemetry::rfc3339;
-use crate::telemetry::series::{INTERVAL, Kind};
 
 impl Metrics {
     /// The response of `/v1/agent/metrics`.
-    pub(in crate::http) fn json(&self, now_ms: u64) -> Value {
+    pub(crate) fn json(&self, now_ms: u64) -> Value {
         // Consul uses Go's format for the time.
         let timestamp = rfc3339(now_ms).replace('T', " ");
         let seconds = timestamp.split('.').next().unwrap_or_default();
@@ -38,7 +38,7 @@ impl Metrics {
     }
 
     /// Prometheus' text format, version 0.0.4.
-    pub(in crate::http) fn prometheus(&self) -> String {
+    pub(crate) fn prometheus(&self) -> String {
         let plain = |name: &str| name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
         let head = |name: &str, help, kind| format!("# HELP {name} {help}\n# TYPE {name} {kind}");
         let (mut lines, mut last) = (Vec::new(), "");
@@ -81,7 +81,7 @@ impl Metrics {
     /// If the statsd server supports tags, pass the configured tags in `tags`. A gauge's labels are
     /// then sent as additional tags. If `tags` is `None`, the labels are appended to the metric
     /// name, as in Consul.
-    pub(crate) fn statsd(&self, tags: Option<&[String]>) -> Vec<String> {
+    pub fn statsd(&self, tags: Option<&[String]>) -> Vec<String> {
         let line = |name: &str, value: String, mut all: Vec<String>| {
             all.extend_from_slice(tags.unwrap_or_default());
             let name = name.replace([':', ' ', '|'], "_");

@@ -7,17 +7,17 @@ mod formats;
 
 use std::collections::BTreeMap;
 
-use crate::api::node::{Node, Stats};
-use crate::telemetry::series::{self, Series, Values};
-use crate::types::Reason;
-use crate::why::{Details, Report, WarningCode};
+use quorate_api::node::{Node, Stats};
+use quorate_autojoin::why::{Details, Report, WarningCode};
+use quorate_base::telemetry::series::{self, Series, Values};
+use quorate_base::types::Reason;
 
 /// The numeric values in these sections of the `quorate info` output are exported as gauges.
 const GROUPS: [&str; 4] = ["autopilot", "backup", "raft", "serf_lan"];
 
 /// A snapshot of the agent's metrics, without those that the configuration filters out.
 #[derive(Debug)]
-pub(crate) struct Metrics {
+pub struct Metrics {
     gauges: Vec<Gauge>,
     recorded: Vec<Recorded>,
 }
@@ -42,9 +42,9 @@ struct Recorded {
 
 impl Metrics {
     /// Reads the metrics of an agent.
-    pub(crate) fn of(node: &dyn Node) -> Self {
+    pub fn of(node: &dyn Node) -> Self {
         let (config, own) = (node.telemetry(), node.own());
-        let host = crate::host::host_name().filter(|_| !config.disable_hostname);
+        let host = quorate_base::host::host_name().filter(|_| !config.disable_hostname);
         let mut gauges = own_gauges(&node.why(), &own.stats);
         gauges.extend(warning_gauges(&node.why_details()));
         gauges.extend(fleet_gauges(&own.stats));

@@ -10,8 +10,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use axum::http::{Request, header};
-
-use crate::host::lock;
+use quorate_base::host::lock;
 
 /// An address may have the connections of this many clients, because anybody can invent tokens.
 const CLIENTS_PER_ADDRESS: usize = 8;

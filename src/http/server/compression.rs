@@ -8,15 +8,14 @@ use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH};
 use axum::http::{HeaderMap, HeaderValue, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-
-use crate::api::{NodeError, Workers};
+use quorate_api::{NodeError, Workers};
 
 /// Minimum body size to compress, in bytes, as in Consul. A smaller body fits into one packet
 /// anyway.
-pub(in crate::http) const BYTES_MIN: usize = 1_400;
+pub(crate) const BYTES_MIN: usize = 1_400;
 
 /// Whether a client accepts gzip.
-pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
+pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
     let texts = headers.get_all(ACCEPT_ENCODING).iter();
     let mut encodings = texts.flat_map(|text| text.to_str().unwrap_or_default().split(','));
     encodings.any(|encoding| {
@@ -28,10 +27,7 @@ pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
 
 /// Compresses a response, unless it is small, streamed or already encoded, or `workers` have no
 /// room for a second copy.
-pub(in crate::http) async fn compress(
-    response: Response<Body>,
-    workers: Workers,
-) -> Response<Body> {
+pub(crate) async fn compress(response: Response<Body>, workers: Workers) -> Response<Body> {
     let is_long = response.body().size_hint().exact() >= u64::try_from(BYTES_MIN).ok();
     if !is_long || response.headers().contains_key(CONTENT_ENCODING) {
         return response;
@@ -56,7 +52,7 @@ pub(in crate::http) async fn compress(
 }
 
 /// Compresses at the fastest level, because the client is usually on the same host or network.
-pub(in crate::http) fn encode(whole: &[u8]) -> Result<Vec<u8>, NodeError> {
+pub(crate) fn encode(whole: &[u8]) -> Result<Vec<u8>, NodeError> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(whole.len() / 4), Compression::fast());
     let compressed = encoder.write_all(whole).and_then(|()| encoder.finish());
     compressed.map_err(|error| NodeError::Failed(format!("cannot compress the response: {error}")))
@@ -64,8 +60,9 @@ pub(in crate::http) fn encode(whole: &[u8]) -> Result<Vec<u8>, NodeError> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_api::INLINE_BYTES_MAX;
+
     use super::*;
-    use crate::api::INLINE_BYTES_MAX;
 
     #[tokio::test]
     async fn response_is_sent_uncompressed_while_there_is_no_room_for_a_copy() {

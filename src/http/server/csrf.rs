@@ -6,9 +6,9 @@
 //! protection does not affect them.
 
 use axum::http::{HeaderMap, Method, header};
+use quorate_config::HttpConfig;
 
-use crate::config::HttpConfig;
-use crate::http::server::reply::Refusal;
+use crate::server::reply::Refusal;
 
 /// The header in which a browser states whether a request is cross-origin. Browsers send it only to
 /// loopback and HTTPS addresses. Web pages cannot forge it.
@@ -25,7 +25,7 @@ const REQUESTED_WITH: &str = "x-requested-with";
 ///
 /// If a proxy rewrites `Host`, even requests from the built-in web UI look cross-origin. Those
 /// requests are still accepted, because the UI sends `X-Requested-With`.
-pub(in crate::http) fn reject_cross_origin(
+pub(crate) fn reject_cross_origin(
     method: &Method,
     headers: &HeaderMap,
     config: &HttpConfig,

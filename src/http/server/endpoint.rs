@@ -14,34 +14,34 @@ use axum::http::header::{ALLOW, AUTHORIZATION, VARY, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
 use futures_util::future::{BoxFuture, ready};
 use futures_util::{FutureExt as _, TryFutureExt as _};
+use quorate_api::node::Node;
+use quorate_api::wan::{Wan, no_path};
+use quorate_api::{AccessControl, ApiCaller, Reader};
+use quorate_base::acl::{DefaultPolicy, Initiator};
+use quorate_base::log::debug;
+use quorate_base::types::Announcement;
+use quorate_services::Services;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
-use tracing::debug;
 
-use crate::acl::{DefaultPolicy, Initiator};
-use crate::api::node::Node;
-use crate::api::wan::{Wan, no_path};
-use crate::api::{AccessControl, ApiCaller, Reader};
-use crate::http::audit::{Report, Reporter};
-use crate::http::server::compression;
-use crate::http::server::csrf::reject_cross_origin;
-use crate::http::server::endpoints::Endpoint;
-use crate::http::server::listener::Origin;
-use crate::http::server::path::{clean, route};
-use crate::http::server::reply::{Refusal, Reply};
-use crate::http::server::request::{ApiRequest, Params, decode_path, is_printable};
-use crate::http::server::rules::Rules;
-use crate::http::ui::Page;
-use crate::http::v1::event::EventHorizon;
-use crate::services::Services;
-use crate::types::Announcement;
+use crate::audit::{Report, Reporter};
+use crate::server::compression;
+use crate::server::csrf::reject_cross_origin;
+use crate::server::endpoints::Endpoint;
+use crate::server::listener::Origin;
+use crate::server::path::{clean, route};
+use crate::server::reply::{Refusal, Reply};
+use crate::server::request::{ApiRequest, Params, decode_path, is_printable};
+use crate::server::rules::Rules;
+use crate::ui::Page;
+use crate::v1::event::EventHorizon;
 
 /// Returns the agent as it acts for one caller.
 pub(crate) type NodeFor = Box<dyn Fn(ApiCaller) -> Arc<dyn Node> + Send + Sync>;
 
 /// What a handler works with. Cheap to clone.
 #[derive(Clone)]
-pub(in crate::http) struct Context(Arc<Backend>);
+pub(crate) struct Context(Arc<Backend>);
 
 impl Deref for Context {
     type Target = Backend;
@@ -52,11 +52,11 @@ impl Deref for Context {
 }
 
 /// The agent, bound to the caller of one request. A handler has no other way to the cluster.
-pub(in crate::http) struct Backend {
+pub(crate) struct Backend {
     /// Writes, and everything else that is no read of the state.
-    pub(in crate::http) node: Arc<dyn Node>,
+    pub(crate) node: Arc<dyn Node>,
     /// Reads of the state.
-    pub(in crate::http) reader: Reader,
+    pub(crate) reader: Reader,
     shared: Arc<Shared>,
 }
 
@@ -69,18 +69,18 @@ impl Deref for Backend {
 }
 
 /// What is the same for all callers.
-pub(in crate::http) struct Shared {
+pub(crate) struct Shared {
     node_for: NodeFor,
     /// A copy of this agent's gossip metadata, taken at startup. Use it only for the node name and
     /// datacenter, because those two never change. The copy avoids calls to [`Node::own`], a slow
     /// method that serialises every setting.
-    pub(in crate::http) own: Announcement,
+    pub(crate) own: Announcement,
     /// Held while a snapshot is restored.
-    pub(in crate::http) restoring: Arc<Mutex<()>>,
+    pub(crate) restoring: Arc<Mutex<()>>,
     /// The settings of the API.
-    pub(in crate::http) rules: Rules,
+    pub(crate) rules: Rules,
     /// Which user events this agent lists.
-    pub(in crate::http) events: EventHorizon,
+    pub(crate) events: EventHorizon,
     page: Page,
     reporter: Arc<Reporter>,
     /// Cancelled when the agent is about to stop.
@@ -89,11 +89,7 @@ pub(in crate::http) struct Shared {
 
 impl Context {
     /// Creates the handlers' shared state. Cancel `stopping` when the agent is about to stop.
-    pub(in crate::http) fn new(
-        reader: Reader,
-        node_for: NodeFor,
-        stopping: CancellationToken,
-    ) -> Self {
+    pub(crate) fn new(reader: Reader, node_for: NodeFor, stopping: CancellationToken) -> Self {
         let node = node_for(ApiCaller::default());
         let own = node.own().says;
         let shared = Arc::new(Shared {
@@ -122,18 +118,18 @@ impl Context {
     }
 
     /// The datacenter that the request is for.
-    pub(in crate::http) fn datacenter(&self) -> &str {
+    pub(crate) fn datacenter(&self) -> &str {
         let other = self.reader.sender().datacenter.as_deref();
         other.unwrap_or_else(|| self.own.datacenter.as_str())
     }
 
     /// Whether the request is for another datacenter than the agent's.
-    pub(in crate::http) fn is_remote(&self) -> bool {
+    pub(crate) fn is_remote(&self) -> bool {
         self.reader.sender().datacenter.is_some()
     }
 
     /// The context of the same caller for a datacenter. An empty name means the agent's own.
-    pub(in crate::http) fn in_datacenter(self, name: &str) -> Result<Self, Refusal> {
+    pub(crate) fn in_datacenter(self, name: &str) -> Result<Self, Refusal> {
         if name.is_empty() || name == self.own.datacenter.as_str() {
             return Ok(self);
         }
@@ -146,7 +142,7 @@ impl Context {
     ///
     /// This is not an `async fn`, because that would keep `request` in the returned future. A
     /// blocking query would then hold that memory for minutes.
-    pub(in crate::http) fn answer(
+    pub(crate) fn answer(
         &self,
         request: Request,
         origin: Origin,
@@ -179,7 +175,7 @@ impl Context {
     }
 
     /// Awaits `waiting`. Fails with status 500 if the agent starts to shut down first.
-    pub(in crate::http) async fn unless_stopping<T>(
+    pub(crate) async fn unless_stopping<T>(
         &self,
         waiting: impl Future<Output = T>,
     ) -> Result<T, Refusal> {
@@ -189,7 +185,7 @@ impl Context {
 
     /// The services and checks of the agent. What the caller registers keeps its own token, but not
     /// the agent's default token, which may change.
-    pub(in crate::http) fn services(&self) -> Result<Services, Refusal> {
+    pub(crate) fn services(&self) -> Result<Services, Refusal> {
         let missing = || Refusal::failed("this agent does not support services");
         let services = self.node.services().ok_or_else(missing)?;
         // The same registration from another address is no change.

@@ -2,26 +2,26 @@
 
 use axum::http::Method;
 use futures_util::future::BoxFuture;
+use quorate_base::acl::Kind::{AuthMethod, BindingRule, Policy, Role, Token};
+use quorate_base::acl::Level::{Read, Write};
+use quorate_base::acl::Resource;
 
 use self::Vital::{Always, Writes, WritesWith};
-use crate::acl::Kind::{AuthMethod, BindingRule, Policy, Role, Token};
-use crate::acl::Level::{Read, Write};
-use crate::acl::Resource;
-use crate::http::server::endpoint::Context;
-use crate::http::server::permission::Permission;
-use crate::http::server::permission::Permission::{Acls, Local, Open, Servers};
-use crate::http::server::reply::HandlerResult;
-use crate::http::server::request::ApiRequest;
-use crate::http::v1::{
+use crate::server::endpoint::Context;
+use crate::server::permission::Permission;
+use crate::server::permission::Permission::{Acls, Local, Open, Servers};
+use crate::server::reply::HandlerResult;
+use crate::server::request::ApiRequest;
+use crate::v1::{
     acl, agent, autopilot, catalog, coordinate, enrolment, event, health, host, internal, keyring,
     kv, limits, mesh, operator, profile, query, session, snapshot, status, telemetry, txn, usage,
     why,
 };
-use crate::http::v1::{agent_checks, agent_services};
+use crate::v1::{agent_checks, agent_services};
 
 /// An endpoint's handler. Before it runs, the HTTP method, access rules and parameters are
 /// checked.
-pub(in crate::http) trait Handler: Sync {
+pub(crate) trait Handler: Sync {
     fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult>;
 }
 
@@ -36,24 +36,24 @@ where
 }
 
 /// An entry in the routing table.
-pub(in crate::http) struct Endpoint {
+pub(crate) struct Endpoint {
     /// The path. If it ends with a slash, the endpoint serves everything below it.
-    pub(in crate::http) path: &'static str,
+    pub(crate) path: &'static str,
     /// The accepted methods, in the order that the `Allow` header lists them.
-    pub(in crate::http) methods: &'static [Method],
+    pub(crate) methods: &'static [Method],
     /// Whether `?dc` chooses the datacenter that answers. Agent-local endpoints ignore it.
-    pub(in crate::http) obeys_datacenter: bool,
-    pub(in crate::http) permission: Permission,
-    pub(in crate::http) vital: Vital,
+    pub(crate) obeys_datacenter: bool,
+    pub(crate) permission: Permission,
+    pub(crate) vital: Vital,
     /// The parameters that are refused.
-    pub(in crate::http) refuses: &'static [Unsupported],
-    pub(in crate::http) handler: &'static dyn Handler,
+    pub(crate) refuses: &'static [Unsupported],
+    pub(crate) handler: &'static dyn Handler,
 }
 
 /// Which requests of an endpoint are served even when all connections are taken: those that diagnose or
 /// repair, and those that keep sessions and places in DNS. `quota.md` lists them.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::http) enum Vital {
+pub(crate) enum Vital {
     Never,
     Always,
     Writes,
@@ -63,12 +63,12 @@ pub(in crate::http) enum Vital {
 
 /// A query parameter that Consul supports but Quorate rejects.
 #[derive(Debug)]
-pub(in crate::http) struct Unsupported {
-    pub(in crate::http) name: &'static str,
+pub(crate) struct Unsupported {
+    pub(crate) name: &'static str,
     /// Values of this parameter that are still accepted, because they leave the unsupported feature
     /// off. For example, `?segment=` with an empty value is accepted.
-    pub(in crate::http) harmless: &'static [&'static str],
-    pub(in crate::http) why: &'static str,
+    pub(crate) harmless: &'static [&'static str],
+    pub(crate) why: &'static str,
 }
 
 const GET: &[Method] = &[Method::GET];
@@ -94,7 +94,7 @@ const fn unsupported(
 }
 
 /// Every endpoint.
-pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
+pub(crate) const ENDPOINTS: &[Endpoint] = &[
     cluster("/v1/status/leader", GET, Open, &status::leader).vital(Always),
     cluster("/v1/status/peers", GET, Open, &status::peers).vital(Always),
     local("/v1/status/live", GET, HANDLER, &status::live).vital(Always),

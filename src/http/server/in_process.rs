@@ -4,11 +4,11 @@
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode};
 use bytes::Bytes;
+use quorate_base::definition::Question;
 use serde_json::Value;
 
-use crate::definition::Question;
-use crate::http::client::encode_path;
-use crate::http::server::Api;
+use crate::client::encode_path;
+use crate::server::Api;
 
 impl Api {
     /// Answers a request without a connection. The types are those of the crate `http`.
@@ -32,7 +32,8 @@ impl Api {
     }
 
     /// Like [`Self::ask`], with a token unless it is empty.
-    pub(crate) async fn ask_for(
+    #[doc(hidden)]
+    pub async fn ask_for(
         &self,
         token: &str,
         question: &Question,

@@ -4,13 +4,12 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use quorate_base::host::{Stream, WriteTimeout, drain};
+use quorate_base::log::debug;
+use quorate_base::tls::{TLS_FIRST_BYTE, Tls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::time::timeout;
-use tracing::debug;
-
-use crate::host::{Stream, WriteTimeout, drain};
-use crate::tls::{TLS_FIRST_BYTE, Tls};
 
 /// The response to a plaintext request on a TLS port. Go's HTTP server sends the same response.
 const PLAINTEXT_REJECTION: &[u8] =
@@ -31,11 +30,11 @@ enum Socket {
 
 /// The client's IP address; `None` for unix sockets and in-process requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::http) struct Origin(pub(in crate::http) Option<IpAddr>);
+pub(crate) struct Origin(pub(crate) Option<IpAddr>);
 
 /// An accepted connection.
 #[derive(Debug)]
-pub(in crate::http) enum Connection {
+pub(crate) enum Connection {
     Tcp(TcpStream),
     Unix(UnixStream),
 }
@@ -69,12 +68,12 @@ impl Listener {
     }
 
     /// The TLS configuration, if TLS is enabled.
-    pub(in crate::http) const fn tls(&self) -> Option<&Tls> {
+    pub(crate) const fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }
 
     /// Accepts the next connection, and returns the client's address. Cancel safe.
-    pub(in crate::http) async fn accept(&self) -> io::Result<(Connection, Origin)> {
+    pub(crate) async fn accept(&self) -> io::Result<(Connection, Origin)> {
         match &self.socket {
             Socket::Tcp(listener) => {
                 let (stream, from) = listener.accept().await?;
@@ -92,7 +91,7 @@ impl Listener {
 }
 
 impl Connection {
-    pub(in crate::http) fn into_stream(self) -> Stream {
+    pub(crate) fn into_stream(self) -> Stream {
         match self {
             Self::Tcp(stream) => Box::new(WriteTimeout::new(stream)),
             Self::Unix(stream) => Box::new(WriteTimeout::new(stream)),
@@ -100,11 +99,7 @@ impl Connection {
     }
 
     /// Performs the TLS handshake. Returns `None` on failure or timeout.
-    pub(in crate::http) async fn handshake(
-        self,
-        tls: &Tls,
-        time_limit: Duration,
-    ) -> Option<Stream> {
+    pub(crate) async fn handshake(self, tls: &Tls, time_limit: Duration) -> Option<Stream> {
         let mut stream = self.into_stream();
         let handshake = async {
             let first = stream.read_u8().await.ok()?;

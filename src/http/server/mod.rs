@@ -34,21 +34,21 @@ use futures_util::future::{Either, ready};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use quorate_api::node::Node;
+use quorate_api::{Reader, Workers};
+use quorate_autojoin::why::Warning;
+use quorate_base::host::{Refused, Stream, drain, propagate_panic};
+use quorate_base::log::{debug, warn};
+use quorate_base::tls::Tls;
+use quorate_state::limits::Rule;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, warn};
 
-use crate::api::node::Node;
-use crate::api::{Reader, Workers};
-use crate::host::{Refused, Stream, drain, propagate_panic};
-use crate::http::server::endpoint::{Context, NodeFor};
-use crate::http::server::listener::{Connection, Listener, Origin};
-use crate::limits::Rule;
-use crate::tls::Tls;
-use crate::why::Warning;
+use crate::server::endpoint::{Context, NodeFor};
+use crate::server::listener::{Connection, Listener, Origin};
 use clients::{ClientSlot, Clients};
 use slots::{Exceeded, SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
 use timer::HeaderTimer;
@@ -114,7 +114,8 @@ impl Api {
     }
 
     /// Creates the API of an agent that knows its callers.
-    pub(crate) fn with_backend(reader: Reader, node_for: NodeFor) -> Self {
+    #[doc(hidden)]
+    pub fn with_backend(reader: Reader, node_for: NodeFor) -> Self {
         let stopping = CancellationToken::new();
         Self {
             context: Context::new(reader, node_for, stopping.clone()),
@@ -125,7 +126,8 @@ impl Api {
     }
 
     /// Changes whenever a connection meets a limit, and tells which.
-    pub(crate) fn refusals(&self) -> watch::Receiver<Option<Warning>> {
+    #[doc(hidden)]
+    pub fn refusals(&self) -> watch::Receiver<Option<Warning>> {
         self.slots.refusals.subscribe()
     }
 
@@ -361,7 +363,7 @@ mod tests {
     use tokio::net::TcpStream;
 
     use super::*;
-    use crate::http::fake::FakeNode;
+    use crate::testing::FakeNode;
 
     #[tokio::test]
     async fn connection_above_limit_is_closed() {

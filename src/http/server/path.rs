@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use axum::http::Method;
 
-use crate::http::server::endpoints::{ENDPOINTS, Endpoint};
+use crate::server::endpoints::{ENDPOINTS, Endpoint};
 
 /// The endpoints for each [`letter`], so that a request is compared with only a few.
 static BY_LETTER: LazyLock<[Vec<&Endpoint>; 256]> = LazyLock::new(|| {
@@ -26,7 +26,7 @@ fn letter(path: &str) -> usize {
 }
 
 /// Returns the endpoint with the longest matching path, and the undecoded rest of `path`.
-pub(super) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endpoint, &'a str)> {
+pub(crate) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endpoint, &'a str)> {
     let candidates = BY_LETTER.get(letter(path)).map_or(&[][..], Vec::as_slice);
     let exact = longest(candidates.iter().copied(), |prefix| {
         path.strip_prefix(prefix)
@@ -48,22 +48,6 @@ pub(super) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endp
         return Some((endpoint, rest.trim_start_matches('/')));
     }
     Some((endpoint, rest))
-}
-
-/// Every method and path of the API.
-#[cfg(test)]
-pub(crate) fn routes() -> impl Iterator<Item = (String, &'static str)> {
-    ENDPOINTS.iter().flat_map(|it| {
-        it.methods
-            .iter()
-            .map(|method| (method.to_string(), it.path))
-    })
-}
-
-/// The path of the endpoint that serves a request.
-#[cfg(test)]
-pub(crate) fn route_of(path: &str) -> &'static str {
-    route(&Method::GET, path).map_or("", |(endpoint, _)| endpoint.path)
 }
 
 /// Finds the longest endpoint for whose path `rest_of` returns a fitting rest.

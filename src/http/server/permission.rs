@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
+use quorate_api::{AccessControl, Resolution, enforce};
+use quorate_base::acl::{Authorizer, Denial, Level, Resource};
 
-use crate::acl::{Authorizer, Denial, Level, Resource};
-use crate::api::{AccessControl, Resolution, enforce};
-use crate::http::server::endpoint::Context;
-use crate::http::server::endpoints::Endpoint;
-use crate::http::server::reply::{HandlerResult, Refusal};
-use crate::http::server::request::ApiRequest;
+use crate::server::endpoint::Context;
+use crate::server::endpoints::Endpoint;
+use crate::server::reply::{HandlerResult, Refusal};
+use crate::server::request::ApiRequest;
 
 /// Who may call an endpoint while ACLs are enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::http) enum Permission {
+pub(crate) enum Permission {
     /// Anyone.
     Open,
     /// The server that answers decides.
@@ -32,7 +32,7 @@ impl Context {
     ///
     /// # Errors
     /// 401 if they are switched off.
-    pub(in crate::http) fn acls(&self) -> Result<&dyn AccessControl, Refusal> {
+    pub(crate) fn acls(&self) -> Result<&dyn AccessControl, Refusal> {
         let access = self.reader.access();
         access
             .filter(|it| it.default_policy().is_some())
@@ -40,12 +40,12 @@ impl Context {
     }
 
     /// The caller's rights.
-    pub(in crate::http) async fn authorizer(&self) -> Result<Arc<Authorizer>, Refusal> {
+    pub(crate) async fn authorizer(&self) -> Result<Arc<Authorizer>, Refusal> {
         Ok(self.reader.authorizer(Resolution::Cached).await?)
     }
 
     /// Runs a permission check for the caller.
-    pub(in crate::http) async fn enforce(
+    pub(crate) async fn enforce(
         &self,
         check: impl Fn(&Authorizer) -> Result<(), Denial>,
     ) -> Result<(), Refusal> {
@@ -54,11 +54,7 @@ impl Context {
 
     /// Requires a permission for something that reaches beyond this agent, although no server
     /// carries it out. So a server confirms it, even if this agent has ACLs switched off.
-    pub(in crate::http) async fn confirm(
-        &self,
-        resource: Resource,
-        level: Level,
-    ) -> Result<(), Refusal> {
+    pub(crate) async fn confirm(&self, resource: Resource, level: Level) -> Result<(), Refusal> {
         let authorizer = self.reader.authorizer(Resolution::Confirmed).await?;
         Ok(enforce(&authorizer, |authorizer| {
             authorizer.require(resource, level, "")
@@ -66,7 +62,7 @@ impl Context {
     }
 
     /// Whether diagnosis may name machines and addresses to the caller.
-    pub(in crate::http) async fn shows_details(&self) -> bool {
+    pub(crate) async fn shows_details(&self) -> bool {
         let authorizer = self.reader.authorizer(Resolution::Quick).await;
         authorizer.is_ok_and(|authorizer| {
             authorizer.allows(Resource::Agent, Level::Read, self.own.name.as_str())
@@ -74,7 +70,7 @@ impl Context {
     }
 
     /// Whether a warning may name any token, node and key to the caller.
-    pub(in crate::http) async fn shows_callers(&self) -> bool {
+    pub(crate) async fn shows_callers(&self) -> bool {
         let authorizer = self.reader.authorizer(Resolution::Quick).await;
         authorizer.is_ok_and(|it| {
             it.allows(Resource::Acl, Level::Read, "")

@@ -11,17 +11,17 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
+use quorate_api::limits::WARNING_HEADER;
+use quorate_api::node::{Consistency, NodeError};
+use quorate_api::{ErrorKind, Reading};
+use quorate_base::acl::DISABLED;
+use quorate_base::definition::DefinitionError;
+use quorate_base::types::LooseError;
+use quorate_services::ServicesError;
 use serde::Serialize;
 
-use crate::acl::DISABLED;
-use crate::api::limits::WARNING_HEADER;
-use crate::api::node::{Consistency, NodeError};
-use crate::api::{ErrorKind, Reading};
-use crate::definition::DefinitionError;
-use crate::http::json::Style;
-use crate::http::server::request::{BodyLimit, Params};
-use crate::services::ServicesError;
-use crate::types::LooseError;
+use crate::json::Style;
+use crate::server::request::{BodyLimit, Params};
 
 /// The content type of text responses. They may contain user data, so they must not be served as
 /// HTML: a browser would run any scripts in that data.
@@ -40,37 +40,37 @@ const HEADERS_CAPACITY: usize = 12;
 /// The headers that the handler of a read sets: the content type, and four for its freshness.
 const READ_HEADERS: usize = 5;
 
-pub(in crate::http) type HandlerResult = Result<Reply, Refusal>;
+pub(crate) type HandlerResult = Result<Reply, Refusal>;
 
 /// An HTTP error response. `text` is the body, and `reason` is the `X-Consul-Reason` header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
-pub(in crate::http) struct Refusal {
+pub(crate) struct Refusal {
     status: StatusCode,
     text: String,
     reason: Option<&'static str>,
     /// The kind of the agent's error, if this is one.
-    pub(in crate::http) kind: ErrorKind,
+    pub(crate) kind: ErrorKind,
 }
 
 impl Refusal {
     /// 400: the request is invalid.
-    pub(in crate::http) fn bad(text: impl Into<String>) -> Self {
+    pub(crate) fn bad(text: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, text)
     }
 
     /// 400: the body is invalid.
-    pub(in crate::http) fn decode(error: &dyn std::fmt::Display) -> Self {
+    pub(crate) fn decode(error: &dyn std::fmt::Display) -> Self {
         Self::bad(format!("Request decode failed: {error}"))
     }
 
     /// The message.
-    pub(in crate::http) fn into_text(self) -> String {
+    pub(crate) fn into_text(self) -> String {
         self.text
     }
 
     /// Prepends `what` to the message.
-    pub(in crate::http) fn with_prefix(self, what: &str) -> Self {
+    pub(crate) fn with_prefix(self, what: &str) -> Self {
         Self {
             text: format!("{what}: {}", self.text),
             ..self
@@ -78,32 +78,32 @@ impl Refusal {
     }
 
     /// 401: ACLs are switched off.
-    pub(in crate::http) fn no_acls() -> Self {
+    pub(crate) fn no_acls() -> Self {
         Self::unauthorized(DISABLED)
     }
 
     /// 401 with a message.
-    pub(in crate::http) fn unauthorized(text: impl Into<String>) -> Self {
+    pub(crate) fn unauthorized(text: impl Into<String>) -> Self {
         Self::new(StatusCode::UNAUTHORIZED, text)
     }
 
     /// 401: `disable_coordinates` is set.
-    pub(in crate::http) fn no_coordinates() -> Self {
+    pub(crate) fn no_coordinates() -> Self {
         Self::new(StatusCode::UNAUTHORIZED, "Coordinate support disabled")
     }
 
     /// 413 with a custom message.
-    pub(in crate::http) fn too_many(text: impl Into<String>) -> Self {
+    pub(crate) fn too_many(text: impl Into<String>) -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, text)
     }
 
     /// 429 with a custom message.
-    pub(in crate::http) fn over_limit(text: impl Into<String>) -> Self {
+    pub(crate) fn over_limit(text: impl Into<String>) -> Self {
         Self::new(StatusCode::TOO_MANY_REQUESTS, text)
     }
 
     /// 400: the request uses a Consul feature that Quorate does not support.
-    pub(in crate::http) fn unsupported(name: &str, why: &str) -> Self {
+    pub(crate) fn unsupported(name: &str, why: &str) -> Self {
         let text = format!("Unsupported query parameter: {name:?} - {why}");
         Self {
             reason: Some("unsupported-parameter"),
@@ -112,27 +112,27 @@ impl Refusal {
     }
 
     /// 403: the client is not allowed to make this request.
-    pub(in crate::http) fn forbidden(text: impl Into<String>) -> Self {
+    pub(crate) fn forbidden(text: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, text)
     }
 
     /// 404 with a message.
-    pub(in crate::http) fn not_found(text: impl Into<String>) -> Self {
+    pub(crate) fn not_found(text: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, text)
     }
 
     /// 500: the request is valid, but could not be served.
-    pub(in crate::http) fn failed(text: impl Into<String>) -> Self {
+    pub(crate) fn failed(text: impl Into<String>) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
 
     /// 405. The caller adds the allowed methods.
-    pub(in crate::http) fn not_allowed(text: impl Into<String>) -> Self {
+    pub(crate) fn not_allowed(text: impl Into<String>) -> Self {
         Self::new(StatusCode::METHOD_NOT_ALLOWED, text)
     }
 
     /// 408: the body did not arrive in time.
-    pub(in crate::http) fn slow() -> Self {
+    pub(crate) fn slow() -> Self {
         Self::new(
             StatusCode::REQUEST_TIMEOUT,
             "Timed out reading the request body",
@@ -140,7 +140,7 @@ impl Refusal {
     }
 
     /// 413: the body is too large. `len` is its `Content-Length`, if known.
-    pub(in crate::http) fn too_large(len: Option<u64>, limit: BodyLimit) -> Self {
+    pub(crate) fn too_large(len: Option<u64>, limit: BodyLimit) -> Self {
         let len = len.map_or_else(String::new, |len| format!("({len} bytes)"));
         Self::new(
             StatusCode::PAYLOAD_TOO_LARGE,
@@ -154,7 +154,7 @@ impl Refusal {
 
     /// 500: the agent is shutting down and no longer serves blocking queries. Consul's Go client
     /// retries after no other status, so a 503 would make programs give up their locks.
-    pub(in crate::http) fn stopping() -> Self {
+    pub(crate) fn stopping() -> Self {
         Self {
             reason: Some("stopping"),
             ..Self::failed("The agent is stopping; retry with another agent")
@@ -162,12 +162,12 @@ impl Refusal {
     }
 
     /// Whether the status is that of [`Self::failed`].
-    pub(in crate::http) fn is_failure(&self) -> bool {
+    pub(crate) fn is_failure(&self) -> bool {
         self.status == StatusCode::INTERNAL_SERVER_ERROR
     }
 
     /// Gives overload the status 500, which is the only one that Consul's Go client retries.
-    pub(in crate::http) fn retryable(mut self) -> Self {
+    pub(crate) fn retryable(mut self) -> Self {
         if self.kind == ErrorKind::Overloaded {
             self.status = StatusCode::INTERNAL_SERVER_ERROR;
         }
@@ -184,7 +184,7 @@ impl Refusal {
     }
 
     /// The HTTP response.
-    pub(in crate::http) fn into_response(self) -> Response {
+    pub(crate) fn into_response(self) -> Response {
         let mut response = Response::new(Body::from(self.text));
         *response.status_mut() = self.status;
         response.headers_mut().insert(CONTENT_TYPE, TEXT);
@@ -253,7 +253,7 @@ impl From<ServicesError> for Refusal {
 
 /// A successful reply.
 #[derive(Debug)]
-pub(in crate::http) struct Reply {
+pub(crate) struct Reply {
     status: StatusCode,
     headers: Vec<(HeaderName, HeaderValue)>,
     body: Bytes,
@@ -263,7 +263,7 @@ pub(in crate::http) struct Reply {
 
 impl Reply {
     /// 200 with an empty body.
-    pub(in crate::http) const fn empty() -> Self {
+    pub(crate) const fn empty() -> Self {
         Self {
             status: StatusCode::OK,
             headers: Vec::new(),
@@ -273,7 +273,7 @@ impl Reply {
     }
 
     /// 404 with an empty body: there is no such object.
-    pub(in crate::http) const fn nothing() -> Self {
+    pub(crate) const fn nothing() -> Self {
         Self::empty().with_status(StatusCode::NOT_FOUND)
     }
 
@@ -288,16 +288,13 @@ impl Reply {
     }
 
     /// 200 with JSON. With `?pretty`, it is indented by four spaces and ends with a newline.
-    pub(in crate::http) fn json<T: Serialize + ?Sized>(
-        params: &Params,
-        value: &T,
-    ) -> Result<Self, Refusal> {
+    pub(crate) fn json<T: Serialize + ?Sized>(params: &Params, value: &T) -> Result<Self, Refusal> {
         let body = Style::of(params.has("pretty")).value(value)?;
         Ok(Self::with_body(JSON, body))
     }
 
     /// 200 with JSON that is already encoded.
-    pub(in crate::http) fn encoded_json(body: Bytes, is_gzip: bool) -> Self {
+    pub(crate) fn encoded_json(body: Bytes, is_gzip: bool) -> Self {
         let mut reply = Self::with_body(JSON, body);
         let gzip = (CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         reply.headers.extend(is_gzip.then_some(gzip));
@@ -305,7 +302,7 @@ impl Reply {
     }
 
     /// 200 with a body that is streamed while it is being produced.
-    pub(in crate::http) fn stream(content_type: &'static str, body: Body) -> Self {
+    pub(crate) fn stream(content_type: &'static str, body: Body) -> Self {
         Self {
             stream: Some(body),
             headers: vec![(CONTENT_TYPE, HeaderValue::from_static(content_type))],
@@ -314,7 +311,7 @@ impl Reply {
     }
 
     /// Ends a streamed body before the first chunk at which `may_go_on` is false.
-    pub(in crate::http) fn stream_while<F: Future<Output = bool> + Send + 'static>(
+    pub(crate) fn stream_while<F: Future<Output = bool> + Send + 'static>(
         mut self,
         may_go_on: impl Fn() -> F + Send + 'static,
     ) -> Self {
@@ -324,7 +321,7 @@ impl Reply {
     }
 
     /// Tells the client that ACLs hid something, if they did.
-    pub(in crate::http) fn with_filtered(mut self, is_filtered: bool) -> Self {
+    pub(crate) fn with_filtered(mut self, is_filtered: bool) -> Self {
         let name = HeaderName::from_static("x-consul-results-filtered-by-acls");
         self.headers
             .extend(is_filtered.then(|| (name, HeaderValue::from_static("true"))));
@@ -332,14 +329,14 @@ impl Reply {
     }
 
     /// Adds the `X-Consul-Reason` header, which explains the status.
-    pub(in crate::http) fn with_reason(mut self, reason: &str) -> Self {
+    pub(crate) fn with_reason(mut self, reason: &str) -> Self {
         self.headers
             .extend(HeaderValue::from_str(reason).map(|text| (X_CONSUL_REASON, text)));
         self
     }
 
     /// Adds a warning for the operator, if there is one.
-    pub(in crate::http) fn with_warning(mut self, warning: Option<String>) -> Self {
+    pub(crate) fn with_warning(mut self, warning: Option<String>) -> Self {
         let value = warning.and_then(|text| HeaderValue::try_from(text).ok());
         self.headers
             .extend(value.map(|value| (HeaderName::from_static(WARNING_HEADER), value)));
@@ -347,19 +344,19 @@ impl Reply {
     }
 
     /// Changes the status.
-    pub(in crate::http) const fn with_status(mut self, status: StatusCode) -> Self {
+    pub(crate) const fn with_status(mut self, status: StatusCode) -> Self {
         self.status = status;
         self
     }
 
     /// 200 with plain text.
-    pub(in crate::http) fn text(text: impl Into<Bytes>) -> Self {
+    pub(crate) fn text(text: impl Into<Bytes>) -> Self {
         Self::with_body(TEXT, text)
     }
 
     /// Builds the response to a health probe, with status 200 if `passes` is true and 503
     /// otherwise. The body is `reason`, which says why the agent is or is not ready.
-    pub(in crate::http) fn probe(passes: bool, reason: String) -> Self {
+    pub(crate) fn probe(passes: bool, reason: String) -> Self {
         Self::text(reason).with_status(if passes {
             StatusCode::OK
         } else {
@@ -368,13 +365,13 @@ impl Reply {
     }
 
     /// 200 in Prometheus' text format.
-    pub(in crate::http) fn prometheus(text: String) -> Self {
+    pub(crate) fn prometheus(text: String) -> Self {
         let form = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
         Self::with_body(form, text)
     }
 
     /// 200 with a raw KV value. The headers stop browsers from executing it as HTML or script.
-    pub(in crate::http) fn raw(value: Bytes) -> Self {
+    pub(crate) fn raw(value: Bytes) -> Self {
         let policy = HeaderName::from_static("content-security-policy");
         Self {
             body: value,
@@ -387,7 +384,7 @@ impl Reply {
     }
 
     /// Adds the `X-Cache` header. On a cache hit, also adds `Age`.
-    pub(in crate::http) fn with_cache(mut self, is_hit: bool, age: Duration) -> Self {
+    pub(crate) fn with_cache(mut self, is_hit: bool, age: Duration) -> Self {
         let state = if is_hit { "HIT" } else { "MISS" };
         self.headers.push((
             HeaderName::from_static("x-cache"),
@@ -400,13 +397,13 @@ impl Reply {
 
     /// Sets the `X-Consul-Index` header for a response that has no raft index. For data from raft,
     /// use `with_freshness`.
-    pub(in crate::http) fn with_index(mut self, index: u64) -> Self {
+    pub(crate) fn with_index(mut self, index: u64) -> Self {
         self.headers.push((X_CONSUL_INDEX, index.max(1).into()));
         self
     }
 
     /// Adds `X-Consul-ContentHash`. A client passes it back as `?hash` to wait for a change.
-    pub(in crate::http) fn with_content_hash(mut self, hash: &str) -> Self {
+    pub(crate) fn with_content_hash(mut self, hash: &str) -> Self {
         let name = HeaderName::from_static("x-consul-contenthash");
         self.headers
             .extend(HeaderValue::from_str(hash).map(|hash| (name, hash)));
@@ -417,11 +414,7 @@ impl Reply {
     ///
     /// `X-Consul-Index` is never 0. Clients send the value back as `?index` to wait for a change. A
     /// request with `?index=0` returns immediately, so a 0 would make clients busy-loop.
-    pub(in crate::http) fn with_freshness<D>(
-        mut self,
-        found: &Reading<D>,
-        asked: Consistency,
-    ) -> Self {
+    pub(crate) fn with_freshness<D>(mut self, found: &Reading<D>, asked: Consistency) -> Self {
         let effective = match asked {
             Consistency::Default => "leader",
             Consistency::Consistent => "consistent",
@@ -438,12 +431,12 @@ impl Reply {
     }
 
     /// The HTTP response.
-    pub(in crate::http) fn into_response(self) -> Response {
+    pub(crate) fn into_response(self) -> Response {
         self.into_response_with(HeaderMap::new())
     }
 
     /// The HTTP response, with its headers added to `headers`.
-    pub(in crate::http) fn into_response_with(self, mut headers: HeaderMap) -> Response {
+    pub(crate) fn into_response_with(self, mut headers: HeaderMap) -> Response {
         headers.reserve(HEADERS_CAPACITY);
         headers.extend(self.headers);
         let mut response = Response::new(self.stream.unwrap_or_else(|| self.body.into()));

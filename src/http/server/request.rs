@@ -11,14 +11,14 @@ use axum::http::request::Parts;
 use axum::http::{Method, Uri, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
+use quorate_api::Options;
+use quorate_base::types::{Loose, decode, duration};
+use quorate_config::HttpConfig;
 use serde_json::Value;
 
-use crate::api::Options;
-use crate::config::HttpConfig;
-use crate::http::Consistency;
-use crate::http::audit::Report;
-use crate::http::server::reply::Refusal;
-use crate::types::{Loose, decode, duration};
+use crate::Consistency;
+use crate::audit::Report;
+use crate::server::reply::Refusal;
 
 /// Default maximum size of a KV value in bytes (`kv_max_value_size`).
 pub const VALUE_BYTES_MAX: usize = 512 * 1024;
@@ -60,7 +60,7 @@ impl Defaults {
 
 /// The parameters of a URL's query string, in the order that the client sent them.
 #[derive(Debug, Clone)]
-pub(in crate::http) struct Params {
+pub(crate) struct Params {
     pairs: Vec<(String, String)>,
     encoded: String,
     defaults: Defaults,
@@ -71,7 +71,7 @@ impl Params {
     ///
     /// `config` has the defaults for parameters that the request omits, such as `?wait`. Some
     /// defaults apply only to certain endpoints, so this needs the endpoint's `path`.
-    pub(in crate::http) fn new(uri: &Uri, config: &HttpConfig, path: &str) -> Self {
+    pub(crate) fn new(uri: &Uri, config: &HttpConfig, path: &str) -> Self {
         let encoded = uri.query().unwrap_or_default();
         let pairs = form_urlencoded::parse(encoded.as_bytes());
         Self {
@@ -90,20 +90,20 @@ impl Params {
     }
 
     /// The first value of a parameter. A parameter without a value, such as `?stale`, yields `""`.
-    pub(in crate::http) fn value(&self, name: &str) -> Option<&str> {
+    pub(crate) fn value(&self, name: &str) -> Option<&str> {
         let pair = self.pairs.iter().find(|(known, _)| known == name)?;
         Some(&pair.1)
     }
 
     /// Returns all values of a repeated query parameter, in the order that they appear in the URL.
-    pub(in crate::http) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let under_name = self.pairs.iter().filter(move |(known, _)| known == name);
         under_name.map(|(_, value)| value.as_str())
     }
 
     /// Returns the name and value from each `?node-meta=name:value` parameter. These parameters
     /// filter results by node metadata.
-    pub(in crate::http) fn node_meta(&self) -> Vec<(String, String)> {
+    pub(crate) fn node_meta(&self) -> Vec<(String, String)> {
         let pairs = self.values("node-meta").map(|pair| {
             let (name, value) = pair.split_once(':').unwrap_or((pair, ""));
             (name.to_owned(), value.to_owned())
@@ -112,12 +112,12 @@ impl Params {
     }
 
     /// Returns the first value of a parameter. As in Consul, an empty value counts as missing.
-    pub(in crate::http) fn non_empty(&self, name: &str) -> Option<&str> {
+    pub(crate) fn non_empty(&self, name: &str) -> Option<&str> {
         self.value(name).filter(|value| !value.is_empty())
     }
 
     /// Whether the parameter is present, with or without a value.
-    pub(in crate::http) fn has(&self, name: &str) -> bool {
+    pub(crate) fn has(&self, name: &str) -> bool {
         self.value(name).is_some()
     }
 
@@ -126,14 +126,14 @@ impl Params {
     ///
     /// Unlike Consul, Quorate treats `?recurse=false` and `?recurse=0` as off. Consul ignores the
     /// value, so a DELETE with `?recurse=false` would remove the whole subtree.
-    pub(in crate::http) fn recurses(&self) -> bool {
+    pub(crate) fn recurses(&self) -> bool {
         let value = self.value("recurse");
         value.is_some_and(|value| !matches!(value, "false" | "0"))
     }
 
     /// Returns the maximum staleness allowed for a stale read. The limit comes from `?max_stale` or
     /// the configured default. `None` means no limit.
-    pub(in crate::http) fn max_stale(&self) -> Result<Option<Duration>, Refusal> {
+    pub(crate) fn max_stale(&self) -> Result<Option<Duration>, Refusal> {
         if let Some(age) = self.default_max_stale() {
             return Ok(Some(age));
         }
@@ -145,7 +145,7 @@ impl Params {
     }
 
     /// The numeric value of a parameter, if it is present.
-    pub(in crate::http) fn number(&self, name: &str) -> Result<Option<u64>, Refusal> {
+    pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, Refusal> {
         let Some(text) = self.value(name) else {
             return Ok(None);
         };
@@ -157,14 +157,14 @@ impl Params {
 
     /// Returns the raw query string with its parameters sorted. Consul quotes this form in error
     /// messages.
-    pub(in crate::http) fn sorted(&self) -> String {
+    pub(crate) fn sorted(&self) -> String {
         let mut pairs: Vec<&str> = self.encoded.split('&').collect();
         pairs.sort_unstable();
         pairs.join("&")
     }
 
     /// The requested consistency.
-    pub(in crate::http) fn consistency(&self) -> Result<Consistency, Refusal> {
+    pub(crate) fn consistency(&self) -> Result<Consistency, Refusal> {
         let allows_age = self.max_stale()?.is_some_and(|age| !age.is_zero());
         match (allows_age || self.has("stale"), self.has("consistent")) {
             (true, true) => Err(Refusal::bad(
@@ -178,7 +178,7 @@ impl Params {
 
     /// Returns the timeout of a blocking query: `?wait` plus jitter. `random` selects the amount of
     /// jitter, from none at 0.0 to the maximum at 1.0.
-    pub(in crate::http) fn wait(&self, random: f64) -> Result<Duration, Refusal> {
+    pub(crate) fn wait(&self, random: f64) -> Result<Duration, Refusal> {
         let wait = match self.non_empty("wait") {
             None => self.defaults.wait,
             Some(text) => duration::parse(text).ok_or_else(|| Refusal::bad("Invalid wait time"))?,
@@ -195,7 +195,7 @@ impl Params {
 
     /// The request's consistency and blocking parameters. `random` sets the timeout's jitter; see
     /// [`Self::wait`].
-    pub(in crate::http) fn options(&self, random: f64) -> Result<Options, Refusal> {
+    pub(crate) fn options(&self, random: f64) -> Result<Options, Refusal> {
         let consistency = self.consistency()?;
         let wait = self.wait(random)?;
         let index = match self.non_empty("index") {
@@ -220,25 +220,25 @@ fn parse_u64(text: &str) -> Option<u64> {
 
 /// A request for one endpoint.
 #[derive(Debug)]
-pub(in crate::http) struct ApiRequest {
+pub(crate) struct ApiRequest {
     /// The HTTP method. The router has already checked that the endpoint accepts it.
-    pub(in crate::http) method: Method,
+    pub(crate) method: Method,
     /// The decoded path after the endpoint's prefix: `a/b` for `/v1/kv/a/b`. May be empty.
-    pub(in crate::http) rest: String,
+    pub(crate) rest: String,
     /// `rest` without surplus slashes and dots, if it has any and that path is not blocked.
-    pub(in crate::http) cleaned_rest: Option<Box<str>>,
+    pub(crate) cleaned_rest: Option<Box<str>>,
     /// The query parameters.
-    pub(in crate::http) params: Params,
+    pub(crate) params: Params,
     /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
-    pub(in crate::http) random: f64,
+    pub(crate) random: f64,
     /// The `Accept` header, copied into its own allocation. The original `HeaderValue` points into
     /// hyper's read buffer. Holding on to the original would force hyper to allocate a second 8 KiB
     /// buffer.
-    pub(in crate::http) accept: Option<Box<str>>,
+    pub(crate) accept: Option<Box<str>>,
     /// Whether the client accepts gzip.
-    pub(in crate::http) accepts_gzip: bool,
+    pub(crate) accepts_gzip: bool,
     /// What the audit log will say about this request.
-    pub(in crate::http) report: Report,
+    pub(crate) report: Report,
     /// The request body. The mutex is never contended. Its only purpose is to make the request
     /// `Sync`, so that the request can be borrowed across an `await`.
     body: Mutex<Body>,
@@ -247,7 +247,7 @@ pub(in crate::http) struct ApiRequest {
 impl ApiRequest {
     /// Wraps a request for a handler. `rest` is the decoded path after the endpoint's prefix, such
     /// as `a/b` for `/v1/kv/a/b`.
-    pub(in crate::http) fn new(
+    pub(crate) fn new(
         parts: &Parts,
         body: Body,
         rest: String,
@@ -270,7 +270,7 @@ impl ApiRequest {
 
     /// Returns the part of the path after the endpoint's prefix, such as a service name. If that
     /// part is empty, fails with status 400 and the message `Missing {what}`.
-    pub(in crate::http) fn require_rest(&self, what: &str) -> Result<&str, Refusal> {
+    pub(crate) fn require_rest(&self, what: &str) -> Result<&str, Refusal> {
         if self.rest.is_empty() {
             return Err(Refusal::bad(format!("Missing {what}")));
         }
@@ -278,7 +278,7 @@ impl ApiRequest {
     }
 
     /// Returns the raw body. The handler must enforce its own size and time limits.
-    pub(in crate::http) fn into_body(self) -> Body {
+    pub(crate) fn into_body(self) -> Body {
         self.body
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
@@ -288,7 +288,7 @@ impl ApiRequest {
     ///
     /// # Errors
     /// Like [`Self::into_bytes`], and 400 if it is not JSON.
-    pub(in crate::http) async fn into_json(self) -> Result<Value, Refusal> {
+    pub(crate) async fn into_json(self) -> Result<Value, Refusal> {
         parse_json(&self.into_bytes(BodyLimit::DEFAULT).await?)
     }
 
@@ -297,7 +297,7 @@ impl ApiRequest {
     ///
     /// # Errors
     /// Like [`Self::into_json`], and 400 if it is not an object.
-    pub(in crate::http) async fn into_object(self) -> Result<Loose, Refusal> {
+    pub(crate) async fn into_object(self) -> Result<Loose, Refusal> {
         let body = self.into_json().await?;
         Ok(Loose::new(body)?)
     }
@@ -307,7 +307,7 @@ impl ApiRequest {
     /// # Errors
     /// Status 413 if the body exceeds the limit, 400 if it is truncated, and 408 if it does not
     /// arrive within 30 seconds.
-    pub(in crate::http) async fn into_bytes(self, limit: BodyLimit) -> Result<Bytes, Refusal> {
+    pub(crate) async fn into_bytes(self, limit: BodyLimit) -> Result<Bytes, Refusal> {
         let body = self.into_body();
         if let Some(len) = body.size_hint().exact()
             && usize::try_from(len).map_or(true, |len| len > limit.max)
@@ -323,16 +323,16 @@ impl ApiRequest {
 /// A size limit for request bodies, of `max` bytes. If a body is too large, the error message
 /// points the user to the configuration key `setting`.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::http) struct BodyLimit {
-    pub(in crate::http) max: usize,
-    pub(in crate::http) setting: &'static str,
+pub(crate) struct BodyLimit {
+    pub(crate) max: usize,
+    pub(crate) setting: &'static str,
 }
 
 impl BodyLimit {
     /// The limit for endpoints whose body size is not configurable.
-    pub(in crate::http) const DEFAULT: Self = Self::kv_value(VALUE_BYTES_MAX);
+    pub(crate) const DEFAULT: Self = Self::kv_value(VALUE_BYTES_MAX);
 
-    pub(in crate::http) const fn kv_value(max: usize) -> Self {
+    pub(crate) const fn kv_value(max: usize) -> Self {
         Self {
             max,
             setting: "kv_max_value_size",
@@ -341,7 +341,7 @@ impl BodyLimit {
 }
 
 /// Parses JSON; an empty body is null.
-pub(in crate::http) fn parse_json(body: &[u8]) -> Result<Value, Refusal> {
+pub(crate) fn parse_json(body: &[u8]) -> Result<Value, Refusal> {
     decode::json(body).map_err(|error| Refusal::decode(&error))
 }
 
@@ -362,7 +362,7 @@ async fn collect(body: Body, limit: BodyLimit) -> Result<Bytes, Refusal> {
 }
 
 /// Decodes a path; `None` if an escape is invalid or the bytes are not UTF-8.
-pub(in crate::http) fn decode_path(path: &str) -> Option<String> {
+pub(crate) fn decode_path(path: &str) -> Option<String> {
     // The library would pass an invalid escape through.
     let is_hex = |digits: &str| digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     let mut escapes = path.split('%').skip(1);
@@ -372,7 +372,7 @@ pub(in crate::http) fn decode_path(path: &str) -> Option<String> {
 }
 
 /// Whether every character of a decoded path is printable. Consul rejects other paths with 400.
-pub(in crate::http) fn is_printable(path: &str) -> bool {
+pub(crate) fn is_printable(path: &str) -> bool {
     path.chars()
         .all(|c| c == ' ' || !(c.is_control() || c.is_whitespace()))
 }

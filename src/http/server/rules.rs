@@ -3,21 +3,21 @@
 
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Method, Response};
+use quorate_config::HttpConfig;
 
-use crate::config::HttpConfig;
-use crate::http::server::listener::Origin;
-use crate::http::server::reply::Refusal;
+use crate::server::listener::Origin;
+use crate::server::reply::Refusal;
 
 /// The configured HTTP API policy: which paths are blocked, which client networks may write, and
 /// which headers are added to responses.
 #[derive(Debug)]
-pub(in crate::http) struct Rules {
-    pub(in crate::http) config: HttpConfig,
+pub(crate) struct Rules {
+    pub(crate) config: HttpConfig,
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Rules {
-    pub(in crate::http) fn new(config: HttpConfig) -> Self {
+    pub(crate) fn new(config: HttpConfig) -> Self {
         let headers = config.response_headers.iter().filter_map(|(name, value)| {
             let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
             Some((name, HeaderValue::from_str(value).ok()?))
@@ -29,7 +29,7 @@ impl Rules {
     }
 
     /// Refuses a blocked path and everything below it.
-    pub(in crate::http) fn check_path(&self, path: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_path(&self, path: &str) -> Result<(), Refusal> {
         let mut blocked = self.config.block_endpoints.iter();
         if blocked.any(|begin| path.starts_with(begin.as_str())) {
             let text = "Endpoint is blocked by agent configuration";
@@ -39,11 +39,7 @@ impl Rules {
     }
 
     /// Refuses a write from a client outside the `allow_write_from` networks, if any are set.
-    pub(in crate::http) fn check_write(
-        &self,
-        method: &Method,
-        origin: Origin,
-    ) -> Result<(), Refusal> {
+    pub(crate) fn check_write(&self, method: &Method, origin: Origin) -> Result<(), Refusal> {
         let networks = &self.config.allow_write_from;
         if networks.is_empty() || method.is_safe() {
             return Ok(());
@@ -59,7 +55,7 @@ impl Rules {
     }
 
     /// Adds the configured `response_headers`, except those that the response already has.
-    pub(in crate::http) fn add_headers(&self, response: &mut Response<Body>) {
+    pub(crate) fn add_headers(&self, response: &mut Response<Body>) {
         for (name, value) in &self.headers {
             let entry = response.headers_mut().entry(name.clone());
             entry.or_insert_with(|| value.clone());

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Request;
+use quorate_api::overloaded;
+use quorate_autojoin::why::Warning;
+use quorate_base::host::{OldestFirst, connection_limit};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::endpoints::Vital;
 use super::listener::Origin;
 use super::path::route;
 use super::reply::Refusal;
-use crate::api::overloaded;
-use crate::host::{OldestFirst, connection_limit};
-use crate::why::Warning;
 
 /// Maximum number of open HTTP connections. The limit is also capped at a third of the process's
 /// file descriptor limit.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use crate::host::lock;
+use quorate_base::host::lock;
 
 /// One timer for all waits of a connection. HTTP/1 has only one wait at a time.
 #[derive(Clone)]

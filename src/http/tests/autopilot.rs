@@ -1,10 +1,10 @@
 //! `/v1/operator/autopilot/`.
 
+use quorate_base::types::MemberStatus;
 use serde_json::{Value, json};
 
 use super::{get, send};
-use crate::http::fake::serve_fake;
-use crate::types::MemberStatus;
+use crate::testing::serve_fake;
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 

@@ -7,8 +7,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{get, send};
-use crate::http::VALUE_BYTES_MAX;
-use crate::http::fake::serve_fake;
+use crate::VALUE_BYTES_MAX;
+use crate::testing::serve_fake;
 
 /// Reads until the server closes the connection.
 async fn read_all(stream: &mut TcpStream) -> String {

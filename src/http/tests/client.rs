@@ -11,10 +11,10 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::http::client::path_of;
-use crate::http::fake::serve_fake;
-use crate::http::server::request::decode_path;
-use crate::http::{Client, ClientError, MemberJson, NodeError, Token};
+use crate::client::path_of;
+use crate::server::request::decode_path;
+use crate::testing::serve_fake;
+use crate::{Client, ClientError, MemberJson, NodeError, Token};
 
 /// Longer than anything here takes on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -38,7 +38,7 @@ async fn response_decodes_as_json() {
 
 #[tokio::test]
 async fn overload_does_not_look_final_to_the_holder_of_a_lock() {
-    use crate::types::ErrorKind;
+    use quorate_base::types::ErrorKind;
     let served = serve_fake().await;
     let client = client(served.addr);
     for (kind, mode, status) in [
@@ -46,7 +46,7 @@ async fn overload_does_not_look_final_to_the_holder_of_a_lock() {
         (ErrorKind::Overloaded, "stale", "code: 429"),
         (ErrorKind::RateLimited, "consistent", "code: 429"),
     ] {
-        served.node.fail(kind.error(""));
+        served.node.fail(NodeError::of_kind(kind, ""));
         let error = client.get("/v1/kv/", "a", &[(mode, "")]).await.unwrap_err();
         assert!(error.to_string().contains(status), "{error}");
     }

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::host::Stream;
+use quorate_base::tls::make::{Ca, Wish};
+use quorate_base::tls::{Caller, Settings, Tls};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::host::Stream;
-use crate::http::fake::FakeNode;
-use crate::http::{Access, Api, Client, Listener};
-use crate::tls::make::{Ca, Wish};
-use crate::tls::{Caller, Settings, Tls};
+use crate::testing::FakeNode;
+use crate::{Access, Api, Client, Listener};
 
 /// A CA, and the certificates that it signed.
 struct Files(TempDir);
@@ -41,7 +41,7 @@ impl Files {
         files
     }
 
-    fn keep(&self, name: &str, made: &crate::tls::make::Made) {
+    fn keep(&self, name: &str, made: &quorate_base::tls::make::Made) {
         fs::write(self.path(&format!("{name}.pem")), &made.certificate).unwrap();
         fs::write(self.path(&format!("{name}-key.pem")), &made.key).unwrap();
     }

@@ -1,75 +1,19 @@
-//! The API over real sockets, with a real agent or a simulated one.
+//! The API over real sockets, with a simulated agent. The crate `agent` has the tests with a real one.
 
 mod autopilot;
 mod bounds;
-mod catalog;
 mod client;
-mod external;
-mod keys;
 mod listeners;
-mod requests;
+mod params;
 mod rules;
 mod services;
 mod shapes;
 mod sharing;
 mod why;
 
-use std::net::SocketAddr;
+use quorate_api::node::NodeError;
 
-use reqwest::Method;
-use reqwest::header::HeaderMap;
-
-use super::fake::serve_fake;
-use crate::api::node::NodeError;
-
-/// An HTTP response as the client receives it.
-#[derive(Debug)]
-struct Seen {
-    status: u16,
-    headers: HeaderMap,
-    body: String,
-}
-
-impl Seen {
-    fn header(&self, name: &str) -> &str {
-        self.headers
-            .get(name)
-            .map_or("", |value| value.to_str().unwrap())
-    }
-}
-
-async fn send(served: &impl AsRef<SocketAddr>, request: &str, body: &str) -> Seen {
-    let (method, target) = request.split_once(' ').unwrap();
-    let method: Method = method.parse().unwrap();
-    let url = format!("http://{}{target}", served.as_ref());
-    let client = reqwest::Client::builder()
-        .tls_backend_preconfigured(crate::http::plain_http().unwrap())
-        .no_proxy()
-        .build()
-        .unwrap();
-    let request = client.request(method, url).body(body.to_owned());
-    let answer = request.send().await.unwrap();
-    Seen {
-        status: answer.status().as_u16(),
-        headers: answer.headers().clone(),
-        body: answer.text().await.unwrap(),
-    }
-}
-
-async fn get(served: &impl AsRef<SocketAddr>, target: &str) -> Seen {
-    send(served, &format!("GET {target}"), "").await
-}
-
-async fn assert_rows(served: &impl AsRef<SocketAddr>, rows: &[(&str, u16, &str)]) {
-    for (request, status, body) in rows {
-        let seen = send(served, request, "").await;
-        assert_eq!(
-            (seen.status, seen.body.as_str()),
-            (*status, *body),
-            "{request}"
-        );
-    }
-}
+use super::testing::{assert_rows, get, send, serve_fake};
 
 #[tokio::test]
 async fn status_lists_leader_and_peers() {

@@ -5,11 +5,11 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use flate2::read::GzDecoder;
+use quorate_config::HttpConfig;
 
 use super::{get, send};
-use crate::config::HttpConfig;
-use crate::http::Consistency;
-use crate::http::fake::{Served, serve_fake, serve_fake_with};
+use crate::Consistency;
+use crate::testing::{Served, serve_fake, serve_fake_with};
 
 #[tokio::test]
 async fn blocked_path_covers_subpaths_and_encodings() {
@@ -120,7 +120,7 @@ async fn wait_times_and_discovery_staleness_are_configurable() {
 async fn large_response_is_gzipped_if_accepted() {
     let served = serve_fake().await;
     let client = reqwest::Client::builder()
-        .tls_backend_preconfigured(crate::http::plain_http().unwrap())
+        .tls_backend_preconfigured(crate::plain_http().unwrap())
         .no_proxy()
         .build()
         .unwrap();

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{assert_rows, get, send, serve_fake};
-use crate::http::fake::Served;
+use crate::testing::Served;
 
 async fn put(served: &Served, target: &str, body: &Value) {
     let seen = send(served, &format!("PUT {target}"), &body.to_string()).await;

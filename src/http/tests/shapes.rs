@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::get;
-use crate::http::fake::serve_fake;
+use crate::testing::serve_fake;
 
 const DATE: &str = "1970-01-01T00:00:01Z";
 
@@ -111,8 +111,9 @@ async fn raft_configuration_names_servers_by_their_node_ids() {
 
 #[test]
 fn server_unknown_to_gossip_shows_raft_id() {
-    use crate::http::{RaftConfiguration, RaftConfigurationJson, RaftPeer};
-    use crate::types::RaftId;
+    use quorate_base::types::RaftId;
+
+    use crate::{RaftConfiguration, RaftConfigurationJson, RaftPeer};
 
     let peer = RaftPeer {
         raft_id: RaftId::new(5),

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_api::node::Node;
+use quorate_api::{ApiCaller, NodeError, Options, Reader, Workers, query};
 use tokio::time::sleep;
 
-use crate::api::node::Node;
-use crate::api::{ApiCaller, NodeError, Options, Reader, Workers, query};
-use crate::http::fake::FakeNode;
+use crate::testing::FakeNode;
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -41,7 +41,7 @@ fn reads(fake: &FakeNode) -> (usize, usize) {
     (blocking, reads.len() - blocking)
 }
 
-fn tree() -> query::Typed<Vec<crate::state::LockedEntry>> {
+fn tree() -> query::Typed<Vec<quorate_state::LockedEntry>> {
     query::tree(String::new())
 }
 

@@ -1,11 +1,11 @@
 //! Why an agent does not serve, the probes, and the metrics.
 
+use quorate_autojoin::why::Said;
+use quorate_base::types::Reason;
 use serde_json::{Value, json};
 
 use super::{assert_rows, get};
-use crate::http::fake::serve_fake;
-use crate::types::Reason;
-use crate::why::Said;
+use crate::testing::serve_fake;
 
 #[tokio::test]
 async fn why_includes_missing_servers_time_and_sources() {

@@ -16,10 +16,10 @@ use axum::http::header::{
 use axum::http::{HeaderValue, Method, Response, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_config::UiConfig;
 use ring::digest::{SHA256, digest};
 
 use super::server::reply::{Refusal, Reply};
-use crate::config::UiConfig;
 
 #[cfg(test)]
 mod tests;

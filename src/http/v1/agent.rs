@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
-use crate::acl::{Level, Resource};
-use crate::api::ErrorKind;
-use crate::api::filter::fields::fields;
-use crate::api::filter::matching::{number, text, text_map};
-use crate::api::wan::Wan;
-use crate::http::json::agent::{BUILD_DATE, MemberJson, SelfJson, VersionJson};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::types::{Member, MemberStatus};
+use quorate_api::ErrorKind;
+use quorate_api::fields;
+use quorate_api::filter::matching::{number, text, text_map};
+use quorate_api::wan::Wan;
+use quorate_base::acl::{Level, Resource};
+use quorate_base::types::{Member, MemberStatus};
+
+use crate::json::agent::{BUILD_DATE, MemberJson, SelfJson, VersionJson};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Describes this agent.
-pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult {
     let own = context.node.own();
     let members = context.node.members();
     let known = members
@@ -42,7 +43,7 @@ fn set_acl_tag(context: &Context, member: &mut MemberJson) {
 }
 
 /// The version of the program.
-pub(in crate::http) async fn version(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn version(context: Context, request: ApiRequest) -> HandlerResult {
     let version = VersionJson {
         sha: String::new(),
         build_date: BUILD_DATE.to_owned(),
@@ -54,7 +55,7 @@ pub(in crate::http) async fn version(context: Context, request: ApiRequest) -> H
 
 /// All members that gossip knows. With `?wan`, the servers of all datacenters, each named
 /// `NODE.DATACENTER`.
-pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn members(context: Context, request: ApiRequest) -> HandlerResult {
     let is_wan = request.params.non_empty("wan").is_some();
     let mut members = match context.reader.wan().filter(|_| is_wan) {
         Some(wan) => wan.servers(),
@@ -96,7 +97,7 @@ fields! {
 }
 
 /// Reloads the settings.
-pub(in crate::http) async fn reload(context: Context, _request: ApiRequest) -> HandlerResult {
+pub(crate) async fn reload(context: Context, _request: ApiRequest) -> HandlerResult {
     context.node.reload().await?;
     Ok(Reply::empty())
 }
@@ -110,7 +111,7 @@ fn wan(context: &Context) -> Result<&dyn Wan, Refusal> {
 
 /// Joins another agent, whose address is given in the URL path. With `?wan`, links the datacenter of
 /// that server with this one.
-pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn join(context: Context, request: ApiRequest) -> HandlerResult {
     let joined = if request.params.non_empty("wan").is_some() {
         wan(&context)?.join_wan(&request.rest).await
     } else {
@@ -132,7 +133,7 @@ pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> Hand
 /// By default the response body is empty, as in Consul. With `?stages`, the body lists the steps
 /// taken, one per line. The work runs in a separate task, so it completes even if the client
 /// disconnects.
-pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn leave(context: Context, request: ApiRequest) -> HandlerResult {
     let force = request.params.has("force");
     // Afterwards the agent has no server to report to.
     request.report.send();
@@ -148,7 +149,7 @@ pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> Han
 
 /// Marks a failed member as left, or forgets the member if `?prune` is set. The URL path names the
 /// member, or with `?wan` a server or all servers of another datacenter.
-pub(in crate::http) async fn force_leave(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn force_leave(context: Context, request: ApiRequest) -> HandlerResult {
     context.confirm(Resource::Operator, Level::Write).await?;
     let prune = request.params.has("prune");
     if request.params.has("wan") {

@@ -4,23 +4,23 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
+use quorate_api::filter::fields;
+use quorate_base::acl::{Authorizer, Level, Resource};
+use quorate_base::definition::CheckDefinition;
+use quorate_base::types::{Health, Service};
+use quorate_state::CheckEntry;
 
 use super::agent_services::{refuse_registration, reply_after_sync, require};
-use crate::acl::{Authorizer, Level, Resource};
-use crate::api::filter::fields;
-use crate::definition::CheckDefinition;
-use crate::http::audit::Report;
-use crate::http::json::catalog::CheckJson;
-use crate::http::json::services::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::CheckEntry;
-use crate::types::{Health, Service};
+use crate::audit::Report;
+use crate::json::catalog::CheckJson;
+use crate::json::services::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Lists this agent's checks, keyed by id.
-pub(in crate::http) async fn checks(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn checks(context: Context, request: ApiRequest) -> HandlerResult {
     let mut checks = context.services()?.checks();
     let is_filtered = listing::hide(&context, &mut checks, |it| match &it.service {
         Some(service) => (Resource::Service, &service.name),
@@ -36,7 +36,7 @@ pub(in crate::http) async fn checks(context: Context, request: ApiRequest) -> Ha
 }
 
 /// Registers the check in the body.
-pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
     let report = request.report.clone();
     let check = CheckDefinition::read(request.into_object().await?)?;
     report.set_object(&check.id);
@@ -58,7 +58,7 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
 }
 
 /// Removes the check in the path.
-pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
     let services = context.services()?;
     require_write(&context, &request.rest).await?;
     services.deregister_check(&request.rest).await?;
@@ -77,17 +77,17 @@ async fn require_write(context: &Context, id: &str) -> Result<(), Refusal> {
 }
 
 /// Sets a check's status to `passing`. The URL path names the check.
-pub(in crate::http) async fn pass(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn pass(context: Context, request: ApiRequest) -> HandlerResult {
     note(context, request, Health::Passing).await
 }
 
 /// Sets a check's status to `warning`. The URL path names the check.
-pub(in crate::http) async fn warn(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn warn(context: Context, request: ApiRequest) -> HandlerResult {
     note(context, request, Health::Warning).await
 }
 
 /// Sets a check's status to `critical`. The URL path names the check.
-pub(in crate::http) async fn fail(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn fail(context: Context, request: ApiRequest) -> HandlerResult {
     note(context, request, Health::Critical).await
 }
 
@@ -97,7 +97,7 @@ async fn note(context: Context, request: ApiRequest, status: Health) -> HandlerR
 }
 
 /// Sets a check to the health state given in the request body. The URL path names the check.
-pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
     let id = request.rest.clone();
     let report = request.report.clone();
     let mut body = request.into_object().await?;
@@ -135,7 +135,7 @@ async fn update_ttl(
 }
 
 /// Returns the health of the local service whose id is given in the URL path.
-pub(in crate::http) async fn health_by_id(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn health_by_id(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("serviceID")?;
     let service = context.services()?.service(&request.rest);
     require(&context, service.as_deref(), Level::Read).await?;
@@ -151,10 +151,7 @@ pub(in crate::http) async fn health_by_id(context: Context, request: ApiRequest)
 
 /// Returns the health of the local instances of the service named in the URL path. The least
 /// healthy instance determines the status code.
-pub(in crate::http) async fn health_by_name(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn health_by_name(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("service Name")?;
     context
         .enforce(|authorizer| authorizer.require(Resource::Service, Level::Read, name))

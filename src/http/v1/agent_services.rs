@@ -2,26 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use tracing::error;
+use quorate_api::fields;
+use quorate_api::filter::fields::service as service_fields;
+use quorate_api::filter::matching::text;
+use quorate_base::acl::{Authorizer, Level, Resource};
+use quorate_base::definition::ServiceDefinition;
+use quorate_base::log::error;
+use quorate_base::types::{Datacenter, ErrorKind, Service};
+use quorate_config::parse_switch;
+use quorate_services::{Services, ServicesError};
+use quorate_state::ServiceEntry;
+use quorate_state::limits::Rule;
 
-use crate::acl::{Authorizer, Level, Resource};
-use crate::api::filter::fields::{fields, service as service_fields};
-use crate::api::filter::matching::text;
-use crate::config::parse_switch;
-use crate::definition::ServiceDefinition;
-use crate::http::json::schema::{self, PROXY};
-use crate::http::json::services::AgentServiceJson;
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::{ApiRequest, Params};
-use crate::limits::Rule;
-use crate::services::{Services, ServicesError};
-use crate::state::ServiceEntry;
-use crate::types::{Datacenter, ErrorKind, Service};
+use crate::json::schema::{self, PROXY};
+use crate::json::services::AgentServiceJson;
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::{ApiRequest, Params};
 
 /// All services by id.
-pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.clone();
     let mut services: Vec<_> = context.services()?.services().into_values().collect();
     let is_filtered =
@@ -54,7 +55,7 @@ fields! {
 
 /// Returns one service. With `?hash`, blocks until the service's content hash differs from that
 /// value.
-pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.clone();
     let services = context.services()?;
     let known = request.params.non_empty("hash").map(str::to_owned);
@@ -92,7 +93,7 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
 }
 
 /// Registers the service in the body.
-pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
     let replaces = request.params.value("replace-existing-checks");
     let replaces = replaces.is_some_and(|value| matches!(value, "" | "true"));
     let report = request.report.clone();
@@ -127,7 +128,7 @@ pub(super) fn refuse_registration(context: &Context, error: ServicesError) -> Re
 }
 
 /// Removes the service in the path.
-pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
     let services = context.services()?;
     require(
         &context,
@@ -140,7 +141,7 @@ pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -
 }
 
 /// Starts or ends the maintenance mode of the service named in the URL path.
-pub(in crate::http) async fn maintenance(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn maintenance(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("service ID")?;
     let service = context.services()?.service(&request.rest);
     require(&context, service.as_deref(), Level::Write).await?;
@@ -148,10 +149,7 @@ pub(in crate::http) async fn maintenance(context: Context, request: ApiRequest) 
 }
 
 /// Starts or ends the maintenance mode of the node.
-pub(in crate::http) async fn node_maintenance(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn node_maintenance(context: Context, request: ApiRequest) -> HandlerResult {
     maintain(&context, None, &request.params).await
 }
 

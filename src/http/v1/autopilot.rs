@@ -1,17 +1,17 @@
 //! `/v1/operator/autopilot/`: settings and server health.
 
 use axum::http::{Method, StatusCode};
+use quorate_api::query;
+use quorate_state::{Applied, Command};
 
-use crate::api::query;
-use crate::http::json::autopilot::{AutopilotConfigJson, AutopilotStateJson, HealthJson};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::{ApiRequest, BodyLimit};
-use crate::state::{Applied, Command};
+use crate::json::autopilot::{AutopilotConfigJson, AutopilotStateJson, HealthJson};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::{ApiRequest, BodyLimit};
 
 /// Returns or changes the settings.
-pub(in crate::http) async fn configuration(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn configuration(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::PUT {
         change(context, request).await
     } else {
@@ -50,7 +50,7 @@ async fn change(context: Context, request: ApiRequest) -> HandlerResult {
 
 /// Returns the health of all servers. The HTTP status is 200 if all are healthy and otherwise 429,
 /// so that a load balancer can act on the status.
-pub(in crate::http) async fn health(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn health(context: Context, request: ApiRequest) -> HandlerResult {
     let health = HealthJson::from(context.node.autopilot().await?);
     let reply = Reply::json(&request.params, &health)?;
     if health.healthy {
@@ -61,7 +61,7 @@ pub(in crate::http) async fn health(context: Context, request: ApiRequest) -> Ha
 }
 
 /// Returns the health of each server, and identifies the leader and the voters.
-pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
     let report = context.node.autopilot().await?;
     Reply::json(&request.params, &AutopilotStateJson::from(report))
 }

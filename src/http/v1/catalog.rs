@@ -1,20 +1,19 @@
 //! `/v1/catalog/`: reads and writes the cluster-wide registry of nodes and services.
 
-use crate::api::{Criteria, query};
-use crate::http::json::catalog::{
-    CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson,
-};
-use crate::http::json::catalog_body::registration;
-use crate::http::json::unknown::refuse_all;
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::peers::datacenters::Listed;
-use crate::state::{Applied, Command, Deregistration};
+use quorate_api::{Criteria, query};
+use quorate_autojoin::peers::datacenters::Listed;
+use quorate_state::{Applied, Command, Deregistration};
+
+use crate::json::catalog::{CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson};
+use crate::json::catalog_body::registration;
+use crate::json::unknown::refuse_all;
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Lists the datacenters: the own one, and then the nearest first.
-pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
     let names = listed(&context).await?.into_iter().map(|it| it.name);
     Reply::json(&request.params, &names.collect::<Vec<_>>())
 }
@@ -34,7 +33,7 @@ pub(super) async fn listed(context: &Context) -> Result<Vec<Listed>, Refusal> {
 }
 
 /// Registers a node in the catalog, along with any service and checks in the request.
-pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
     let own = context.own.datacenter.clone();
     let registration = registration(request.into_object().await?, own.as_str())?;
@@ -44,7 +43,7 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
 }
 
 /// Removes a node, or one of its services or checks.
-pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
     let mut body = request.into_object().await?;
     let named = |text: String| Some(text).filter(|text| !text.is_empty());
@@ -64,7 +63,7 @@ pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -
 }
 
 /// Applies a command through raft. Returns an error if the state machine rejects it.
-pub(in crate::http) async fn write(context: &Context, command: Command) -> Result<(), Refusal> {
+pub(crate) async fn write(context: &Context, command: Command) -> Result<(), Refusal> {
     match context.node.apply(command).await? {
         Applied::Refused(text) => Err(Refusal::failed(text)),
         _ => Ok(()),
@@ -72,7 +71,7 @@ pub(in crate::http) async fn write(context: &Context, command: Command) -> Resul
 }
 
 /// The nodes, sorted by name.
-pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
     let query = query::nodes().with(listing::criteria(&context, &request));
     listing::serve(&context, &request, query, |nodes, json| {
         json.list(nodes, CatalogNodeJson::from)
@@ -81,13 +80,13 @@ pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> Han
 }
 
 /// Lists all services. The response maps each service name to the tags of that service's instances.
-pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let query = query::service_tags().with(listing::criteria(&context, &request));
     listing::serve(&context, &request, query, |tags, json| json.value(tags)).await
 }
 
 /// The instances of a service.
-pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("service name")?.to_owned();
     if request.params.non_empty("peer").is_some() {
         return Box::pin(super::mesh::nothing(context, request)).await;
@@ -110,7 +109,7 @@ pub(super) fn instance_criteria(context: &Context, request: &ApiRequest) -> Crit
 
 /// Returns a node and its services, or null if the node does not exist. The services are keyed by
 /// service id.
-pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let node = request.require_rest("node name")?.to_owned();
     let query = query::node_services(node).with(listing::criteria(&context, &request));
     listing::serve(&context, &request, query, |items, json| {
@@ -120,7 +119,7 @@ pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> Hand
 }
 
 /// Returns the node named in the URL path, and a list of its services.
-pub(in crate::http) async fn node_services(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn node_services(context: Context, request: ApiRequest) -> HandlerResult {
     let node = request.require_rest("node name")?.to_owned();
     let query = query::node_services(node).with(listing::criteria(&context, &request));
     listing::serve(&context, &request, query, |items, json| {

@@ -1,15 +1,15 @@
 //! `/v1/coordinate/`: network coordinates, from which round-trip times are estimated.
 
+use quorate_api::{Consistency, Options, query};
+use quorate_base::types::{Coordinate, MemberStatus, Real};
+use quorate_state::Command;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::write;
-use crate::api::{Consistency, Options, query};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::Command;
-use crate::types::{Coordinate, MemberStatus, Real};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// The distance of a silent datacenter: farther than any that answers.
 const SILENT: std::time::Duration = std::time::Duration::from_secs(10);
@@ -19,7 +19,7 @@ const DIMENSIONS: usize = 8;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-pub(crate) struct CoordinateJson {
+pub struct CoordinateJson {
     vec: Vec<f64>,
     error: f64,
     adjustment: f64,
@@ -57,10 +57,10 @@ impl From<&CoordinateJson> for Coordinate {
 /// A node with its coordinate.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct NodeCoordinateJson {
-    pub(crate) node: String,
+pub struct NodeCoordinateJson {
+    pub node: String,
     segment: String,
-    pub(crate) coord: CoordinateJson,
+    pub coord: CoordinateJson,
 }
 
 impl From<(String, Coordinate)> for NodeCoordinateJson {
@@ -85,7 +85,7 @@ fn check_enabled(context: &Context) -> Result<(), Refusal> {
 
 /// Lists the servers' network coordinates, grouped by datacenter. The own servers have their LAN
 /// coordinates. The others have the round-trip time from here as their height.
-pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
     check_enabled(&context)?;
     // A stale read is enough, because distances are only estimates.
     let options = Options {
@@ -118,13 +118,13 @@ pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) 
 }
 
 /// The coordinates of all nodes that have one.
-pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
     list(context, request, None).await
 }
 
 /// Returns the network coordinate of the node named in the URL path. Responds with 404 if the node
 /// has no coordinate.
-pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let node = request.rest.clone();
     list(context, request, Some(node)).await
 }
@@ -143,7 +143,7 @@ async fn list(context: Context, request: ApiRequest, node: Option<String>) -> Ha
 }
 
 /// Writes the coordinate of a node.
-pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
     check_enabled(&context)?;
     let mut body = request.into_object().await?;
     let node = body.text("Node")?;

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use axum::http::Method;
+use quorate_api::enrolment::Operation;
+use quorate_base::acl::NodeRights;
+use quorate_base::types::{Loose, LooseError};
 use serde_json::Value;
 
-use crate::acl::NodeRights;
-use crate::api::enrolment::Operation;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::types::{Loose, LooseError};
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// How long a join token is valid by default: enough to boot a machine.
 const TOKEN_TTL: Duration = Duration::from_mins(15);
@@ -22,7 +22,7 @@ async fn run(context: &Context, request: &ApiRequest, operation: Operation) -> H
 }
 
 /// Lists the node CAs. Clients of Consul's service mesh do not start until there is one.
-pub(in crate::http) async fn roots(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn roots(context: Context, request: ApiRequest) -> HandlerResult {
     let known = request.params.number("index")?;
     let deadline = tokio::time::Instant::now() + request.params.wait(request.random)?;
     loop {
@@ -39,23 +39,23 @@ pub(in crate::http) async fn roots(context: Context, request: ApiRequest) -> Han
     }
 }
 
-pub(in crate::http) async fn rotate_ca(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn rotate_ca(context: Context, request: ApiRequest) -> HandlerResult {
     run(&context, &request, Operation::RotateCa).await
 }
 
-pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
     run(&context, &request, Operation::Nodes).await
 }
 
-pub(in crate::http) async fn status(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn status(context: Context, request: ApiRequest) -> HandlerResult {
     run(&context, &request, Operation::Status).await
 }
 
-pub(in crate::http) async fn forget_gone(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn forget_gone(context: Context, request: ApiRequest) -> HandlerResult {
     run(&context, &request, Operation::ForgetGone).await
 }
 
-pub(in crate::http) async fn revoke(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn revoke(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("node name")?.to_owned();
     let is_set = |flag| match request.params.value(flag) {
         None | Some("false") => Ok(false),
@@ -71,18 +71,18 @@ pub(in crate::http) async fn revoke(context: Context, request: ApiRequest) -> Ha
     run(&context, &request, operation).await
 }
 
-pub(in crate::http) async fn forget(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn forget(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("node name")?.to_owned();
     run(&context, &request, Operation::Forget(name)).await
 }
 
-pub(in crate::http) async fn delete_token(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn delete_token(context: Context, request: ApiRequest) -> HandlerResult {
     let id = request.require_rest("token ID")?.to_owned();
     run(&context, &request, Operation::DeleteToken(id)).await
 }
 
 /// Lists the join tokens, or creates one.
-pub(in crate::http) async fn tokens(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn tokens(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::GET {
         return run(&context, &request, Operation::Tokens).await;
     }

@@ -6,19 +6,19 @@ use std::sync::{Arc, LazyLock, OnceLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_api::{Consistency, Options, query};
+use quorate_base::acl::Secret;
+use quorate_base::types::{EventId, Service};
+use quorate_state::{Command, UserEvent};
 use regex_lite::{Regex, RegexBuilder};
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::catalog::write;
-use crate::acl::Secret;
-use crate::api::{Consistency, Options, query};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::{ApiRequest, BodyLimit};
-use crate::state::{Command, UserEvent};
-use crate::types::{EventId, Service};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::{ApiRequest, BodyLimit};
 
 /// Maximum size of an event's payload in bytes. The limit comes from Consul, which cannot gossip
 /// larger events.
@@ -40,14 +40,14 @@ const VERSION_7: u128 = 0x7 << 76;
 /// finds there does the time in the id decide, so a watch does not depend on synchronised clocks.
 /// Events that Quorate 0.2 stored have no time. They stay listed, like all data of a release.
 #[derive(Debug)]
-pub(in crate::http) struct EventHorizon {
+pub(crate) struct EventHorizon {
     started_ms: u64,
     /// The raft index of the list at the first look, and the time of that look.
     first_look: OnceLock<(u64, u64)>,
 }
 
 impl EventHorizon {
-    pub(in crate::http) const fn new(started_ms: u64) -> Self {
+    pub(crate) const fn new(started_ms: u64) -> Self {
         Self {
             started_ms,
             first_look: OnceLock::new(),
@@ -100,7 +100,7 @@ impl EventJson {
 }
 
 /// Sends an event.
-pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn fire(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("name")?;
     let filter = |name: &str| request.params.value(name).unwrap_or_default().to_owned();
     let time = u128::from(context.node.now_ms()) << TIME_SHIFT;
@@ -146,7 +146,7 @@ fn caller_bits(context: &Context) -> u128 {
 /// Here, `X-Consul-Index` is derived from the id of the newest event, as Consul's clients expect.
 /// It is not a raft index. A blocking query returns as soon as the header's value would differ from
 /// `?index`.
-pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
     let asked = request.params.options(request.random)?;
     let known = asked.min_index;
     let name = request.params.non_empty("name");

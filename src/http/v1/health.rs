@@ -1,32 +1,30 @@
 //! Serves `/v1/health/`, which reports the status of health checks and service instances.
 
+use quorate_api::{Criteria, query};
+use quorate_base::types::Health;
+use quorate_state::ChecksOf;
+
 use super::catalog::instance_criteria;
-use crate::api::{Criteria, query};
-use crate::http::json::catalog::{CheckJson, InstanceJson};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal};
-use crate::http::server::request::ApiRequest;
-use crate::state::ChecksOf;
-use crate::types::Health;
+use crate::json::catalog::{CheckJson, InstanceJson};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal};
+use crate::server::request::ApiRequest;
 
 /// Lists a node's health checks, including the checks of its services. The URL path names the node.
-pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let of = ChecksOf::Node(request.rest.clone());
     checks(context, request, of, "node name").await
 }
 
 /// Lists the health checks of all instances of the service named in the URL path.
-pub(in crate::http) async fn service_checks(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn service_checks(context: Context, request: ApiRequest) -> HandlerResult {
     let of = ChecksOf::Service(request.rest.clone());
     checks(context, request, of, "service name").await
 }
 
 /// Lists the checks that are in the health state given in the path.
-pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
     let state: Option<Health> = match request.rest.as_str() {
         "any" | "" => None,
         text => match Health::stored_for(text) {
@@ -56,7 +54,7 @@ async fn checks(context: Context, request: ApiRequest, of: ChecksOf, what: &str)
 
 /// Lists the instances of a service, each with its node and health checks. With `?passing`, only
 /// instances whose checks all pass are listed.
-pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("service name")?.to_owned();
     if request.params.non_empty("peer").is_some() {
         return Box::pin(super::mesh::nothing(context, request)).await;
@@ -64,7 +62,7 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
     let is_passing = match request.params.value("passing") {
         None => false,
         Some("") => true,
-        Some(text) => crate::types::parse_switch(text)
+        Some(text) => quorate_base::types::parse_switch(text)
             .ok_or_else(|| Refusal::bad("Invalid value for ?passing"))?,
     };
     let query = query::instances(name).with(Criteria {

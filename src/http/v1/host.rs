@@ -4,13 +4,13 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Reply};
-use crate::http::server::request::ApiRequest;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Reply};
+use crate::server::request::ApiRequest;
 
 /// Describes this machine's memory, processors and operating system. Values that cannot be
 /// determined are null.
-pub(in crate::http) async fn host(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn host(context: Context, request: ApiRequest) -> HandlerResult {
     let shown = json!({
         "Memory": memory(),
         "CPU": processors(),

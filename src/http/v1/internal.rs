@@ -1,16 +1,16 @@
 //! Serves `/v1/internal/ui/`. Each endpoint returns all the data that one page of Consul's web UI
 //! needs.
 
+use quorate_api::query;
+use quorate_base::types::Health;
+use quorate_state::ServiceSummary;
 use serde::Serialize;
 
-use crate::api::query;
-use crate::http::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::ServiceSummary;
-use crate::types::Health;
+use crate::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Reply};
+use crate::server::request::ApiRequest;
 
 /// A summary of one service for the web UI, including how many of its instances are healthy.
 #[derive(Debug, Serialize)]
@@ -42,7 +42,7 @@ struct NodeJson {
 }
 
 /// Lists all services, with counts of their passing, warning and critical instances.
-pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.datacenter().to_owned();
     let query = query::service_summaries(request.params.node_meta());
     listing::serve(&context, &request, query, move |services, json| {
@@ -70,7 +70,7 @@ fn summary(service: ServiceSummary, datacenter: String) -> SummaryJson {
 }
 
 /// Returns a node with its services and checks. Responds with 404 if the node does not exist.
-pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let query = query::node(request.require_rest("node name")?.to_owned());
     let found = listing::read(&context, &request, query).await?;
     if found.value()?.is_none() {

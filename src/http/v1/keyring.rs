@@ -5,33 +5,33 @@ use std::collections::BTreeMap;
 use axum::http::Method;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_base::acl::{Level, Resource};
+use quorate_config::{GossipKey, parse_switch};
+use quorate_gossip::{Key, KeyChange, KeyringReport, MemberKeys};
 use serde::{Deserialize, Serialize};
 
-use crate::acl::{Level, Resource};
-use crate::config::{GossipKey, parse_switch};
-use crate::gossip::{Key, KeyChange, KeyringReport, MemberKeys};
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// The gossip encryption keys in use in a LAN or WAN gossip pool. `keys` and `primary_keys` map
 /// each base64-encoded key to a count of members.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct KeyringJson {
+pub struct KeyringJson {
     #[serde(rename = "WAN")]
-    pub(crate) wan: bool,
-    pub(crate) datacenter: String,
+    pub wan: bool,
+    pub datacenter: String,
     segment: String,
     /// The members that were skipped, and why.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) messages: BTreeMap<String, String>,
-    pub(crate) keys: BTreeMap<String, usize>,
-    pub(crate) primary_keys: BTreeMap<String, usize>,
-    pub(crate) num_nodes: usize,
+    pub messages: BTreeMap<String, String>,
+    pub keys: BTreeMap<String, usize>,
+    pub primary_keys: BTreeMap<String, usize>,
+    pub num_nodes: usize,
 }
 
-pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     let is_local = check_params(&request)?;
     let level = if request.method == Method::GET {
         Level::Read

@@ -6,25 +6,22 @@
 use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use quorate_api::query::{self, Typed};
+use quorate_api::{Options, ReadResult};
+use quorate_base::types::SessionId;
+use quorate_state::{Applied, Command};
 
-use crate::api::query::{self, Typed};
-use crate::api::{Options, ReadResult};
-use crate::http::json::agent::LockedKvJson;
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::{ApiRequest, BodyLimit, Params};
-use crate::state::{Applied, Command};
-use crate::types::SessionId;
+use crate::json::agent::LockedKvJson;
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::{ApiRequest, BodyLimit, Params};
 
 /// Handles GET, PUT and DELETE of a key.
 ///
 /// Each HTTP method has its own boxed future. A single future for all methods would be as large as
 /// the largest of the three, and a blocking GET would hold that memory while it waits.
-pub(in crate::http) fn serve(
-    context: Context,
-    request: ApiRequest,
-) -> BoxFuture<'static, HandlerResult> {
+pub(crate) fn serve(context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
     if request.method == Method::PUT {
         put(context, request).boxed()
     } else if request.method == Method::DELETE {

@@ -3,20 +3,20 @@
 use std::num::NonZeroU32;
 
 use axum::http::Method;
+use quorate_api::limits::AgentReport;
+use quorate_base::types::{Loose, LooseError};
+use quorate_state::operator_limits::{Change, Rates, Subject};
+use quorate_state::{Applied, Command, LimitsCommand};
 
-use crate::api::limits::AgentReport;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::limits::{Change, Rates, Subject};
-use crate::state::{Applied, Command, LimitsCommand};
-use crate::types::{Loose, LooseError};
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Longer than any accessor or node name.
 const NAME_BYTES_MAX: usize = 256;
 
 /// Returns the report, or changes the quota or the rates of one caller.
-pub(in crate::http) async fn limits(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn limits(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::GET {
         let report = AgentReport {
             servers: context.reader.limits().await?,

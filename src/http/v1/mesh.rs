@@ -1,12 +1,13 @@
 //! Service mesh endpoints that Consul's clients call at startup. Quorate has no service mesh.
 
-use crate::acl::{Level, Resource};
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
+use quorate_base::acl::{Level, Resource};
+
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Lists things that cannot be created here, such as config entries, for tools that enumerate them.
-pub(in crate::http) async fn empty_list(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn empty_list(context: Context, request: ApiRequest) -> HandlerResult {
     if request.rest.contains('/') {
         return Err(Refusal::not_found("Config entry not found"));
     }
@@ -14,7 +15,7 @@ pub(in crate::http) async fn empty_list(context: Context, request: ApiRequest) -
 }
 
 /// The proxies or gateways of a service. There are none, but Consul requires access to the service.
-pub(in crate::http) async fn proxies(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn proxies(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("service name")?;
     let permit =
         context.enforce(|authorizer| authorizer.require(Resource::Service, Level::Read, name));
@@ -23,7 +24,7 @@ pub(in crate::http) async fn proxies(context: Context, request: ApiRequest) -> H
 }
 
 /// An empty list. It never changes, so a blocking query waits until it times out.
-pub(in crate::http) async fn nothing(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn nothing(context: Context, request: ApiRequest) -> HandlerResult {
     // Like any list, it is refused to an unknown token.
     context.authorizer().await?;
     if request

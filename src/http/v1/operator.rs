@@ -1,18 +1,16 @@
 //! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
 
-use crate::api::backups::{Replaced, Replacement};
-use crate::api::node::PeerName;
-use crate::http::json::agent::RaftConfigurationJson;
-use crate::http::json::operator::{AbandonedJson, SuccessJson};
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
+use quorate_api::backups::{Replaced, Replacement};
+use quorate_api::node::PeerName;
+
+use crate::json::agent::RaftConfigurationJson;
+use crate::json::operator::{AbandonedJson, SuccessJson};
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Returns the leader's raft configuration. With `?stale`, any server may answer.
-pub(in crate::http) async fn raft_configuration(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn raft_configuration(context: Context, request: ApiRequest) -> HandlerResult {
     let stale = request.params.has("stale");
     let configuration = context.node.raft_configuration(stale).await?;
     let members = if context.is_remote() {
@@ -26,7 +24,7 @@ pub(in crate::http) async fn raft_configuration(
 }
 
 /// Removes the server in `?id` or `?address` from the raft configuration.
-pub(in crate::http) async fn remove_peer(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn remove_peer(context: Context, request: ApiRequest) -> HandlerResult {
     let text = |name: &str| request.params.non_empty(name).map(str::to_owned);
     let peer = match (text("id"), text("address")) {
         (Some(id), None) => PeerName::Id(id),
@@ -46,30 +44,21 @@ pub(in crate::http) async fn remove_peer(context: Context, request: ApiRequest) 
 }
 
 /// Hands leadership to the server in `?id`, or to the one with the longest log.
-pub(in crate::http) async fn transfer_leader(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn transfer_leader(context: Context, request: ApiRequest) -> HandlerResult {
     let to = request.params.non_empty("id").map(str::to_owned);
     context.node.transfer_leader(to).await?;
     Reply::json(&request.params, &SuccessJson { success: true })
 }
 
 /// Withdraws this server from a stuck attempt to bootstrap a cluster.
-pub(in crate::http) async fn abandon_founding(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn abandon_founding(context: Context, request: ApiRequest) -> HandlerResult {
     let abandoned = context.node.abandon_founding().await?;
     Reply::json(&request.params, &AbandonedJson::from(abandoned))
 }
 
 /// Names this server's cluster as the successor of the cluster in `?id`. With `?hold-clients`, the
 /// clients of that cluster do not follow yet.
-pub(in crate::http) async fn replace_cluster(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn replace_cluster(context: Context, request: ApiRequest) -> HandlerResult {
     let old = request
         .params
         .non_empty("id")
@@ -101,6 +90,6 @@ pub(in crate::http) async fn replace_cluster(
 }
 
 /// Reports the leader's scheduled backups.
-pub(in crate::http) async fn backups(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn backups(context: Context, request: ApiRequest) -> HandlerResult {
     Reply::json(&request.params, &context.reader.backups().await?)
 }

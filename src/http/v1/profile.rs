@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
 const SECONDS_MAX: u64 = 600;
@@ -21,7 +21,7 @@ type Samples = Vec<Sample>;
 type Sample = (String, u64);
 
 /// Serves the profile that the path names.
-pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     // Under ACLs, the permission `operator:read` takes the place of the setting.
     if !context.node.http().enable_debug && !context.authorizer().await?.is_enforced() {
         return Err(Refusal::not_found("Profiling requires enable_debug = true"));

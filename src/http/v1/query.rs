@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::http::Method;
+use quorate_api::{Consistency, NodeError, Options, ReadResult, Reading, query};
+use quorate_base::types::{Datacenter, SessionId, encoded_len};
+use quorate_state::{
+    Command, PreparedAnswer, PreparedCommand, PreparedFound, PreparedQuery, PreparedRead,
+    PreparedWrite,
+};
 use rand::seq::SliceRandom as _;
 use serde_json::{Value, json};
 
 use super::catalog::write;
-use crate::api::{Consistency, NodeError, Options, ReadResult, Reading, query};
-use crate::http::json::Style;
-use crate::http::json::catalog::InstanceJson;
-use crate::http::json::unknown::refuse_mistakes;
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::{
-    Command, PreparedAnswer, PreparedCommand, PreparedFound, PreparedQuery, PreparedRead,
-    PreparedWrite,
-};
-use crate::types::{Datacenter, SessionId, encoded_len};
+use crate::json::Style;
+use crate::json::catalog::InstanceJson;
+use crate::json::unknown::refuse_mistakes;
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// GET lists the queries, POST creates one.
-pub(in crate::http) async fn all(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn all(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::GET {
         let list = query::prepared(PreparedRead::List);
         return listing::serve(&context, &request, list, |answer, json| {
@@ -44,7 +44,7 @@ pub(in crate::http) async fn all(context: Context, request: ApiRequest) -> Handl
 }
 
 /// Reads, replaces or deletes a query by its id, or runs or explains it by its id or name.
-pub(in crate::http) async fn one(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn one(context: Context, request: ApiRequest) -> HandlerResult {
     let id = request.require_rest("query ID")?.to_owned();
     match (&request.method, id.rsplit_once('/')) {
         (&Method::GET, Some((name, "execute"))) => execute(&context, &request, name).await,

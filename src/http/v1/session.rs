@@ -1,17 +1,17 @@
 //! `/v1/session/`: sessions, which hold locks.
 
+use quorate_api::query;
+use quorate_base::types::{CLOUD_NOTICE, ENDING, SESSION_TTL_MAX, SessionId, duration};
+use quorate_state::{Applied, Command, SessionsOf};
 use serde::Serialize;
 
 use super::catalog::write;
-use crate::api::query;
-use crate::http::json::catalog::SessionJson;
-use crate::http::json::catalog_body;
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::{Applied, Command, SessionsOf};
-use crate::types::{CLOUD_NOTICE, ENDING, SESSION_TTL_MAX, SessionId, duration};
+use crate::json::catalog::SessionJson;
+use crate::json::catalog_body;
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// An answer to the holder of a session. Its token may have no right to read the node's checks, so
 /// the answer itself says when to release the session's locks.
@@ -36,7 +36,7 @@ impl<T> ForHolder<T> {
 }
 
 /// Creates a session, and returns its id.
-pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn create(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
     // A node in another datacenter may have this agent's name, but is another machine.
     let own = (!context.is_remote()).then(|| context.own.name.as_str());
@@ -59,7 +59,7 @@ pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> Ha
 }
 
 /// Destroys a session. Responds with `true` even if the session does not exist.
-pub(in crate::http) async fn destroy(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn destroy(context: Context, request: ApiRequest) -> HandlerResult {
     if let Some(id) = id(&request)? {
         write(&context, Command::EndSession(id)).await?;
     }
@@ -68,7 +68,7 @@ pub(in crate::http) async fn destroy(context: Context, request: ApiRequest) -> H
 
 /// Renews a session. If the session no longer exists, the response is 404, and the client creates a
 /// new session.
-pub(in crate::http) async fn renew(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn renew(context: Context, request: ApiRequest) -> HandlerResult {
     let renewed = match id(&request)? {
         Some(id) => context.node.renew_session(id).await?,
         None => None,
@@ -86,20 +86,20 @@ pub(in crate::http) async fn renew(context: Context, request: ApiRequest) -> Han
 }
 
 /// Returns the session whose id is in the URL path, or an empty list if there is no such session.
-pub(in crate::http) async fn info(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn info(context: Context, request: ApiRequest) -> HandlerResult {
     // A malformed id becomes the all-zero id, which matches no session.
     let id = id(&request)?.unwrap_or_default();
     sessions(context, request, SessionsOf::Id(id)).await
 }
 
 /// The sessions that depend on a node.
-pub(in crate::http) async fn of_node(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn of_node(context: Context, request: ApiRequest) -> HandlerResult {
     let of = SessionsOf::Node(request.require_rest("node name")?.to_owned());
     sessions(context, request, of).await
 }
 
 /// Every session.
-pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
     sessions(context, request, SessionsOf::All).await
 }
 

@@ -10,22 +10,22 @@ use std::time::Duration;
 use axum::body::{Body, HttpBody as _};
 use axum::http::Method;
 use futures_util::StreamExt;
+use quorate_api::archive::Archive;
+use quorate_api::limits::quota_warning;
+use quorate_api::{Options, Resolution, query};
+use quorate_base::acl::{Kind, Level, Object, Resource};
+use quorate_base::host::{Counter, chunked};
+use quorate_base::log::info;
+use quorate_state::acl::{ListFilter, Lookup};
+use quorate_state::{Command, RestoreStep};
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tracing::info;
 
 use super::catalog::write;
-use crate::acl::{Kind, Level, Object, Resource};
-use crate::api::archive::Archive;
-use crate::api::limits::quota_warning;
-use crate::api::{Options, Resolution, query};
-use crate::host::{Counter, chunked};
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::acl::{ListFilter, Lookup};
-use crate::state::{Command, RestoreStep};
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// A restore writes the snapshot to the raft log in chunks of this many bytes. A chunk is small
 /// enough not to delay heartbeats. Its size equals the default limit for a KV value.
@@ -51,7 +51,7 @@ const KINDS: [Kind; 5] = [
 ];
 
 /// GET saves, PUT restores.
-pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::PUT {
         restore(context, request).await
     } else {
@@ -62,7 +62,7 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
 async fn save(context: Context, request: ApiRequest) -> HandlerResult {
     let consistency = request.params.consistency()?;
     let (saved, chunks) = context.node.save_snapshot(consistency).await?;
-    let found = crate::api::Reading {
+    let found = quorate_api::Reading {
         data: (),
         index: saved.index,
         known_leader: saved.known_leader,
@@ -177,7 +177,7 @@ struct Verified {
 /// same reason the `current` ACL objects are added here: servers of all versions apply the result alike.
 fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
     file.rewind()?;
-    let archive = Archive::load(&file)?;
+    let archive = crate::archive::load(&file)?;
     let (mut state, report) = archive.state;
     let mut report = report.map(|report| report.text());
     if state.keep_acls(current) {
@@ -233,7 +233,7 @@ async fn receive(context: &Context, body: Body) -> Result<File, Refusal> {
         if head.len() > checked && head.len() >= HEAD_BYTES.min(checked * 2) {
             checked = head.len();
             let head = head.clone();
-            let checking = blocking(move || Archive::check_start(&head));
+            let checking = blocking(move || crate::archive::check_start(&head));
             checking.await.map_err(|error| unreadable(&error))?;
         }
         file.write_all(&chunk).await.map_err(unstored)?;

@@ -4,33 +4,34 @@
 //! Also serves three probes that Consul lacks: `live`, `ready` and `formed`. They return 200 or
 //! 503, with the reason code and a one-line explanation in the body.
 
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::why::Report;
+use quorate_autojoin::why::Report;
+
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Reply};
+use crate::server::request::ApiRequest;
 
 /// The leader's address as a JSON string, which is empty if there is no leader.
-pub(in crate::http) async fn leader(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn leader(context: Context, request: ApiRequest) -> HandlerResult {
     let leader = context.node.leader().await?;
     let leader = leader.map_or_else(String::new, |addr| addr.to_string());
     Reply::json(&request.params, &leader)
 }
 
 /// Responds with the addresses of the raft peers, or with null if no cluster exists yet.
-pub(in crate::http) async fn peers(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn peers(context: Context, request: ApiRequest) -> HandlerResult {
     let peers = context.node.peers().await?;
     Reply::json(&request.params, &(!peers.is_empty()).then_some(peers))
 }
 
 /// Liveness probe: whether the agent's main loop is running. It ignores the state of the cluster,
 /// so that a service manager doesn't restart an agent that is merely waiting for its peers.
-pub(in crate::http) async fn live(context: Context, _request: ApiRequest) -> HandlerResult {
+pub(crate) async fn live(context: Context, _request: ApiRequest) -> HandlerResult {
     Ok(probe(&context, |report| report.is_live).await)
 }
 
 /// Whether the agent serves requests. With `?services`, its services must also be in the catalog,
 /// and none of its checks may be critical.
-pub(in crate::http) async fn ready(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn ready(context: Context, request: ApiRequest) -> HandlerResult {
     if request.params.has("services")
         && let Some(cause) = context.services()?.first_unavailable()
     {
@@ -47,7 +48,7 @@ pub(in crate::http) async fn ready(context: Context, request: ApiRequest) -> Han
 
 /// Responds with 200 if the agent belongs to a cluster, and with 503 otherwise. The cluster does
 /// not need to have a leader.
-pub(in crate::http) async fn formed(context: Context, _request: ApiRequest) -> HandlerResult {
+pub(crate) async fn formed(context: Context, _request: ApiRequest) -> HandlerResult {
     Ok(probe(&context, |report| report.is_formed).await)
 }
 

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use axum::body::Body;
 use futures_util::{Stream, StreamExt, stream};
+use quorate_base::telemetry::series::until_next_interval;
+use quorate_base::telemetry::{Format, Monitor};
 
-use crate::http::metrics::Metrics;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::telemetry::series::until_next_interval;
-use crate::telemetry::{Format, Monitor};
+use crate::metrics::Metrics;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Returns the metrics as JSON by default. Uses Prometheus' text format if the client asks for it,
 /// with `?format=prometheus` or the `Accept` header.
-pub(in crate::http) async fn metrics(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn metrics(context: Context, request: ApiRequest) -> HandlerResult {
     let metrics = Metrics::of(&*context.node);
     let accept = request.accept.as_deref();
     let is_scraper = accept.is_some_and(|types| {
@@ -28,10 +28,7 @@ pub(in crate::http) async fn metrics(context: Context, request: ApiRequest) -> H
 }
 
 /// Streams the metrics as JSON lines: one immediately, then one per aggregation interval.
-pub(in crate::http) async fn metrics_stream(
-    context: Context,
-    _request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn metrics_stream(context: Context, _request: ApiRequest) -> HandlerResult {
     let start = (std::sync::Arc::clone(&context.node), Duration::ZERO);
     let lines = stream::unfold(start, |(node, pause)| async move {
         tokio::time::sleep(pause).await;
@@ -42,7 +39,7 @@ pub(in crate::http) async fn metrics_stream(
 }
 
 /// Streams new log lines at `?loglevel`, formatted as JSON if `?logjson` is set.
-pub(in crate::http) async fn monitor(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn monitor(context: Context, request: ApiRequest) -> HandlerResult {
     let level = request.params.non_empty("loglevel").unwrap_or("info");
     let unknown = |_error| Refusal::bad(format!("Unknown log level: {level}"));
     let format = if request.params.has("logjson") {

@@ -1,28 +1,28 @@
 //! `/v1/txn`: applies several operations atomically.
 
 use axum::http::StatusCode;
+use quorate_api::{Options, query};
+use quorate_base::types::ErrorKind;
+use quorate_base::types::{Loose, decode, encoded_len, is_blank};
+use quorate_state::{Applied, Command, KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::api::{Options, query};
-use crate::http::json::agent::LockedKvJson;
-use crate::http::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
-use crate::http::json::catalog_body::{check_of, node_of, service_of, valid_service};
-use crate::http::json::unknown::refuse_all;
-use crate::http::json::{Each, Encoded, Style};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::{ApiRequest, BodyLimit, Params, parse_json};
-use crate::state::{Applied, Command, KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
-use crate::types::ErrorKind;
-use crate::types::{Loose, decode, encoded_len, is_blank};
+use crate::json::agent::LockedKvJson;
+use crate::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
+use crate::json::catalog_body::{check_of, node_of, service_of, valid_service};
+use crate::json::unknown::refuse_all;
+use crate::json::{Each, Encoded, Style};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::{ApiRequest, BodyLimit, Params, parse_json};
 
 /// Maximum number of operations in one transaction. Consul has the same limit.
 const OPS_MAX: usize = 128;
 
 /// Carries out the operations in the body.
-pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
     let datacenter = context.datacenter().to_owned();
     let config = &context.rules.config;
@@ -55,7 +55,7 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
         return reply(&context, &params, StatusCode::CONFLICT, invalid).await;
     }
     check_values(&ops, value_max)?;
-    if !ops.iter().all(is_read) {
+    if !ops.iter().all(TxnOp::is_read) {
         let applied = context.node.apply(Command::Txn(ops)).await?;
         let (status, done) = outcome(&applied)?;
         let reply = reply(&context, &params, status, done.clone()).await;
@@ -96,25 +96,6 @@ async fn reply(
     let json = json.for_size(bytes, workers.memory());
     let body = workers.encode(bytes, move || encode(&done, json));
     Ok(Reply::encoded_json(body.await?, false).with_status(status))
-}
-
-/// Whether an operation is read-only. Read-only transactions need no raft log entry.
-const fn is_read(op: &TxnOp) -> bool {
-    match op {
-        TxnOp::Kv { verb, .. } => matches!(
-            verb,
-            KvVerb::Get
-                | KvVerb::GetOrEmpty
-                | KvVerb::GetTree
-                | KvVerb::CheckIndex
-                | KvVerb::CheckSession
-                | KvVerb::CheckNotExists
-        ),
-        TxnOp::Node { verb, .. } | TxnOp::Service { verb, .. } | TxnOp::Check { verb, .. } => {
-            matches!(verb, TxnVerb::Get)
-        }
-        TxnOp::EndSession(_) => false,
-    }
 }
 
 /// Checks each value against the size limit that also applies to a standalone KV write.
@@ -231,7 +212,7 @@ fn key_operation(kv: &mut Loose) -> Result<TxnOp, Refusal> {
     let session = Some(session).filter(|session| !session.is_empty());
     let session = match session.map(|session| session.parse()).transpose() {
         // A malformed id becomes the all-zero id, which holds no lock.
-        Err(_no_id) if verb != KvVerb::Lock => Ok(Some(crate::types::SessionId::default())),
+        Err(_no_id) if verb != KvVerb::Lock => Ok(Some(quorate_base::types::SessionId::default())),
         parsed => parsed,
     };
     Ok(TxnOp::Kv {
@@ -282,6 +263,7 @@ enum ResultJson {
     Node(Value),
     Service(NodeServiceJson),
     Check(CheckJson),
+    Unknown,
 }
 
 /// Shows the empty maps of a node as null. Go clients compare them with the nil maps that they sent.
@@ -295,12 +277,14 @@ fn with_null_maps(node: &CatalogNodeJson) -> Value {
     shown
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn encode(done: &TxnDone, json: Style) -> Encoded {
     let result = |result: &TxnResult| match result {
         TxnResult::Key(key) => ResultJson::Key(key.clone().into()),
         TxnResult::Node(node) => ResultJson::Node(with_null_maps(&node.into())),
         TxnResult::Service(service) => ResultJson::Service(service.into()),
         TxnResult::Check(check) => ResultJson::Check(CheckJson::from(check).in_txn()),
+        _ => ResultJson::Unknown,
     };
     let error = |(at, text): &(u64, String)| serde_json::json!({"OpIndex": at, "What": text});
     let is_done = done.errors.is_empty();

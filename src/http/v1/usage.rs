@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_api::{Options, Usage, query};
 use serde::Serialize;
 
-use crate::api::{Options, Usage, query};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Reply};
-use crate::http::server::request::ApiRequest;
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Reply};
+use crate::server::request::ApiRequest;
 
 /// Kinds of services that belong to a service mesh.
 const MESH_KINDS: [&str; 5] = [
@@ -36,7 +36,7 @@ struct UsageJson {
 ///
 /// Only the own datacenter's read may block. One that cannot be read fails the request, because a
 /// sum without it would be wrong.
-pub(in crate::http) async fn usage(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn usage(context: Context, request: ApiRequest) -> HandlerResult {
     let own = listing::read(&context, &request, query::usage()).await?;
     let mut usage = BTreeMap::from([(context.own.datacenter.clone(), count(own.value()?))]);
     let options = Options {

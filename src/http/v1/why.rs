@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
+use quorate_base::acl::{Level, Resource};
 use tokio::time::{Instant, timeout};
 
-use crate::acl::{Level, Resource};
-use crate::http::json::why::{DetailedWhyJson, ServerWhyJson};
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Reply};
-use crate::http::server::request::ApiRequest;
+use crate::json::why::{DetailedWhyJson, ServerWhyJson};
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Reply};
+use crate::server::request::ApiRequest;
 
 /// The interval at which a blocking request rereads the agent's readiness report.
 ///
@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,
 /// blocks for up to `?wait` until the report changes.
-pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult {
     let until = Instant::now() + request.params.wait(request.random)?;
     loop {
         let shows_details = context.shows_details().await;
@@ -44,7 +44,7 @@ pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> Handl
 }
 
 /// What each server reports about itself.
-pub(in crate::http) async fn servers(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn servers(context: Context, request: ApiRequest) -> HandlerResult {
     context.confirm(Resource::Operator, Level::Read).await?;
     let reports = context.node.servers_why().await.into_iter();
     let reports: Vec<ServerWhyJson> = reports.map(ServerWhyJson::from).collect();
@@ -52,12 +52,12 @@ pub(in crate::http) async fn servers(context: Context, request: ApiRequest) -> H
 }
 
 /// The leader's warnings.
-pub(in crate::http) async fn of_leader(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn of_leader(context: Context, request: ApiRequest) -> HandlerResult {
     Reply::json(&request.params, &context.reader.leader_warnings().await?)
 }
 
 /// The warnings of all agents by cause, or those of `?node`.
-pub(in crate::http) async fn of_fleet(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn of_fleet(context: Context, request: ApiRequest) -> HandlerResult {
     let node = request.params.non_empty("node").map(str::to_owned);
     Reply::json(&request.params, &context.reader.fleet(node).await?)
 }

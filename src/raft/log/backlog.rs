@@ -15,7 +15,7 @@ const ENTRY_BYTES: usize = 1024;
 
 /// The size of the entries that are not synced yet. Clones share it, and do not keep the log open.
 #[derive(Debug, Clone, Default)]
-pub(in crate::raft) struct Backlog(watch::Sender<usize>);
+pub(crate) struct Backlog(watch::Sender<usize>);
 
 /// A part of the backlog, until it is dropped.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(super) struct Share(Backlog, usize);
 
 impl Backlog {
     /// Waits until the leader may accept another write.
-    pub(in crate::raft) async fn admit_write(&self) {
+    pub(crate) async fn admit_write(&self) {
         self.fall_below(BYTES_MAX / 2).await;
     }
 

@@ -11,13 +11,14 @@
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 
+use quorate_base::host::{FileSystem, Location, Opening};
+use quorate_base::types::RaftId;
+
 use super::contents::Contents;
 use super::error::LogError;
 use super::files::{self, LogFile};
 use super::mark::{Mark, Position};
 use super::{next_index, offset};
-use crate::host::{FileSystem, Location, Opening};
-use crate::types::RaftId;
 
 /// The name of a temporary copy of the last log file. The copy is renamed over the original, so
 /// that the rewrite is atomic.
@@ -159,7 +160,7 @@ fn describe_gap(file: &LogFile, next: &LogFile) -> String {
 fn report_truncation(file: &LogFile, start: u64, log_end: Position) {
     if start < file.len {
         let index = log_end.last.map(|last| last.index());
-        tracing::warn!(file = %file.path.display(), start, end = file.len, index,
+        quorate_base::log::warn!(file = %file.path.display(), start, end = file.len, index,
             "torn end of the raft log dropped; nothing in it was acknowledged");
     }
 }

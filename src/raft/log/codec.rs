@@ -11,10 +11,10 @@
 use std::io;
 
 use openraft::impls::leader_id_std::LeaderId;
+use quorate_base::types::RaftId;
 
 use super::super::type_config::{Entry, LogId, Payload, Vote};
 use super::next_index;
-use crate::types::RaftId;
 
 /// Maximum payload size, in bytes. It is far above the limit for a command, so a larger length
 /// indicates corruption.
@@ -242,7 +242,7 @@ impl Stored for Vote {
 /// The length in four bytes, its bitwise complement, and the payload in postcard.
 impl Stored for Payload {
     fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
-        let bytes = crate::types::encode_exact(self).map_err(io::Error::other)?;
+        let bytes = quorate_base::types::encode_exact(self).map_err(io::Error::other)?;
         let len = u32::try_from(bytes.len()).ok();
         let Some(len) = len.filter(|len| *len <= PAYLOAD_BYTES_MAX) else {
             let text = format!("an entry of {} bytes is too large", bytes.len());
@@ -275,9 +275,9 @@ mod tests {
             value.encode(&mut bytes).unwrap();
             bytes
         }
-        crate::formats::pin_as("log-id", |it: LogId| bytes(&it));
-        crate::formats::pin_as("log-owner", |it: RaftId| bytes(&it));
-        crate::formats::pin_as("log-vote", |it: Vote| bytes(&it));
-        crate::formats::pin_as("log-entry", |it: Payload| bytes(&it));
+        quorate_formats::pin_as("log-id", |it: LogId| bytes(&it));
+        quorate_formats::pin_as("log-owner", |it: RaftId| bytes(&it));
+        quorate_formats::pin_as("log-vote", |it: Vote| bytes(&it));
+        quorate_formats::pin_as("log-entry", |it: Payload| bytes(&it));
     }
 }

@@ -5,11 +5,12 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 
+use quorate_base::types::RaftId;
+
 use super::super::type_config::{Entry, LogId};
 use super::codec::{Action, Record, State, Stored as _};
 use super::mark::Position;
 use super::{LogBounds, next_index, offset};
-use crate::types::RaftId;
 
 /// A new file starts after this many bytes. Opening the log reads one file at a time, so this must
 /// stay well below a server's memory budget of 25 MiB.

@@ -7,14 +7,14 @@ use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 
 use futures_util::FutureExt as _;
+use quorate_base::host::{Location, OpenFile, Opening};
+use quorate_base::types::RaftId;
 use tokio::sync::watch;
 
 use super::check::Examined;
 use super::contents::Contents;
 use super::writer::{Job, Queue, Writer};
 use super::{Failure, LogError, Open, SyncTimes, Waiter};
-use crate::host::{Location, OpenFile, Opening};
-use crate::types::RaftId;
 
 /// The file whose lock keeps a second process from opening the log.
 const LOCK: &str = "LOCK";

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::types::RaftId;
+use quorate_base::types::RaftId;
 
 /// Why the log cannot be opened. Its files are unchanged, unless an I/O error interrupted a repair.
 #[derive(Debug, thiserror::Error)]
@@ -102,7 +102,7 @@ pub enum LogError {
 
 impl LogError {
     /// Returns a function that wraps an I/O error on `path`, for `map_err`.
-    pub(in crate::raft) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
+    pub(crate) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
         move |source| Self::Open {
             path: path.to_owned(),
             source,

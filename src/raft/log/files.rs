@@ -6,13 +6,14 @@
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use quorate_base::host::{Location, Opening};
+use quorate_base::types::RaftId;
+
 use super::super::type_config::Entry;
 use super::LogError;
 use super::codec::{Action, Record, Stored as _, Unreadable};
 use super::contents::{Contents, Place, Selection};
 use super::torn::has_lost_sector;
-use crate::host::{Location, Opening};
-use crate::types::RaftId;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LogFile {

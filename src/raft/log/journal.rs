@@ -7,14 +7,14 @@
 use std::io;
 use std::path::Path;
 
+use quorate_base::host::Store;
+use quorate_base::types::RaftId;
 use serde::Deserialize;
 
 use super::super::type_config::{Entry, LogId, Vote};
 use super::codec::{Action, Record};
 use super::contents::Contents;
 use super::{LogError, SyncTimes, Waiter, files, offset};
-use crate::host::Store;
-use crate::types::RaftId;
 
 /// A journal entry as earlier releases wrote it, with postcard.
 #[derive(Deserialize)]

@@ -14,8 +14,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_base::host::{Location, OpenFile, Opening};
+
 use super::super::type_config::LogId;
-use crate::host::{Location, OpenFile, Opening};
 
 const FILE: &str = "synced";
 const LEN: usize = 48;
@@ -52,7 +53,7 @@ impl Mark {
         };
         let position = decode(&bytes);
         if position.is_none() {
-            tracing::warn!(path = %path.display(), "ignoring unreadable raft log sync mark");
+            quorate_base::log::warn!(path = %path.display(), "ignoring unreadable raft log sync mark");
         }
         Ok(position)
     }
@@ -161,7 +162,7 @@ mod tests {
 
     #[test]
     fn bytes_of_the_mark_are_pinned() {
-        crate::formats::pin_as("log-mark", |(bytes, last)| {
+        quorate_formats::pin_as("log-mark", |(bytes, last)| {
             encode(Position { bytes, last }).to_vec()
         });
     }

@@ -42,9 +42,10 @@ use openraft::{LogState, OptionalSend};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::type_config::{Entry, LogId, TypeConfig, Vote};
-use crate::host::{Location, Store, SyncTimes, propagate_panic};
-use crate::types::RaftId;
 pub(super) use backlog::Backlog;
+use quorate_base::host::{Location, Store, SyncTimes, propagate_panic};
+use quorate_base::types::RaftId;
+
 use codec::{Action, Record};
 use contents::Contents;
 use disk::{Disk, writer_exited};

@@ -1,28 +1,29 @@
 //! Read-only access to an on-disk log, for inspecting the data of a stopped server. It takes no
 //! lock, so it works on a read-only file system.
 
+use quorate_base::host::Location;
+use quorate_base::types::RaftId;
+
 use super::super::type_config::{Entry, LogId, Vote};
 use super::check::Examined;
 use super::contents::Contents;
 use super::{LogError, READ_BYTES_MAX, files, next_index};
-use crate::host::Location;
-use crate::types::RaftId;
 
 /// The metadata of an on-disk log, and the location of each entry.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Scan {
+pub(crate) struct Scan {
     /// The raft node that owns the log.
-    pub(in crate::raft) owner: Option<RaftId>,
+    pub(crate) owner: Option<RaftId>,
     /// The last vote.
-    pub(in crate::raft) vote: Option<Vote>,
+    pub(crate) vote: Option<Vote>,
     /// The last entry that the log marks as committed. The commit index is saved without an fsync
     /// and may be out of date, so later entries may be committed too.
-    pub(in crate::raft) committed: Option<LogId>,
+    pub(crate) committed: Option<LogId>,
     /// The last entry that was purged.
-    pub(in crate::raft) purged: Option<LogId>,
+    pub(crate) purged: Option<LogId>,
     /// Whether the log has a torn end. That was never acknowledged, and is dropped at the next
     /// start.
-    pub(in crate::raft) is_torn: bool,
+    pub(crate) is_torn: bool,
     contents: Contents,
 }
 
@@ -31,7 +32,7 @@ impl Scan {
     ///
     /// # Errors
     /// Any error that would prevent the server from opening this log.
-    pub(in crate::raft) fn read(dir: &Location) -> Result<Self, LogError> {
+    pub(crate) fn read(dir: &Location) -> Result<Self, LogError> {
         let found = Examined::read(dir, None)?;
         let state = &found.contents.state;
         Ok(Self {
@@ -45,7 +46,7 @@ impl Scan {
     }
 
     /// The last entry or, if the log is empty, the last purged entry.
-    pub(in crate::raft) const fn last(&self) -> Option<LogId> {
+    pub(crate) const fn last(&self) -> Option<LogId> {
         self.contents.state.last
     }
 
@@ -53,7 +54,7 @@ impl Scan {
     ///
     /// # Errors
     /// `Open`.
-    pub(in crate::raft) fn for_each_after(
+    pub(crate) fn for_each_after(
         &self,
         dir: &Location,
         mut after: Option<LogId>,

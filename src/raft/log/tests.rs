@@ -9,22 +9,16 @@ use openraft::StorageError;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt;
+use quorate_base::types::{NodeId, RaftId};
+use quorate_state::Command;
 use tempfile::TempDir;
 
 use super::super::machine::Machine;
 use super::super::snapshot::SnapshotStore;
 use super::super::type_config::{Entry, LogId, Payload, Peer, Proposal, TypeConfig, Vote};
 use super::*;
-use crate::state::Command;
-use crate::types::{NodeId, RaftId};
 
-// openraft's test suite constructs its own ids and peers.
-impl From<u64> for RaftId {
-    fn from(number: u64) -> Self {
-        Self::new(u128::from(number))
-    }
-}
-
+// openraft's test suite constructs its own peers.
 impl Default for Peer {
     fn default() -> Self {
         Self {
@@ -277,7 +271,7 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
 }
 
 /// Decides when the syncs of a [`Journal`] complete.
-pub(in crate::raft) trait Syncs: Debug + Send + Sync {
+pub(crate) trait Syncs: Debug + Send + Sync {
     fn sync(&self) -> BoxFuture<'static, io::Result<()>>;
 }
 
@@ -292,7 +286,7 @@ impl Syncs for Never {
 
 /// A store that has only a journal.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Journal {
+pub(crate) struct Journal {
     pub(super) pieces: Mutex<Vec<Vec<u8>>>,
     /// Without one, syncs complete at once.
     disk: Option<Arc<dyn Syncs>>,
@@ -311,7 +305,7 @@ impl Journal {
         Self::on(Arc::new(Never))
     }
 
-    pub(in crate::raft) fn on(disk: Arc<dyn Syncs>) -> Arc<Self> {
+    pub(crate) fn on(disk: Arc<dyn Syncs>) -> Arc<Self> {
         Arc::new(Self {
             disk: Some(disk),
             ..Self::default()

@@ -17,12 +17,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Receiver;
 
+use quorate_base::host::{Location, OpenFile, Opening};
+use quorate_base::types::remedy;
 use tokio::sync::{mpsc, watch};
 
 use super::mark::{Mark, Position};
 use super::{SyncTimes, Waiter, files, offset};
-use crate::host::{Location, OpenFile, Opening};
-use crate::types::remedy;
 
 /// How many zeros follow a write that extends the file.
 const PADDING: usize = 64 * 1024;

@@ -1,11 +1,11 @@
 //! The writer and the cache: a disk that hangs or is full, and entries that were evicted.
 
 use futures_util::FutureExt as _;
+use quorate_base::host::testing::Faulty;
 
 use super::damage_tests::{close, files_in, put_down, wals};
 use super::tests::{Journal, LOCAL, append, blanks, entry};
 use super::*;
-use crate::host::faulty::Faulty;
 
 #[tokio::test]
 async fn nothing_blocks_while_the_disk_hangs() {
@@ -67,7 +67,7 @@ async fn start_without_room_for_its_copy_frees_the_space_and_says_how_much_it_ne
     append(&mut log, blanks(1, 1..2)).await;
     let crashed = put_down(&files_in(dir.path()));
     let refused = LogStore::open_at(&Faulty::full().at(crashed.path()), LOCAL).unwrap_err();
-    assert!(crate::host::is_disk_full(&refused));
+    assert!(quorate_base::host::is_disk_full(&refused));
     let text = format!("{refused:?}");
     assert!(text.contains("needs 2 MiB of free space"), "{text}");
     assert!(!crashed.path().join("tail.tmp").exists());

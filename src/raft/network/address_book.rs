@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::{PoisonError, RwLock};
 
-use crate::types::RaftId;
+use quorate_base::types::RaftId;
 
 /// Maximum number of old addresses to remember per peer. Messages for an old address are redirected
 /// to the peer's current address. When the limit is reached, all of the peer's old addresses are
@@ -20,7 +20,7 @@ const FORMER_ADDRESSES_MAX: usize = 64;
 
 /// New addresses by raft id.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct AddressBook {
+pub(crate) struct AddressBook {
     moves: RwLock<HashMap<RaftId, Move>>,
 }
 
@@ -32,7 +32,7 @@ struct Move {
 
 impl AddressBook {
     /// Records that a peer has moved from the address `configured` to the address `now`.
-    pub(in crate::raft) fn moved(&self, id: RaftId, configured: SocketAddr, now: SocketAddr) {
+    pub(crate) fn moved(&self, id: RaftId, configured: SocketAddr, now: SocketAddr) {
         let mut moves = self.moves.write().unwrap_or_else(PoisonError::into_inner);
         let entry = moves.entry(id).or_insert_with(|| Move {
             former: BTreeSet::new(),

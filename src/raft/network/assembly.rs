@@ -89,9 +89,10 @@ impl Assembly {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::RaftId;
+
     use super::super::super::type_config::Vote;
     use super::*;
-    use crate::types::RaftId;
 
     fn transfer(term: u64, total: u64) -> Transfer {
         Transfer {

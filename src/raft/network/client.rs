@@ -19,6 +19,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use quorate_base::types::RaftId;
 use tokio::time::Instant;
 
 use super::super::config::{Timers, VOTE_DEADLINE};
@@ -30,22 +31,21 @@ use super::link::Link;
 use super::message::{AppendReply, Envelope, Reply, Request, decode, encode};
 use super::quorum::Quorum;
 use super::{Transport, TransportError, commit_notice};
-use crate::types::RaftId;
 
 pub(super) type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 
 /// Creates a [`Client`] for each peer.
 #[derive(Clone)]
-pub(in crate::raft) struct Connector {
-    pub(in crate::raft) local_id: RaftId,
-    pub(in crate::raft) timers: Timers,
-    pub(in crate::raft) transport: Arc<dyn Transport>,
-    pub(in crate::raft) book: Arc<AddressBook>,
-    pub(in crate::raft) quorum: Arc<Quorum>,
-    pub(in crate::raft) snapshots: Arc<SnapshotStore>,
-    pub(in crate::raft) disks: Arc<Disks>,
+pub(crate) struct Connector {
+    pub(crate) local_id: RaftId,
+    pub(crate) timers: Timers,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) book: Arc<AddressBook>,
+    pub(crate) quorum: Arc<Quorum>,
+    pub(crate) snapshots: Arc<SnapshotStore>,
+    pub(crate) disks: Arc<Disks>,
     /// Entries before this index are waiting to be purged, and must not be sent.
-    pub(in crate::raft) kept_from: Arc<AtomicU64>,
+    pub(crate) kept_from: Arc<AtomicU64>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Connector {
@@ -64,7 +64,7 @@ impl RaftNetworkFactory<TypeConfig> for Connector {
 }
 
 impl Connector {
-    pub(in crate::raft) fn new(
+    pub(crate) fn new(
         local_id: RaftId,
         timers: Timers,
         transport: Arc<dyn Transport>,
@@ -83,7 +83,7 @@ impl Connector {
         }
     }
 
-    pub(in crate::raft) fn client(&self, target: RaftId, node: &Peer) -> Client {
+    pub(crate) fn client(&self, target: RaftId, node: &Peer) -> Client {
         Client {
             shared: self.clone(),
             target,
@@ -96,7 +96,7 @@ impl Connector {
 }
 
 /// Sends raft RPCs to one peer.
-pub(in crate::raft) struct Client {
+pub(crate) struct Client {
     pub(super) shared: Connector,
     target: RaftId,
     peer: Peer,
@@ -114,7 +114,7 @@ impl Client {
     /// Returns `true` if the request fails, for example because the connection is refused, or if
     /// the peer replies that it no longer leads. Returns `false` on a timeout, because the leader
     /// may just be slow.
-    pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
+    pub(crate) async fn is_gone(&self, deadline: Duration) -> bool {
         // Probe with a pre-vote request that claims an empty log. No node votes for such a
         // candidate, so the probe has no side effects.
         let probe = VoteRequest::new(Vote::new(0, self.shared.local_id), None);
@@ -129,7 +129,7 @@ impl Client {
     }
 
     /// Tells the peer the `known` times of disks, and returns those of its own disk.
-    pub(in crate::raft) async fn ask_disk(
+    pub(crate) async fn ask_disk(
         &self,
         known: Vec<(RaftId, DiskTimes)>,
         deadline: Duration,
@@ -217,7 +217,7 @@ impl Client {
 
     fn warn_if_reverted(&self, missing: LogId) {
         if Some(missing) <= self.shared.quorum.acknowledged_by(self.target) {
-            tracing::warn!(target: "agent.server.raft", node = %self.peer.name, addr = %self.peer.rpc_addr,
+            quorate_base::log::warn!(target: "agent.server.raft", node = %self.peer.name, addr = %self.peer.rpc_addr,
                 "server has lost log entries that it had acknowledged, as after a revert of its disk; \
                  sending them again");
         }
@@ -266,7 +266,7 @@ impl Client {
             other => other.to_string(),
         };
         let (node, addr) = (&self.peer.name, self.peer.rpc_addr);
-        tracing::warn!(target: "agent.server.raft", %node, %addr, %error, count, "{what}");
+        quorate_base::log::warn!(target: "agent.server.raft", %node, %addr, %error, count, "{what}");
     }
 
     async fn request_vote(
@@ -296,7 +296,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         if rpc.entries.is_empty() {
             self.send_append(rpc, option.hard_ttl()).await
         } else {
-            let _timing = crate::telemetry::series::RAFT_APPEND_ENTRIES.time();
+            let _timing = quorate_base::telemetry::series::RAFT_APPEND_ENTRIES.time();
             self.send_entries(rpc).await
         }
     }

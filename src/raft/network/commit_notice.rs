@@ -36,11 +36,11 @@ pub(super) fn merged(requests: impl Stream<Item = Request> + Unpin) -> impl Stre
 #[cfg(test)]
 mod tests {
     use openraft::entry::RaftEntry as _;
+    use quorate_base::types::RaftId;
     use tokio::time::{Instant, sleep_until};
 
     use super::*;
-    use crate::raft::type_config::{Entry, LogId, Vote};
-    use crate::types::RaftId;
+    use crate::type_config::{Entry, LogId, Vote};
 
     /// Takes and returns the millisecond of each request, and its number of entries.
     async fn sent(offered: &[(u64, usize)]) -> Vec<(u128, usize)> {

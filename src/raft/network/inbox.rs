@@ -9,6 +9,8 @@ use openraft::alias::InstantOf;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::type_config::TypeConfigExt as _;
+use quorate_base::host::lock;
+use quorate_base::types::RaftId;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -21,15 +23,13 @@ use super::super::type_config::{LogId, Snapshot, SnapshotData, TypeConfig, Vote}
 use super::Connector;
 use super::assembly::{Assembly, Progress};
 use super::message::{AppendReply, Candidacy, Envelope, Piece, Reply, Request, decode, encode};
-use crate::host::lock;
-use crate::types::RaftId;
 
 /// Handles the incoming messages of one raft node.
-pub(in crate::raft) struct Inbox {
+pub(crate) struct Inbox {
     own: RaftId,
     raft: openraft::Raft<TypeConfig, Machine>,
     timers: Timers,
-    pub(in crate::raft) disks: Arc<Disks>,
+    pub(crate) disks: Arc<Disks>,
     snapshots: Arc<SnapshotStore>,
     /// Held during disk writes, so async code must not wait for it. A panic leaves the assembly
     /// empty or intact, so a poisoned lock is safe to use.
@@ -48,15 +48,15 @@ pub(in crate::raft) struct Inbox {
 
 /// A leader whose message has arrived, whether or not openraft has handled it.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::raft) struct Newest {
-    pub(in crate::raft) id: RaftId,
+pub(crate) struct Newest {
+    pub(crate) id: RaftId,
     term: u64,
     /// When the last message arrived; `None` if it said that the leader lacks a quorum.
-    pub(in crate::raft) heard: Option<Instant>,
+    pub(crate) heard: Option<Instant>,
 }
 
 impl Inbox {
-    pub(in crate::raft) fn new(
+    pub(crate) fn new(
         raft: openraft::Raft<TypeConfig, Machine>,
         connector: &Connector,
         votes_from: Instant,
@@ -79,18 +79,18 @@ impl Inbox {
 
     /// The time at which this node last heard from a leader; `None` if it has heard from no leader
     /// since startup.
-    pub(in crate::raft) fn last_contact(&self) -> Option<Instant> {
+    pub(crate) fn last_contact(&self) -> Option<Instant> {
         *lock(&self.last_contact)
     }
 
     /// The time at which this node last heard from a leader that has a quorum or, as leader, from a
     /// quorum.
-    pub(in crate::raft) fn last_quorum_contact(&self) -> Option<Instant> {
+    pub(crate) fn last_quorum_contact(&self) -> Option<Instant> {
         *lock(&self.last_quorum_contact)
     }
 
     /// Records a contact for [`Self::last_quorum_contact`].
-    pub(in crate::raft) fn record_quorum_contact(&self, at: Instant) {
+    pub(crate) fn record_quorum_contact(&self, at: Instant) {
         let mut last = lock(&self.last_quorum_contact);
         *last = Some(at).max(*last);
     }
@@ -98,23 +98,23 @@ impl Inbox {
     /// Returns the earliest time at which this node may vote. A restarted node must wait, because a
     /// leader may still be serving reads under a lease that this node acknowledged before the
     /// restart.
-    pub(in crate::raft) const fn votes_from(&self) -> Instant {
+    pub(crate) const fn votes_from(&self) -> Instant {
         self.votes_from
     }
 
     /// Whether the most recent leader reported that it cannot reach a quorum.
-    pub(in crate::raft) fn leader_lacks_quorum(&self) -> bool {
+    pub(crate) fn leader_lacks_quorum(&self) -> bool {
         self.leader_lacks_quorum.load(Ordering::Relaxed)
     }
 
     /// The last entry that a leader has reported as committed since this node started.
-    pub(in crate::raft) fn leader_commit(&self) -> Option<LogId> {
+    pub(crate) fn leader_commit(&self) -> Option<LogId> {
         *lock(&self.leader_commit)
     }
 
     /// Whether this node's log ends before [`Self::leader_commit`]. If its disk was reverted, it may
     /// have acknowledged the missing entries, so its log is no measure for a candidate.
-    pub(in crate::raft) fn lacks_committed_entries(&self) -> bool {
+    pub(crate) fn lacks_committed_entries(&self) -> bool {
         self.raft.data_metrics().borrow_watched().last_log < self.leader_commit()
     }
 
@@ -129,18 +129,18 @@ impl Inbox {
 
     /// The leader of a term after `term`, if a slow disk keeps openraft from following it. This
     /// server can forward requests to that leader all the same.
-    pub(in crate::raft) fn leader_after(&self, term: u64) -> Option<Newest> {
+    pub(crate) fn leader_after(&self, term: u64) -> Option<Newest> {
         let newest = (*self.newest.borrow())?;
         (newest.term > term && self.disks.own().slowest() >= self.timers.lease()).then_some(newest)
     }
 
     /// Watches for the first message of each new leader.
-    pub(in crate::raft) fn watch_newest(&self) -> watch::Receiver<Option<Newest>> {
+    pub(crate) fn watch_newest(&self) -> watch::Receiver<Option<Newest>> {
         self.newest.subscribe()
     }
 
     /// Checks that a message decodes and is addressed to this node, without processing it.
-    pub(in crate::raft) fn inspect(&self, payload: &[u8]) -> Result<(), HandleError> {
+    pub(crate) fn inspect(&self, payload: &[u8]) -> Result<(), HandleError> {
         self.open(payload).map(drop)
     }
 
@@ -158,7 +158,7 @@ impl Inbox {
     }
 
     /// Handles one message; see [`Raft::handle`](super::super::Raft::handle).
-    pub(in crate::raft) async fn handle(&self, payload: Bytes) -> Result<Bytes, HandleError> {
+    pub(crate) async fn handle(&self, payload: Bytes) -> Result<Bytes, HandleError> {
         let malformed = |reason| HandleError::Malformed { reason };
         let envelope = self.open(&payload)?;
         let reply = match envelope.request {

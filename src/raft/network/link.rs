@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_base::host::LogLimiter;
 use tokio::time::Instant;
 
 use super::super::log::READ_BYTES_MAX;
 use super::super::type_config::{Entry, encoded_len};
-use crate::host::LogLimiter;
 
 /// The smallest size that messages shrink to, in bytes. With the default timeout of 2 s, this suits
 /// a link of 256 kbit/s.

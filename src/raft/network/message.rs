@@ -5,13 +5,13 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use quorate_base::types::RaftId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::super::disks::DiskTimes;
 use super::super::type_config::{LogId, TypeConfig, Vote};
 use super::MESSAGE_BYTES_MAX;
-use crate::types::RaftId;
 
 /// A request and the id of the raft node that it is addressed to.
 #[derive(Debug, Serialize, Deserialize)]
@@ -150,7 +150,7 @@ pub(super) enum Reply {
 /// # Errors
 /// A description of the failure, if the message cannot be serialized or is too large.
 pub(super) fn encode(message: &impl Serialize) -> Result<Bytes, String> {
-    let bytes = crate::types::encode_exact(message).map_err(|error| error.to_string())?;
+    let bytes = quorate_base::types::encode_exact(message).map_err(|error| error.to_string())?;
     check_size(bytes.len())?;
     Ok(bytes.into())
 }
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn bytes_of_raft_messages_are_pinned() {
-        crate::formats::pin_as("raft-request", |it: Envelope| encode(&it).unwrap().to_vec());
-        crate::formats::pin_as("raft-reply", |it: Reply| encode(&it).unwrap().to_vec());
+        quorate_formats::pin_as("raft-request", |it: Envelope| encode(&it).unwrap().to_vec());
+        quorate_formats::pin_as("raft-reply", |it: Reply| encode(&it).unwrap().to_vec());
     }
 }

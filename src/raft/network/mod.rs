@@ -18,9 +18,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use quorate_base::types::RaftId;
 
 use super::type_config::Peer;
-use crate::types::RaftId;
 
 pub(super) use address_book::AddressBook;
 pub(super) use client::Connector;
@@ -92,8 +92,7 @@ pub(super) fn vote_request(
 }
 
 /// Whether a message carries a piece of a snapshot.
-#[cfg(test)]
 pub(super) fn is_piece(payload: &[u8]) -> bool {
-    let envelope: message::Envelope = message::decode(payload).unwrap();
-    matches!(envelope.request, message::Request::Piece(_))
+    let envelope: Result<message::Envelope, _> = message::decode(payload);
+    envelope.is_ok_and(|envelope| matches!(envelope.request, message::Request::Piece(_)))
 }

@@ -9,23 +9,23 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::types::RaftId;
 use tokio::time::Instant;
 
 use super::super::config::Timers;
 use super::super::lease;
 use super::super::status::Metrics;
 use super::super::type_config::LogId;
-use crate::types::RaftId;
 
 /// Tracks whether this node, as leader, still hears from a quorum. The tracker is created before
 /// openraft starts, so openraft's metrics are supplied later through `set_metrics`.
-pub(in crate::raft) struct Quorum {
+pub(crate) struct Quorum {
     timers: Timers,
     metrics: OnceLock<Metrics>,
 }
 
 impl Quorum {
-    pub(in crate::raft) const fn new(timers: Timers) -> Self {
+    pub(crate) const fn new(timers: Timers) -> Self {
         Self {
             timers,
             metrics: OnceLock::new(),
@@ -33,7 +33,7 @@ impl Quorum {
     }
 
     /// Sets the metrics to read. Only the first call has an effect.
-    pub(in crate::raft) fn set_metrics(&self, metrics: Metrics) {
+    pub(crate) fn set_metrics(&self, metrics: Metrics) {
         let _first = self.metrics.set(metrics);
     }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::types::remedy;
+use quorate_base::types::remedy;
 
 /// A snapshot that cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +53,7 @@ pub enum SnapshotError {
 
 impl SnapshotError {
     /// Converts a write failure to an I/O error whose message gives the file, cause and remedy.
-    pub(in crate::raft) fn into_io(self) -> io::Error {
+    pub(crate) fn into_io(self) -> io::Error {
         let text = format!("write a snapshot: {self}");
         let Self::Io { source, .. } = &self else {
             return io::Error::other(text);

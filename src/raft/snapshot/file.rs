@@ -19,10 +19,11 @@
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use quorate_base::host::{Hashed, Location, Opening, SyncTimes};
+use quorate_state::codec::{DecodeError, Layout, read_value, write_value};
+
 use super::super::type_config::{Contents, LogId, SnapshotMeta, index_and_term};
 use super::{SnapshotError, io_error, sync_dir};
-use crate::host::{Hashed, Location, Opening, SyncTimes};
-use crate::state::codec::{DecodeError, Layout, read_value, write_value};
 
 const MAGIC: &[u8; 6] = b"QRSNAP";
 const HEADER_BYTES: u64 = 48;
@@ -98,7 +99,7 @@ pub(super) fn verify(mut from: impl Read + Seek, path: &Path) -> Result<Layout, 
 ///
 /// # Errors
 /// `Io`, `Damaged`.
-pub(in crate::raft) fn decode(
+pub(crate) fn decode(
     mut from: impl Read + Seek,
     path: &Path,
 ) -> Result<(SnapshotMeta, Contents), SnapshotError> {

@@ -19,12 +19,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
+use quorate_base::host::{Counter, Location, OpenFile, Opening, Store, SyncTimes, Volume, lock};
+use quorate_state::codec::Layout;
 use tempfile::SpooledTempFile;
 use tokio::sync::Notify;
 
 use super::type_config::{Contents, LogId, Snapshot, SnapshotData, SnapshotMeta};
-use crate::host::{Counter, Location, OpenFile, Opening, Store, SyncTimes, Volume, lock};
-use crate::state::codec::Layout;
 
 pub use error::SnapshotError;
 pub(super) use file::decode;
@@ -176,7 +176,7 @@ impl SnapshotStore {
         };
         let path = self.path(&current.meta);
         if let Err(error) = source(&current).and_then(|it| file::verify(it, &path)) {
-            tracing::error!(path = %path.display(), %error, "failed to read snapshot");
+            quorate_base::log::error!(path = %path.display(), %error, "failed to read snapshot");
             self.is_lost.store(true, Ordering::Relaxed);
             self.lost.notify_one();
         }
@@ -310,7 +310,7 @@ pub(super) fn look(dir: &Location, purged: Option<LogId>) -> Result<ScanResult, 
             }
             Err(error @ SnapshotError::Io { .. }) => return Err(error),
             Err(error) => {
-                tracing::error!(path = %path.display(), %error, "failed to read snapshot");
+                quorate_base::log::error!(path = %path.display(), %error, "failed to read snapshot");
                 damaged.push(path);
             }
         }

@@ -3,12 +3,13 @@
 use std::fs;
 use std::time::Duration;
 
+use quorate_base::host::testing::Faulty;
+use quorate_base::types::RaftId;
+use quorate_state::{Changes, Command, Removal, State};
+
 use super::super::delays::LockDelays;
 use super::super::type_config::{LogId, SnapshotMeta, StoredMembership};
 use super::*;
-use crate::host::faulty::Faulty;
-use crate::state::{Changes, Command, Removal, State};
-use crate::types::RaftId;
 
 fn meta(index: u64) -> SnapshotMeta {
     SnapshotMeta {
@@ -84,7 +85,7 @@ fn snapshot_uses_lowest_sufficient_version() {
         at_ms: 1,
     });
     let settings = Command::SetAutopilot {
-        config: crate::types::AutopilotConfig::default(),
+        config: quorate_base::types::AutopilotConfig::default(),
         cas: None,
     };
     let rows = [
@@ -205,8 +206,8 @@ fn names_of_snapshots_are_durable_before_they_are_used() {
 
 #[test]
 fn bytes_of_snapshots_are_pinned() {
-    crate::formats::pin_as("snapshot", |(meta, state)| encode(&meta, &state).unwrap());
-    crate::formats::pin::<crate::state::Removals>("snapshot-removals");
-    crate::formats::pin::<crate::state::Autopilot>("snapshot-autopilot");
-    crate::formats::pin::<crate::state::Tables>("snapshot-tables");
+    quorate_formats::pin_as("snapshot", |(meta, state)| encode(&meta, &state).unwrap());
+    quorate_formats::pin::<quorate_state::Removals>("snapshot-removals");
+    quorate_formats::pin::<quorate_state::Autopilot>("snapshot-autopilot");
+    quorate_formats::pin::<quorate_state::Tables>("snapshot-tables");
 }

@@ -1,7 +1,7 @@
 //! Bootstrapping a cluster.
 
 use super::*;
-use crate::raft::RaftError;
+use crate::RaftError;
 
 #[tokio::test]
 async fn bootstrap_of_three_replicates_writes() {

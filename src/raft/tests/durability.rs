@@ -1,8 +1,9 @@
 //! Acknowledged writes survive restarts.
 
+use quorate_state::{KvVerb, TxnOp};
+
 use super::*;
-use crate::raft::{LogError, RaftError, SnapshotError};
-use crate::state::{KvVerb, TxnOp};
+use crate::{LogError, RaftError, SnapshotError};
 
 #[tokio::test]
 async fn restart_of_all_keeps_every_acknowledged_write() {
@@ -71,7 +72,7 @@ async fn snapshot_is_made_when_the_threshold_is_reached_and_the_log_is_purged() 
 
 #[tokio::test]
 async fn lock_delay_postpones_no_snapshot_and_outlasts_a_restart_from_it() {
-    use crate::state::tests::{lock, on_node, session};
+    use quorate_state::testing::{lock, on_node, session};
 
     let mut cluster = Cluster::on_disk();
     cluster.config.snapshot_threshold = 10;
@@ -80,7 +81,7 @@ async fn lock_delay_postpones_no_snapshot_and_outlasts_a_restart_from_it() {
         on_node("a", None, Vec::new()),
         session(1, "a", &[], false),
         lock("lock", 1, false),
-        Command::EndSession(crate::types::SessionId::new(1)),
+        Command::EndSession(quorate_base::types::SessionId::new(1)),
     ] {
         within(node.write(command)).await.unwrap();
     }

@@ -1,7 +1,7 @@
 //! Faults: lost nodes, lost messages, wrong addresses, broken cores.
 
 use super::*;
-use crate::raft::HandleError;
+use crate::HandleError;
 
 #[tokio::test]
 async fn message_for_other_raft_id_is_rejected() {

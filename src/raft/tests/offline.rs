@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use super::*;
-use crate::raft::log::Scan;
-use crate::raft::offline::{self, OfflineError, StoredPeer, Upto};
-use crate::raft::snapshot::SnapshotError;
+use crate::log::Scan;
+use crate::offline::{self, OfflineError, StoredPeer, Upto};
+use crate::snapshot::SnapshotError;
 
 fn alone(number: u8) -> Vec<StoredPeer> {
     vec![StoredPeer {
@@ -81,7 +81,7 @@ async fn recovered_single_server_keeps_all_writes() {
     assert_eq!((after.term, after.last), (before.term, before.last));
     assert_eq!(after.snapshot, before.last);
     // A new server that replayed the old log would use the old voter set for a while.
-    let log = Scan::read(&crate::host::Location::real(dir.join("raft/log"))).unwrap();
+    let log = Scan::read(&quorate_base::host::Location::real(dir.join("raft/log"))).unwrap();
     assert_eq!(log.purged, log.last());
 
     let last = cluster.start(id(2)).await;

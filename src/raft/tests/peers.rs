@@ -1,7 +1,7 @@
 //! Changes of the configuration and of leadership.
 
 use super::*;
-use crate::raft::{MembershipError, ServerState, TransferError};
+use crate::{MembershipError, ServerState, TransferError};
 
 #[tokio::test]
 async fn learner_catches_up_is_promoted_and_counts() {

@@ -4,9 +4,9 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 
 use super::*;
-use crate::raft::network::vote_request;
-use crate::raft::type_config::Vote;
-use crate::raft::{Freshness, ReadError};
+use crate::network::vote_request;
+use crate::type_config::Vote;
+use crate::{Freshness, ReadError};
 
 #[tokio::test]
 async fn read_barrier_shows_acknowledged_writes() {

@@ -1,10 +1,10 @@
 //! Nodes that return with an older log, or with a configuration that nobody else has.
 
+use quorate_base::host::Store as _;
 use tokio::time::timeout;
 
 use super::*;
-use crate::host::Store as _;
-use crate::raft::log::tests::Journal;
+use crate::log::tests::Journal;
 
 /// Starts three nodes, and commits the key `late` on the first two. Then stops the second, and returns
 /// its storage as it was before that write. The leader cannot reach the third.

@@ -3,12 +3,12 @@
 use std::io;
 
 use futures_util::future::join_all;
+use quorate_base::host::SyncTimes;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::*;
-use crate::host::SyncTimes;
-use crate::raft::log::tests::{Journal, Syncs};
-use crate::raft::{Freshness, ReadError, TransferError};
+use crate::log::tests::{Journal, Syncs};
+use crate::{Freshness, ReadError, TransferError};
 
 /// The time of an fsync on a disk that hangs, in milliseconds. It outlasts every test.
 const HUNG: u64 = 3_600_000;
@@ -198,7 +198,7 @@ async fn leader_stays_unless_a_majority_has_better_disks() {
         let status = leading.status();
         assert_eq!(status.term, 1);
         let Some(hung) = hung else { continue };
-        let is_late = |it: &crate::raft::PeerStatus| it.last_answer >= Some(SyncTimes::HUNG);
+        let is_late = |it: &crate::PeerStatus| it.last_answer >= Some(SyncTimes::HUNG);
         assert_eq!(status.peers.iter().map(is_late).collect::<Vec<_>>(), hung);
         for node in &servers.nodes {
             assert_eq!(node.slow_disks(&status, SyncTimes::HUNG).len(), 2);

@@ -1,7 +1,7 @@
 //! Checks the timings described in the module documentation of `config`.
 
 use super::*;
-use crate::raft::Freshness;
+use crate::Freshness;
 
 /// The lease at the default multiplier.
 const LEASE: Duration = Duration::from_millis(500);

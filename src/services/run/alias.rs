@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_state::NodeItems;
 use tokio::time::sleep;
 
 use super::{CatalogFor, Outcome, Services};
-use crate::services::alias::state_of;
-use crate::state::NodeItems;
+use crate::alias::state_of;
 
 /// Backoff after a failed catalog query.
 const RETRY_AFTER: Duration = Duration::from_secs(5);

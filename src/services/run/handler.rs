@@ -4,6 +4,8 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use quorate_base::definition::{Handler, HttpProbe};
+use quorate_base::types::Health;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 
@@ -11,8 +13,6 @@ use super::output::Tail;
 use super::script::{command, finish};
 use super::tls::Connector;
 use super::{Outcome, http};
-use crate::definition::{Handler, HttpProbe};
-use crate::types::Health;
 
 /// Maximum number of bytes of a handler's output that are kept.
 const OUTPUT_MAX: usize = 4 << 10;
@@ -30,7 +30,7 @@ pub async fn hand_over(handler: &Handler, index: u64, answer: &Value) -> Result<
 }
 
 /// The shell that runs a script: `$SHELL` as in Consul, or else `/bin/sh`.
-pub(crate) fn shell() -> String {
+pub fn shell() -> String {
     usable_shell(std::env::var("SHELL").unwrap_or_default())
 }
 

@@ -3,6 +3,9 @@
 use std::error::Error;
 use std::time::Duration;
 
+use quorate_base::definition::HttpProbe;
+use quorate_base::host::proxy_for;
+use quorate_base::types::Health;
 use reqwest::header::{
     ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, USER_AGENT,
 };
@@ -14,9 +17,6 @@ use super::output::Tail;
 use super::socket::describe_error;
 use super::tls::Connector;
 use super::{Outcome, address};
-use crate::definition::HttpProbe;
-use crate::host::proxy_for;
-use crate::types::Health;
 
 /// Maximum number of headers in a response. The library's 100 would fail a healthy service.
 const HEADERS_MAX: usize = 1_000;

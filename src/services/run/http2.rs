@@ -5,11 +5,11 @@ use std::pin::pin;
 use bytes::Bytes;
 use h2::client::{Connection, SendRequest, handshake};
 use hyper::{HeaderMap, Request};
+use quorate_base::definition::ProbeTls;
 
 use super::socket::dial;
 use super::tls::{Connector, Stream};
 use super::{Outcome, address};
-use crate::definition::ProbeTls;
 
 /// Maximum size of the body of a gRPC response. A health response has seven bytes.
 const RESPONSE_BYTES_MAX: usize = 16_384;

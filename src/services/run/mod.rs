@@ -21,18 +21,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::log::{debug, info, warn};
 use rand::RngExt as _;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, sleep_until, timeout};
-use tracing::{debug, info, warn};
 
 use super::{CatalogFor, Services};
-use crate::definition::{CheckDefinition, Probe};
-use crate::host::propagate_panic;
-use crate::types::Health;
 pub use handler::hand_over;
-pub(crate) use handler::shell;
+pub use handler::shell;
+use quorate_base::definition::{CheckDefinition, Probe};
+use quorate_base::host::propagate_panic;
+use quorate_base::types::Health;
 pub(super) use tls::Connector;
 
 /// Maximum delay before the first run of a check.

@@ -3,6 +3,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use quorate_base::types::{Health, duration};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::{Child, Command};
@@ -10,7 +11,6 @@ use tokio::time::timeout;
 
 use super::Outcome;
 use super::output::Tail;
-use crate::types::{Health, duration};
 
 /// Runs a program to completion. On timeout, kills its whole process group.
 pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Outcome {

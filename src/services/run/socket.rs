@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_base::definition::ProbeTls;
 use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
 use rustls::Error::AlertReceived;
 use tokio::net::{TcpStream, UdpSocket};
@@ -12,7 +13,6 @@ use tokio::time::timeout;
 use super::address::{resolve, server_name, split};
 use super::tls::{Connector, Stream};
 use super::{Outcome, SOCKET_TIMEOUT};
-use crate::definition::ProbeTls;
 
 /// Opens a TCP connection to `address`. If TLS options are given, also performs a TLS handshake and
 /// offers the protocol `alpn`. The server may abort the handshake if it does not support that

@@ -4,6 +4,8 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use quorate_base::definition::ProbeTls;
+use quorate_base::tls::{Caller, TlsError};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -11,12 +13,9 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-use crate::definition::ProbeTls;
-use crate::tls::{Caller, TlsError};
-
 /// Makes the TLS settings for checks. The root certificates are read when they are first needed.
 #[derive(Debug, Default)]
-pub(in crate::services) struct Connector {
+pub(crate) struct Connector {
     caller: Caller,
     strict: OnceLock<ClientConfig>,
     lax: OnceLock<ClientConfig>,
@@ -24,7 +23,7 @@ pub(in crate::services) struct Connector {
 
 impl Connector {
     /// Creates a connector that uses the CA and client certificate from these TLS client settings.
-    pub(in crate::services) fn new(caller: Caller) -> Self {
+    pub(crate) fn new(caller: Caller) -> Self {
         Self {
             caller,
             ..Self::default()

@@ -5,15 +5,15 @@ mod rejected;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::definition::{CheckDefinition, ServiceDefinition};
+use quorate_base::types::{Check, Health, Loose, Service};
+use quorate_state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep};
 
 use super::testing::{FakeCatalog, MemoryKeeper, RULES, node};
 use super::*;
-use crate::definition::{CheckDefinition, ServiceDefinition};
-use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
-use crate::types::{Check, Health, Loose, Service};
 
 /// An agent with its files and the catalog of its cluster.
 struct World {
@@ -304,7 +304,7 @@ async fn node_is_not_listed_while_a_live_node_has_its_name() {
             service: Some(service("db")),
             checks: vec![check(SERF_HEALTH, "")],
         };
-        registration.node.id = Some(crate::types::NodeId::new(8));
+        registration.node.id = Some(quorate_base::types::NodeId::new(8));
         registration.checks[0].status = status;
         Command::Register(vec![registration])
     };
@@ -417,7 +417,7 @@ async fn result_of_consul_counts_until_the_first_run() {
     world.running.abort();
     let mut found = world.items();
     Arc::make_mut(&mut found.checks[0].check).status = Health::Passing;
-    let mark = crate::types::META_ON_CONSUL.to_owned();
+    let mark = quorate_base::types::META_ON_CONSUL.to_owned();
     found.node.info.meta.insert(mark, "pending".to_owned());
     let keeper = Arc::<MemoryKeeper>::clone(&world.keeper);
     let started = Services::new(RULES, node("n1"), keeper);
@@ -637,7 +637,7 @@ async fn files_of_services_and_checks_are_pinned() {
         content.sort_all_objects();
         format!("{folder}/{name} {content}\n")
     });
-    crate::formats::pin_lines("service-files", &lines.collect::<Vec<_>>().concat());
+    quorate_formats::pin_lines("service-files", &lines.collect::<Vec<_>>().concat());
 
     let restored = open();
     restored.restore().await;

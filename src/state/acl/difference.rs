@@ -6,13 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::acl::{Kind, Object};
+use quorate_base::types::{ClusterId, encode_exact};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::{Acls, Offer, Pull, Scope};
-use crate::acl::{Kind, Object};
-use crate::state::State;
-use crate::types::{ClusterId, encode_exact};
+use crate::State;
 
 /// The groups of each kind. Their digests take 12 kB, and of 64 MiB of objects one holds 64 KiB.
 const GROUPS: u16 = 1_024;
@@ -22,8 +22,8 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// Asks for the next groups that differ.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Comparison {
-    pub(crate) pull: Pull,
+pub struct Comparison {
+    pub pull: Pull,
     /// The first group that has not been compared yet.
     from: u16,
     digests: BTreeMap<u16, u64>,
@@ -31,7 +31,7 @@ pub(crate) struct Comparison {
 
 /// The primary's response to a [`Comparison`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Piece {
+pub struct Piece {
     /// It has no objects.
     offer: Offer,
     groups: BTreeMap<u16, Vec<Object>>,
@@ -41,8 +41,8 @@ pub(crate) struct Piece {
 
 /// An offer that a secondary is putting together from its copy and the pieces.
 #[derive(Debug)]
-pub(crate) struct Draft {
-    pub(crate) next: Comparison,
+pub struct Draft {
+    pub next: Comparison,
     /// With the fingerprint of the first piece, any change during the transfer starts another round.
     first: Option<Offer>,
     groups: BTreeMap<u16, Vec<Object>>,
@@ -77,7 +77,8 @@ fn grouped(objects: Vec<&Object>) -> BTreeMap<u16, Vec<&Object>> {
 
 impl State {
     /// The next piece of what [`Self::offer`] would return.
-    pub(crate) fn piece(&self, cluster: ClusterId, scope: Scope, asked: &Comparison) -> Piece {
+    #[doc(hidden)]
+    pub fn piece(&self, cluster: ClusterId, scope: Scope, asked: &Comparison) -> Piece {
         let offered = self.acls.offered(scope, &asked.pull.secrets);
         let mut piece = Piece {
             offer: self.bare_offer(cluster, scope, &asked.pull, &offered),
@@ -115,7 +116,7 @@ impl Acls {
     }
 
     /// Begins with what the primary would offer if this copy were up to date.
-    pub(crate) fn draft(&self, pull: Pull) -> Draft {
+    pub fn draft(&self, pull: Pull) -> Draft {
         let (mut groups, mut digests) = (BTreeMap::new(), BTreeMap::new());
         for (number, members) in grouped(self.offered(pull.scope, &pull.secrets)) {
             let objects: Vec<Object> = members.iter().map(|it| self.content(it)).collect();
@@ -137,7 +138,7 @@ impl Acls {
 
 impl Draft {
     /// Adds a piece. Returns the offer once that is complete.
-    pub(crate) fn add(&mut self, piece: Piece) -> Result<Option<Offer>, String> {
+    pub fn add(&mut self, piece: Piece) -> Result<Option<Offer>, String> {
         let origin = (piece.offer.cluster, piece.offer.scope);
         let first = self.first.get_or_insert(piece.offer);
         if (first.cluster, first.scope) != origin {

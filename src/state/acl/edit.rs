@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use quorate_base::acl::{Body, Identity, Kind, Link, Links, Object, Token, template};
+use quorate_base::types::{NodeId, duration};
+
 use super::{Acls, BUILTINS, Change, link_to};
-use crate::acl::{Body, Identity, Kind, Link, Links, Object, Token, template};
-use crate::types::{NodeId, duration};
 
 /// The shortest lifetime of a token, as in Consul.
 const TTL_MIN: Duration = Duration::from_mins(1);
@@ -30,12 +31,7 @@ fn ensure(holds: bool, error: impl FnOnce() -> String) -> Result<(), String> {
 impl Acls {
     /// Checks an object and completes its links. `now` is in nanoseconds since 1970. The ids and
     /// the secret of a new object must be filled in.
-    pub(crate) fn check_put(
-        &self,
-        mut object: Object,
-        is_new: bool,
-        now: u64,
-    ) -> Result<Change, String> {
+    pub fn check_put(&self, mut object: Object, is_new: bool, now: u64) -> Result<Change, String> {
         let (kind, id) = (object.kind(), object.id.clone());
         let old = self.get(kind, &id);
         let old = old.filter(|it| !is_new && !it.is_expired(now / 1_000_000));
@@ -103,7 +99,7 @@ impl Acls {
     }
 
     /// Checks the deletion of an object that exists.
-    pub(crate) fn check_delete(object: &Object) -> Result<Change, String> {
+    pub fn check_delete(object: &Object) -> Result<Change, String> {
         let is_it = |it: &Object| it.kind() == object.kind() && it.id == object.id;
         ensure(!BUILTINS.iter().any(is_it), || {
             let what = object.name().map(|name| format!("builtin {name} policy"));
@@ -152,7 +148,7 @@ impl Acls {
     }
 
     /// Whether all linked policies and roles exist.
-    pub(crate) fn has_targets(&self, links: &Links) -> bool {
+    pub fn has_targets(&self, links: &Links) -> bool {
         let exist = |kind, list: &[Link]| list.iter().all(|it| self.target(kind, it).is_ok());
         exist(Kind::Policy, &links.policies) && exist(Kind::Role, &links.roles)
     }

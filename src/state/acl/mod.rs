@@ -15,19 +15,20 @@ use serde::{Deserialize, Serialize};
 
 use super::map::{changed_keys, reindex_on_load};
 use super::{Applied, Changes, Command, Query, Topic};
-use crate::acl::{
+use crate::counted::CountedMap;
+pub use difference::{Comparison, Piece};
+use quorate_base::acl::{
     ANONYMOUS_ID, Body, DefaultPolicy, Grant, HIDDEN, Holder, Kind, Link, Links, Object, Secret,
     Source,
 };
-use crate::state::counted::CountedMap;
-use crate::types::ClusterId;
-pub(crate) use difference::{Comparison, Piece};
-pub(crate) use replica::{Batch, Dispute, Lineage, Offer, Plan, Primary, Pull, Question, Scope};
-pub(crate) use visible::View;
+use quorate_base::types::ClusterId;
+pub(crate) use replica::Lineage;
+pub use replica::{Batch, Dispute, Offer, Plan, Primary, Pull, Question, Scope};
+pub use visible::View;
 
 /// A change of ACL objects. Only the leader creates one, after checking it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AclCommand(pub(crate) Box<Change>);
+pub struct AclCommand(#[doc(hidden)] pub Box<Change>);
 
 /// A read of ACL objects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,10 +36,10 @@ pub struct AclQuery(pub(crate) Box<Lookup>);
 
 /// The result of an [`AclQuery`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AclObjects(pub(crate) Vec<Object>);
+pub struct AclObjects(#[doc(hidden)] pub Vec<Object>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Change {
+pub enum Change {
     Create(Object),
     Update(Object),
     /// Deletes the objects with these ids.
@@ -56,7 +57,7 @@ pub(crate) enum Change {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Lookup {
+pub enum Lookup {
     Id(Kind, String),
     /// A policy or role by name.
     Name(Kind, String),
@@ -93,11 +94,11 @@ impl From<Lookup> for Query {
 
 /// Selects objects by what they refer to. An empty field selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ListFilter {
-    pub(crate) policy: String,
-    pub(crate) role: String,
-    pub(crate) auth_method: String,
-    pub(crate) service: String,
+pub struct ListFilter {
+    pub policy: String,
+    pub role: String,
+    pub auth_method: String,
+    pub service: String,
 }
 
 impl ListFilter {
@@ -115,7 +116,7 @@ impl ListFilter {
     }
 }
 
-pub(crate) type Key = (Kind, String);
+pub type Key = (Kind, String);
 
 fn key(kind: Kind, id: &str) -> Key {
     (kind, id.to_lowercase())
@@ -149,7 +150,7 @@ static BUILTINS: LazyLock<[Object; 3]> = LazyLock::new(Object::builtins);
 /// The ACL objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
-pub(crate) struct Acls {
+pub struct Acls {
     objects: CountedMap<Key, Arc<Object>>,
     #[serde(skip)]
     aliases: OrdMap<Alias, Arc<Object>>,
@@ -179,7 +180,7 @@ pub(crate) struct Acls {
 reindex_on_load!(Acls);
 
 impl Acls {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.objects.bytes()
     }
 
@@ -191,11 +192,11 @@ impl Acls {
         self
     }
 
-    pub(crate) const fn default_policy(&self) -> Option<DefaultPolicy> {
+    pub const fn default_policy(&self) -> Option<DefaultPolicy> {
         self.default
     }
 
-    pub(crate) const fn bootstrap_index(&self) -> u64 {
+    pub const fn bootstrap_index(&self) -> u64 {
         self.bootstrap_index
     }
 
@@ -208,15 +209,15 @@ impl Acls {
     }
 
     /// Changes whenever the rights of an existing token may have changed.
-    pub(crate) const fn rights_index(&self) -> u64 {
+    pub const fn rights_index(&self) -> u64 {
         self.rights_index
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.objects.len()
     }
 
-    pub(crate) fn get(&self, kind: Kind, id: &str) -> Option<&Object> {
+    pub fn get(&self, kind: Kind, id: &str) -> Option<&Object> {
         let builtin = || BUILTINS.iter().find(|it| it.kind() == kind && it.id == id);
         let stored = self.objects.get(&key(kind, id));
         stored.map(Arc::as_ref).or_else(builtin)
@@ -231,20 +232,20 @@ impl Acls {
     }
 
     /// Finds a policy or role.
-    pub(crate) fn by_name(&self, kind: Kind, name: &str) -> Option<&Object> {
+    pub fn by_name(&self, kind: Kind, name: &str) -> Option<&Object> {
         let found = self.by_alias(&Alias(key(kind, name)));
         found.filter(|_| kind != Kind::Token)
     }
 
     /// The token of a caller with this secret. A stored digest does not work as a secret.
-    pub(crate) fn by_secret(&self, secret: &str) -> Option<&Object> {
+    pub fn by_secret(&self, secret: &str) -> Option<&Object> {
         let is_plain = |it: &&Object| it.token().is_some_and(|it| !it.secret.is_digest());
         let plain = self.by_stored_secret(secret).filter(is_plain);
         plain.or_else(|| self.by_stored_secret(Secret::digest_of(secret).expose()))
     }
 
     /// The management tokens of secret files. Only these are stored as digests.
-    pub(crate) fn tokens_of_secret_files(&self) -> impl Iterator<Item = &Object> {
+    pub fn tokens_of_secret_files(&self) -> impl Iterator<Item = &Object> {
         let first = Alias(key(Kind::Token, Secret::LOWEST_DIGEST));
         let objects = self.aliases.range(first..).map(|(_, object)| &**object);
         objects.take_while(|object| object.token().is_some_and(|token| token.secret.is_digest()))
@@ -261,7 +262,7 @@ impl Acls {
     }
 
     /// All objects of a kind.
-    pub(crate) fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
+    pub fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
         let stored = self.objects.range(key(kind, "")..);
         let stored = stored.take_while(move |((own, _), _)| *own == kind);
         self.unedited(kind).chain(stored.map(|(_, it)| &**it))
@@ -274,7 +275,7 @@ impl Acls {
     }
 
     /// The ids in lower case of the objects that differ from `earlier`. What both share is skipped.
-    pub(crate) fn changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Key> {
+    pub fn changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Key> {
         changed_keys(&earlier.objects, &self.objects)
     }
 
@@ -301,11 +302,15 @@ impl Acls {
     /// The policies of a token or role, including those that its identities stand for.
     fn policies<'a>(&'a self, links: &'a Links) -> impl Iterator<Item = Object> {
         let stored = self.linked(Kind::Policy, &links.policies).cloned();
-        stored.chain(links.identities().filter_map(crate::acl::Identity::policy))
+        stored.chain(
+            links
+                .identities()
+                .filter_map(quorate_base::acl::Identity::policy),
+        )
     }
 
     /// Collects the rules of a token that apply in a datacenter.
-    pub(crate) fn grant(&self, token: &Object, datacenter: &str, default: DefaultPolicy) -> Grant {
+    pub fn grant(&self, token: &Object, datacenter: &str, default: DefaultPolicy) -> Grant {
         let mut grant = Grant::new(Holder::Token(token.id.as_str().into()), Some(default));
         let Some(own) = token.token() else {
             return grant;
@@ -335,7 +340,7 @@ impl Acls {
     }
 
     /// An object as the API shows it: its links have current names, and none leads nowhere.
-    pub(crate) fn resolved(&self, object: &Object) -> Object {
+    pub fn resolved(&self, object: &Object) -> Object {
         let mut object = object.clone();
         if let Some(links) = object.links_mut() {
             let lists = [
@@ -453,7 +458,7 @@ impl Acls {
     }
 
     /// The error for a second bootstrap.
-    pub(crate) fn bootstrap_closed(&self) -> String {
+    pub fn bootstrap_closed(&self) -> String {
         let index = self.bootstrap_index;
         format!("Permission denied: ACL bootstrap no longer allowed (reset index: {index})")
     }
@@ -534,7 +539,7 @@ impl Acls {
     }
 
     /// The accessors of the tokens that have expired.
-    pub(crate) fn expired(&self, now_ms: u64) -> impl Iterator<Item = String> {
+    pub fn expired(&self, now_ms: u64) -> impl Iterator<Item = String> {
         let expired = self
             .all(Kind::Token)
             .filter(move |it| it.is_expired(now_ms));
@@ -542,7 +547,7 @@ impl Acls {
     }
 
     /// The token for requests without one.
-    pub(crate) fn anonymous(&self) -> Option<&Object> {
+    pub fn anonymous(&self) -> Option<&Object> {
         self.get(Kind::Token, ANONYMOUS_ID)
     }
 
@@ -563,7 +568,8 @@ impl Acls {
 impl super::State {
     /// Adds a cluster's ACL objects to a backup from before ACLs, whose restore would otherwise let
     /// anyone bootstrap them again. Returns whether it was such a backup.
-    pub(crate) fn keep_acls(&mut self, current: Vec<Object>) -> bool {
+    #[doc(hidden)]
+    pub fn keep_acls(&mut self, current: Vec<Object>) -> bool {
         let acls = &mut self.acls;
         let is_blank = acls.all(Kind::Token).all(|it| it.id == ANONYMOUS_ID);
         if current.is_empty() || !is_blank {

@@ -5,13 +5,12 @@
 
 use std::sync::LazyLock;
 
-use crate::acl::Level::{Read, Write};
-use crate::acl::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Resource, Rule, Source};
-use crate::state::catalog::lower;
-use crate::state::{
-    Command, Deregistration, KvVerb, NodeEntry, Registration, State, TxnOp, TxnVerb,
-};
-use crate::types::{Check, NodeId, Service, SessionId};
+use quorate_base::acl::Level::{Read, Write};
+use quorate_base::acl::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Resource, Rule, Source};
+use quorate_base::types::{Check, NodeId, Service, SessionId};
+
+use crate::catalog::lower;
+use crate::{Command, Deregistration, KvVerb, NodeEntry, Registration, State, TxnOp, TxnVerb};
 
 type Decision = Result<(), Denial>;
 
@@ -20,7 +19,8 @@ const TRIED_ROWS_MAX: usize = 256;
 
 impl State {
     /// Checks that `authorizer` may send a command. A transaction gives its first denial.
-    pub(crate) fn permit(&self, command: &Command, authorizer: &Authorizer) -> Decision {
+    #[doc(hidden)]
+    pub fn permit(&self, command: &Command, authorizer: &Authorizer) -> Decision {
         match command {
             Command::KvSet { key, .. }
             | Command::KvDelete { key, .. }
@@ -69,7 +69,8 @@ impl State {
 
     /// Whether a caller without any write access may send this command. Most such commands change
     /// nothing.
-    pub(crate) fn needs_no_write_access(&self, command: &Command) -> bool {
+    #[doc(hidden)]
+    pub fn needs_no_write_access(&self, command: &Command) -> bool {
         static READER: LazyLock<Authorizer> = LazyLock::new(|| {
             let mut grant = Grant::new(Holder::Unresolved, Some(DefaultPolicy::Deny));
             let (origin, rules) = (String::new(), [Rule::new(Resource::Key, "", Read)].into());
@@ -80,7 +81,8 @@ impl State {
     }
 
     /// Checks that `authorizer` may renew or destroy a session. An absent one needs no permission.
-    pub(crate) fn permit_session(&self, id: SessionId, authorizer: &Authorizer) -> Decision {
+    #[doc(hidden)]
+    pub fn permit_session(&self, id: SessionId, authorizer: &Authorizer) -> Decision {
         let entry = self.tables.sessions.get(id);
         entry.map_or(Ok(()), |entry| {
             authorizer.require(Resource::Session, Write, &entry.session.node)
@@ -95,8 +97,7 @@ impl State {
     fn permit_node(&self, name: &str, id: Option<NodeId>, authorizer: &Authorizer) -> Decision {
         authorizer.require(Resource::Node, Write, name)?;
         let renamed = id.and_then(|id| self.nodes.name_of(id));
-        let replaced =
-            std::iter::once(name).chain(renamed.as_ref().map(crate::state::key::Key::as_str));
+        let replaced = std::iter::once(name).chain(renamed.as_ref().map(crate::key::Key::as_str));
         let mut stored = replaced.filter_map(|name| self.stored_name(name));
         stored.try_for_each(|name| authorizer.require(Resource::Node, Write, name))
     }

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecow::EcoString;
+use quorate_base::acl::{Kind, Object, Secret};
+use quorate_base::types::{ClusterId, encode_exact};
 use serde::{Deserialize, Serialize};
 
 use super::difference::{Comparison, measure};
 use super::{Acls, BUILTINS, Change, Key, Lookup, alias, key};
-use crate::acl::{Kind, Object, Secret};
-use crate::state::State;
-use crate::types::{ClusterId, encode_exact};
+use crate::State;
 
 /// The size at which a batch ends. Chosen: that of the largest value of a key by default.
 const BATCH_BYTES: usize = 512 << 10;
@@ -30,7 +30,7 @@ const UNKNOWN_SOURCE: ClusterId = ClusterId::new(0);
 
 /// How much of the primary's objects is copied. Each scope includes the one before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Scope {
+pub enum Scope {
     /// The anonymous token and the tokens whose secrets are named, with their roles and policies.
     #[default]
     Named,
@@ -42,32 +42,32 @@ pub(crate) enum Scope {
 
 /// What a secondary asks of the primary.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Pull {
-    pub(crate) scope: Scope,
+pub struct Pull {
+    pub scope: Scope,
     /// The token that allows the scope.
-    pub(crate) token: Option<Secret>,
-    pub(crate) secrets: Arc<[Secret]>,
+    pub token: Option<Secret>,
+    pub secrets: Arc<[Secret]>,
     /// If set, the primary sends no objects, and waits while their fingerprint is this one.
-    pub(crate) known: Option<u64>,
-    pub(crate) wait: Duration,
+    pub known: Option<u64>,
+    pub wait: Duration,
 }
 
 /// The primary's response to a [`Pull`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Offer {
-    pub(crate) cluster: ClusterId,
+pub struct Offer {
+    pub cluster: ClusterId,
     /// The wanted scope, or as much of it as the token allows.
-    pub(crate) scope: Scope,
+    pub scope: Scope,
     /// The index of the primary's last change of ACL objects.
-    pub(crate) index: u64,
+    pub index: u64,
     /// Changes with the objects. Unlike the index, it ignores those that are not offered.
-    pub(crate) fingerprint: u64,
-    pub(crate) objects: Vec<Object>,
+    pub fingerprint: u64,
+    pub objects: Vec<Object>,
 }
 
 /// What a secondary says to a primary of version 0.5 or later.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum Question {
+pub enum Question {
     Differences(Comparison),
     /// Which of the objects and ids with these digests did this cluster have when it became the primary?
     Inherited(ClusterId, Vec<u64>),
@@ -75,7 +75,7 @@ pub(crate) enum Question {
 
 /// The datacenter that holds the policies, roles and global tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Primary {
+pub enum Primary {
     /// This one, also after it is renamed.
     Own,
     Other {
@@ -92,14 +92,14 @@ fn owned_name<'de, D: serde::Deserializer<'de>>(from: D) -> Result<EcoString, D:
 }
 
 impl Primary {
-    pub(crate) fn other(self) -> Option<EcoString> {
+    pub fn other(self) -> Option<EcoString> {
         match self {
             Self::Own => None,
             Self::Other { name, .. } => Some(name),
         }
     }
 
-    pub(crate) const fn copy_ttl(&self) -> Option<Duration> {
+    pub const fn copy_ttl(&self) -> Option<Duration> {
         match self {
             Self::Own => None,
             Self::Other { copy_ttl, .. } => *copy_ttl,
@@ -107,7 +107,7 @@ impl Primary {
     }
 
     /// The words for an operator in `datacenter`.
-    pub(crate) fn describe(&self, datacenter: &str) -> String {
+    pub fn describe(&self, datacenter: &str) -> String {
         match self {
             Self::Own => datacenter.to_owned(),
             Self::Other {
@@ -136,7 +136,7 @@ pub(crate) struct Lineage {
 
 /// One log entry that changes the copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Batch {
+pub struct Batch {
     /// The primary's cluster; `None` makes the copy this datacenter's own.
     source: Option<ClusterId>,
     delete: Vec<Key>,
@@ -145,12 +145,12 @@ pub(crate) struct Batch {
 
 /// The difference between a copy and an offer.
 #[derive(Debug)]
-pub(crate) struct Plan {
+pub struct Plan {
     source: ClusterId,
     /// Whether the copy is not from this cluster so far.
-    pub(crate) is_new_source: bool,
+    pub is_new_source: bool,
     /// The stored objects that would be deleted or overwritten.
-    pub(crate) lost: BTreeSet<Key>,
+    pub lost: BTreeSet<Key>,
     /// For a new source, the digests of those that it is known to lack or to have changed.
     lost_digests: BTreeMap<Key, u64>,
     /// For a new source, the objects that it lists and that are not stored.
@@ -164,17 +164,17 @@ pub(crate) struct Plan {
 
 /// The differences to a new source that need an operator's consent.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Dispute {
+pub struct Dispute {
     /// The stored objects that it would delete or overwrite, and that it never had in this version.
-    pub(crate) lost: BTreeSet<Key>,
+    pub lost: BTreeSet<Key>,
     /// The objects that it has from the former primary, which may have deleted them afterwards.
-    pub(crate) revived: BTreeSet<Key>,
+    pub revived: BTreeSet<Key>,
     /// Whether it was a secondary of this datacenter, or of the same primary.
-    pub(crate) is_promoted: bool,
+    pub is_promoted: bool,
 }
 
 impl Dispute {
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.lost.len() + self.revived.len()
     }
 }
@@ -185,7 +185,8 @@ fn id_digest(key: &Key) -> u64 {
 
 impl State {
     /// What this primary offers. `scope` is what the token of the pull allows.
-    pub(crate) fn offer(&self, cluster: ClusterId, scope: Scope, pull: &Pull) -> Offer {
+    #[doc(hidden)]
+    pub fn offer(&self, cluster: ClusterId, scope: Scope, pull: &Pull) -> Offer {
         let offered = self.acls.offered(scope, &pull.secrets);
         let sent = offered.iter().filter(|_| pull.known.is_none());
         Offer {
@@ -219,18 +220,18 @@ impl State {
 
 impl Acls {
     /// The cluster whose objects are copied here.
-    pub(crate) const fn source(&self) -> Option<ClusterId> {
+    pub const fn source(&self) -> Option<ClusterId> {
         self.source
     }
 
     /// Whether the global objects are a copy or may become one: there are none of this
     /// datacenter's own.
-    pub(crate) const fn is_copy(&self) -> bool {
+    pub const fn is_copy(&self) -> bool {
         self.source.is_some() || self.bootstrap_index == 0
     }
 
     /// The change that deletes this auth method, if a plain deletion would take copied tokens along.
-    pub(crate) fn delete_sparing_copy(&self, method: &Object) -> Option<Change> {
+    pub fn delete_sparing_copy(&self, method: &Object) -> Option<Change> {
         let is_copied = |it: &Object| it.is_global() && it.is_of_method(&method.id);
         let is_needed = method.kind() == Kind::AuthMethod
             && self.source.is_some()
@@ -238,13 +239,13 @@ impl Acls {
         is_needed.then(|| Change::DeleteLocalMethod(method.id.clone()))
     }
 
-    pub(crate) fn global_secrets(&self) -> impl Iterator<Item = Secret> {
+    pub fn global_secrets(&self) -> impl Iterator<Item = Secret> {
         let tokens = self.global_tokens().filter_map(Object::token);
         tokens.map(|it| it.secret.clone())
     }
 
     /// Whether a local token gets rules from a policy or role that can change.
-    pub(crate) fn has_linked_local_token(&self) -> bool {
+    pub fn has_linked_local_token(&self) -> bool {
         let is_stored = |it: &Object| self.objects.contains_key(&key(it.kind(), &it.id));
         let local = self.all(Kind::Token).filter(|it| !it.is_global());
         local.filter_map(Object::links).any(|links| {
@@ -288,7 +289,7 @@ impl Acls {
 
     /// Compares the copy with an offer. With `is_whole`, the pull has named all tokens of the copy,
     /// so that a missing one has been deleted.
-    pub(crate) fn plan(&self, offer: Offer, is_whole: bool) -> Plan {
+    pub fn plan(&self, offer: Offer, is_whole: bool) -> Plan {
         let is_new_source = self.source != Some(offer.cluster);
         // A policy that no named token uses may still exist. A new source has to confirm each one.
         let lists_policies = offer.scope > Scope::Named || is_new_source;
@@ -345,7 +346,7 @@ impl Acls {
     }
 
     /// Indexes do not count: each datacenter has its own.
-    pub(crate) fn differs(&self, new: &Object) -> bool {
+    pub fn differs(&self, new: &Object) -> bool {
         let old = self.get(new.kind(), &new.id).map(|it| self.resolved(it));
         old.is_none_or(|old| old.description != new.description || old.body != new.body)
     }
@@ -363,7 +364,7 @@ impl Acls {
     }
 
     /// The recorded primary; `None` in a datacenter that is alone, or not upgraded to 0.5.
-    pub(crate) const fn primary(&self) -> Option<&Primary> {
+    pub const fn primary(&self) -> Option<&Primary> {
         self.lineage.primary.as_ref()
     }
 
@@ -378,7 +379,7 @@ impl Acls {
 
     /// If this primary was a secondary, those of the digests whose objects it had then. If they are
     /// gone or different now, somebody has changed them here on purpose.
-    pub(crate) fn inherited(&self, digests: &[u64]) -> Option<Vec<u64>> {
+    pub fn inherited(&self, digests: &[u64]) -> Option<Vec<u64>> {
         let inherited = &self.lineage.inherited;
         let found = digests.iter().filter(|it| inherited.contains(it));
         (!inherited.is_empty()).then(|| found.copied().collect())
@@ -491,19 +492,19 @@ impl Acls {
 impl Plan {
     /// Whether it may need an operator: another cluster would take something away, or might bring
     /// back what was deleted here.
-    pub(crate) fn needs_consent(&self) -> bool {
+    pub fn needs_consent(&self) -> bool {
         let may_revive = !self.added.is_empty() && !self.stored_ids.is_empty();
         self.is_new_source && (may_revive || !self.lost.is_empty())
     }
 
     /// The digests about which [`Self::dispute`] needs the new source's answer.
-    pub(crate) fn digests(&self) -> Vec<u64> {
+    pub fn digests(&self) -> Vec<u64> {
         let stored = self.lost_digests.values().chain(&self.stored_ids).copied();
         stored.chain(self.added.iter().map(id_digest)).collect()
     }
 
     /// Finds what needs consent, given the digests that the new source has inherited.
-    pub(crate) fn dispute(&self, inherited: &BTreeSet<u64>) -> Dispute {
+    pub fn dispute(&self, inherited: &BTreeSet<u64>) -> Dispute {
         let is_promoted = self.stored_ids.iter().any(|it| inherited.contains(it));
         // Without a digest, it is a policy or role that the offer does not cover.
         let is_lost = |key: &&Key| {
@@ -519,7 +520,7 @@ impl Plan {
     }
 
     /// Only records the new source.
-    pub(crate) fn into_adoption(mut self) -> Self {
+    pub fn into_adoption(mut self) -> Self {
         self.delete.clear();
         self.put.clear();
         self
@@ -530,7 +531,7 @@ impl Plan {
     ///
     /// The objects of a former primary become a copy, so that its deletions go to the new one. An
     /// independent datacenter stays as it is.
-    pub(crate) fn into_revocations(mut self, source: Option<ClusterId>, dispute: &Dispute) -> Self {
+    pub fn into_revocations(mut self, source: Option<ClusterId>, dispute: &Dispute) -> Self {
         let is_copy = source.is_some() || dispute.is_promoted;
         let is_revoked = |it: &Key| is_copy && self.lost.contains(it) && !dispute.lost.contains(it);
         let is_listed = |it: &Key| self.scope > Scope::Named || it.0 == Kind::Token;
@@ -542,7 +543,7 @@ impl Plan {
     }
 
     /// The log entries, in their order; none if the copy is up to date.
-    pub(crate) fn into_changes(self) -> Vec<Change> {
+    pub fn into_changes(self) -> Vec<Change> {
         let batch = |delete: &[Key]| Batch {
             source: Some(self.source),
             delete: delete.to_vec(),

@@ -1,6 +1,9 @@
+use quorate_base::acl::{
+    AuthMethod, Authorizer, BindingRule, Level, Policy, Resource, Role, Rule, Token,
+};
+
 use super::*;
-use crate::acl::{AuthMethod, Authorizer, BindingRule, Level, Policy, Resource, Role, Rule, Token};
-use crate::state::{Command, RestoreStep, State};
+use crate::{Command, RestoreStep, State};
 
 fn apply(state: &mut State, change: Change) -> Applied {
     state.apply(state.last_index() + 1, &change.into())
@@ -43,7 +46,7 @@ fn authorizer(state: &State, number: u8) -> Authorizer {
 
 #[test]
 fn folder_is_listed_if_any_of_its_keys_is_visible() {
-    use crate::state::tests::{after, set};
+    use crate::testing::{after, set};
     let keys = ["a/1", "a/2", "b/1", "b/2", "b/3", "c"];
     let mut state = after(&keys.map(|key| set(key, "", None)));
     let mut object = policy(1, "second");
@@ -143,8 +146,8 @@ fn backup_keeps_all_objects_and_auth_method_delete_cascades() {
 
 #[test]
 fn bytes_of_the_table_are_pinned() {
-    crate::formats::pin::<Acls>("acls");
-    crate::formats::pin::<Lineage>("acl-lineage");
+    quorate_formats::pin::<Acls>("acls");
+    quorate_formats::pin::<Lineage>("acl-lineage");
 }
 
 /// Fetches an offer in pieces. Also returns the size of each in bytes.
@@ -326,7 +329,7 @@ fn groups_and_digests_are_pinned() {
         scope: Scope::Tokens,
         ..Pull::default()
     };
-    crate::formats::pin_as("acl-digests", |(): ()| {
+    quorate_formats::pin_as("acl-digests", |(): ()| {
         let draft = primary_and_copy().1.acls.draft(pull.clone());
         postcard::to_allocvec(&draft.next).unwrap()
     });
@@ -458,7 +461,7 @@ fn restore_in_a_secondary_revives_nothing_and_is_held_against_an_empty_primary()
 
 #[test]
 fn lineage_is_kept_in_snapshots_but_not_in_backups() {
-    use crate::state::codec::Layout;
+    use crate::codec::Layout;
     let (_, mut copy) = primary_and_copy();
     let primary = Primary::Other {
         name: "dc1".into(),

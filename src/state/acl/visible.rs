@@ -5,12 +5,13 @@
 
 use std::cell::{Cell, OnceCell};
 
+use quorate_base::acl::Level::{List, Read, Write};
+use quorate_base::acl::Resource::{Acl, Event, Key, Node, Operator, Service, Session};
+use quorate_base::acl::{Authorizer, Body, Denial, HIDDEN, Resource, Rule};
+
 use super::{AclObjects, Lookup};
-use crate::acl::Level::{List, Read, Write};
-use crate::acl::Resource::{Acl, Event, Key, Node, Operator, Service, Session};
-use crate::acl::{Authorizer, Body, Denial, HIDDEN, Resource, Rule};
-use crate::state::txn::absence;
-use crate::state::{
+use crate::txn::absence;
+use crate::{
     Answer, Applied, Changes, CheckEntry, ChecksOf, Instance, KvVerb, NodeItems, Query, SessionsOf,
     State, TxnDone, TxnOp, TxnResult,
 };
@@ -20,7 +21,8 @@ type Filter<'a> = (Resource, Option<&'a str>);
 
 impl Query {
     /// Checks that `authorizer` may run this query. `guards_lists` is `acl.enable_key_list_policy`.
-    pub(crate) fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
+    #[doc(hidden)]
+    pub fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
         match self {
             Self::KvGet { key } | Self::Key { key } => authorizer.require(Key, Read, key),
             Self::KvList { prefix }
@@ -41,7 +43,8 @@ impl Query {
     }
 
     /// The resources whose rules filter the result.
-    pub(crate) fn filters(&self) -> [Option<Filter<'_>>; 2] {
+    #[doc(hidden)]
+    pub fn filters(&self) -> [Option<Filter<'_>>; 2] {
         let any = |resource| Some((resource, None));
         match self {
             // `permit` decides about the first three alone. For the others, see `is_filtered_for`.
@@ -75,7 +78,8 @@ impl Query {
     }
 
     /// Whether the result for `authorizer` can differ from that without ACLs.
-    pub(crate) fn is_filtered_for(&self, authorizer: &Authorizer) -> bool {
+    #[doc(hidden)]
+    pub fn is_filtered_for(&self, authorizer: &Authorizer) -> bool {
         match self {
             Self::Txn(_) => authorizer.is_enforced(),
             Self::Prepared(read) => read.0.is_filtered_for(authorizer),
@@ -92,11 +96,11 @@ impl Query {
 
 /// Where the operations that [`View::shorten`] has kept were in the transaction.
 #[derive(Debug)]
-pub(crate) struct Positions(Vec<u64>);
+pub struct Positions(Vec<u64>);
 
 impl Positions {
     /// Makes the errors name the operations by those positions.
-    pub(crate) fn restore(&self, applied: &mut Applied) {
+    pub fn restore(&self, applied: &mut Applied) {
         let Applied::Txn(done) = applied else { return };
         for (at, _) in &mut done.errors {
             let before = usize::try_from(*at).ok().and_then(|at| self.0.get(at));
@@ -107,7 +111,7 @@ impl Positions {
 
 /// The state as one caller sees it. Remembers whether it has hidden something.
 #[derive(Debug, Default)]
-pub(crate) struct View<'a> {
+pub struct View<'a> {
     /// `None` hides nothing.
     authorizer: Option<&'a Authorizer>,
     is_filtered: Cell<bool>,
@@ -116,7 +120,7 @@ pub(crate) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    pub(crate) const fn new(authorizer: Option<&'a Authorizer>) -> Self {
+    pub const fn new(authorizer: Option<&'a Authorizer>) -> Self {
         Self {
             authorizer,
             is_filtered: Cell::new(false),
@@ -124,20 +128,20 @@ impl<'a> View<'a> {
         }
     }
 
-    pub(crate) const fn is_filtered(&self) -> bool {
+    pub const fn is_filtered(&self) -> bool {
         self.is_filtered.get()
     }
 
-    pub(crate) fn missing(&self) -> Option<Rule> {
+    pub fn missing(&self) -> Option<Rule> {
         self.missing.get().cloned()
     }
 
-    pub(crate) fn shows_all(&self, resource: Resource) -> bool {
+    pub fn shows_all(&self, resource: Resource) -> bool {
         self.authorizer
             .is_none_or(|authorizer| authorizer.reads_all(resource))
     }
 
-    pub(crate) fn shows(&self, resource: Resource, name: &str) -> bool {
+    pub fn shows(&self, resource: Resource, name: &str) -> bool {
         let shows = self
             .authorizer
             .is_none_or(|authorizer| authorizer.allows(resource, Read, name));
@@ -154,12 +158,12 @@ impl<'a> View<'a> {
             .is_none_or(|authorizer| authorizer.treats_keys_alike(prefix))
     }
 
-    pub(crate) fn shows_instance(&self, it: &Instance) -> bool {
+    pub fn shows_instance(&self, it: &Instance) -> bool {
         self.shows(Service, &it.service.service.name)
             && self.shows(Node, it.node.info.name.as_str())
     }
 
-    pub(crate) fn shows_check(&self, it: &CheckEntry) -> bool {
+    pub fn shows_check(&self, it: &CheckEntry) -> bool {
         self.shows(Node, &it.node) && self.shows_service_of(it)
     }
 
@@ -180,7 +184,7 @@ impl<'a> View<'a> {
 
     /// Takes out the reads of a transaction that can return only hidden keys. They would count towards
     /// the limit on its results, from which a caller could tell whether those keys exist.
-    pub(crate) fn shorten(&self, ops: &[TxnOp]) -> Option<(Vec<TxnOp>, Positions)> {
+    pub fn shorten(&self, ops: &[TxnOp]) -> Option<(Vec<TxnOp>, Positions)> {
         let is_hidden = |op: &TxnOp| match op {
             TxnOp::Kv { verb, key, .. } => match verb {
                 KvVerb::GetOrEmpty => !self.shows(Key, key),
@@ -201,14 +205,14 @@ impl<'a> View<'a> {
     }
 
     /// Drops the hidden results of a transaction.
-    pub(crate) fn filter_results(&self, applied: &mut Applied) {
+    pub fn filter_results(&self, applied: &mut Applied) {
         if let Applied::Txn(done) = applied {
             done.results.retain(|result| self.shows_result(result));
         }
     }
 
     /// Checks that [`Self::filter_results`] would drop nothing for `authorizer`.
-    pub(crate) fn check_results(authorizer: &Authorizer, applied: &Applied) -> Result<(), Denial> {
+    pub fn check_results(authorizer: &Authorizer, applied: &Applied) -> Result<(), Denial> {
         let view = View::new(Some(authorizer));
         if let Applied::Txn(done) = applied
             && !done.results.iter().all(|result| view.shows_result(result))
@@ -258,7 +262,8 @@ impl<'a> View<'a> {
 
 impl State {
     /// Runs a query for one caller.
-    pub(crate) fn answer_for(&self, query: &Query, view: &View<'_>) -> Answer {
+    #[doc(hidden)]
+    pub fn answer_for(&self, query: &Query, view: &View<'_>) -> Answer {
         let Some(authorizer) = view.authorizer else {
             return self.answer(query);
         };
@@ -311,7 +316,8 @@ impl State {
 
     /// The result of a transaction that `authorizer` may not run. Getting a hidden node, service or check
     /// fails as if there were none.
-    pub(crate) fn refuse_txn(&self, ops: &[TxnOp], authorizer: &Authorizer) -> Option<Applied> {
+    #[doc(hidden)]
+    pub fn refuse_txn(&self, ops: &[TxnOp], authorizer: &Authorizer) -> Option<Applied> {
         let denials = self.denials(ops, authorizer).into_iter();
         let mut errors: Vec<_> = denials.map(|(at, why)| (at, why.to_string())).collect();
         let (view, is_permitted) = (View::new(Some(authorizer)), errors.is_empty());

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::counted::CountedMap;
-use crate::state::key::Key;
+use crate::counted::CountedMap;
+use crate::key::Key;
 
 /// Records the raft index at which each service or node last changed. Blocking queries use the
 /// index to detect changes.
@@ -11,22 +11,22 @@ use crate::state::key::Key;
 /// The index for a name must never decrease, even after the name is removed from the map. So a
 /// lookup of any missing name returns the index of the most recent removal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::state) struct ChangeIndexes {
+pub(crate) struct ChangeIndexes {
     by_name: CountedMap<Key, u64>,
     /// Index of the latest removal.
     gone: u64,
 }
 
 impl ChangeIndexes {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.by_name.bytes()
     }
 
-    pub(in crate::state) fn set(&mut self, index: u64, name: &Key) {
+    pub(crate) fn set(&mut self, index: u64, name: &Key) {
         self.by_name.insert(name.clone(), index);
     }
 
-    pub(in crate::state) fn forget(&mut self, index: u64, name: &Key) {
+    pub(crate) fn forget(&mut self, index: u64, name: &Key) {
         if self.by_name.remove(name).is_some() {
             self.gone = index;
         }
@@ -34,7 +34,7 @@ impl ChangeIndexes {
 
     /// Returns the raft index at which `name` last changed. If `name` is not in the map, returns
     /// the index of the most recent removal of any name.
-    pub(in crate::state) fn get(&self, name: &str) -> u64 {
+    pub(crate) fn get(&self, name: &str) -> u64 {
         self.by_name.get(name).copied().unwrap_or(self.gone)
     }
 }

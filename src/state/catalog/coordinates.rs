@@ -1,32 +1,32 @@
 //! The network coordinates of the nodes.
 
+use quorate_base::types::Coordinate;
 use serde::{Deserialize, Serialize};
 
-use crate::state::catalog::lower;
-use crate::state::changes::{Changes, Topic};
-use crate::state::counted::CountedMap;
-use crate::state::key::Key;
-use crate::types::Coordinate;
+use crate::catalog::lower;
+use crate::changes::{Changes, Topic};
+use crate::counted::CountedMap;
+use crate::key::Key;
 
 /// Coordinates by node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::state) struct Coordinates {
+pub(crate) struct Coordinates {
     rows: CountedMap<Key, (String, Coordinate)>,
     index: u64,
 }
 
 impl Coordinates {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.rows.bytes()
     }
 
-    pub(in crate::state) fn set(&mut self, index: u64, node: &str, coordinate: &Coordinate) {
+    pub(crate) fn set(&mut self, index: u64, node: &str, coordinate: &Coordinate) {
         let row = (node.to_owned(), coordinate.clone());
         self.rows.insert(lower(node), row);
         self.index = index;
     }
 
-    pub(in crate::state) fn forget(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+    pub(crate) fn forget(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         if self.rows.remove(node).is_some() {
             changes.note(Topic::Coordinates);
             self.index = index;
@@ -35,14 +35,14 @@ impl Coordinates {
 
     /// Returns the name and network coordinate of `node`. If `node` is `None`, returns them for all
     /// nodes, sorted by name.
-    pub(in crate::state) fn list(&self, node: Option<&str>) -> Vec<(String, Coordinate)> {
+    pub(crate) fn list(&self, node: Option<&str>) -> Vec<(String, Coordinate)> {
         match node {
             Some(node) => self.rows.get(&lower(node)).cloned().into_iter().collect(),
             None => self.rows.values().cloned().collect(),
         }
     }
 
-    pub(in crate::state) const fn index(&self) -> u64 {
+    pub(crate) const fn index(&self) -> u64 {
         self.index
     }
 }

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use imbl::OrdSet;
+use quorate_base::types::{Health, Service};
 
-use crate::state::counted::CountedMap;
-use crate::state::key::Key;
-use crate::types::{Health, Service};
+use crate::counted::CountedMap;
+use crate::key::Key;
 
 /// The key of a service instance or a check: its lower-case node name and id.
 pub(super) type RowKey = (Key, Key);
@@ -27,7 +27,7 @@ pub(super) struct Indexes {
 }
 
 impl Indexes {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.tags.bytes() + self.addresses.bytes()
     }
 

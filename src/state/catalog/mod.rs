@@ -1,5 +1,5 @@
 //! The services and checks of the catalog, and the node details that are not in a
-//! [`NodeRecord`](crate::state::NodeRecord).
+//! [`NodeRecord`](crate::NodeRecord).
 //!
 //! Nodes, service instances and checks are keyed in lower case, because Consul's lookups are
 //! case-insensitive. A check stores only the id of its service. The service's name and tags are
@@ -16,15 +16,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use quorate_base::types::{Check, Health, Locality, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::state::catalog::change_indexes::ChangeIndexes;
-use crate::state::changes::{Changes, Topic};
-use crate::state::counted::CountedMap;
-use crate::state::key::Key;
-use crate::state::map::{changed_keys, reindex_on_load};
-use crate::state::{CheckEntry, ServiceEntry};
-use crate::types::{Check, Health, Locality, Service};
+use crate::catalog::change_indexes::ChangeIndexes;
+use crate::changes::{Changes, Topic};
+use crate::counted::CountedMap;
+use crate::key::Key;
+use crate::map::{changed_keys, reindex_on_load};
+use crate::{CheckEntry, ServiceEntry};
 use indexes::Indexes;
 
 /// Services and checks by node.
@@ -52,7 +52,7 @@ pub(super) struct Catalog {
 
 reindex_on_load!(Catalog);
 
-/// Extra attributes of a node, stored separately from its [`NodeRecord`](crate::state::NodeRecord).
+/// Extra attributes of a node, stored separately from its [`NodeRecord`](crate::NodeRecord).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeDetails {
     /// The node's host name, if the node was registered with a host name instead of an IP address.
@@ -71,7 +71,7 @@ struct CheckRow {
 }
 
 impl Catalog {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         let rows = self.details.bytes() + self.services.bytes() + self.checks.bytes();
         let lookups = self.names.bytes() + self.instances.bytes() + self.checks_of.bytes();
         rows + lookups + self.by_service.bytes() + self.by_node.bytes() + self.indexes.bytes()

@@ -7,19 +7,19 @@
 use std::net::IpAddr;
 
 use imbl::OrdSet;
+use quorate_base::types::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::state::catalog::lower;
-use crate::state::counted::CountedMap;
-use crate::state::key::Key;
-use crate::state::map::{changed_keys, reindex_on_load};
-use crate::state::{NodeEntry, NodeRecord};
-use crate::types::NodeId;
+use crate::catalog::lower;
+use crate::counted::CountedMap;
+use crate::key::Key;
+use crate::map::{changed_keys, reindex_on_load};
+use crate::{NodeEntry, NodeRecord};
 
 /// The nodes by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
-pub(in crate::state) struct Nodes {
+pub(crate) struct Nodes {
     /// The nodes keyed by lower-case name. Queries return them in this order.
     rows: CountedMap<Key, NodeEntry>,
     /// Raft index of the last change of any node.
@@ -33,7 +33,7 @@ pub(in crate::state) struct Nodes {
 reindex_on_load!(Nodes);
 
 impl Nodes {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.rows.bytes()
     }
 
@@ -47,7 +47,7 @@ impl Nodes {
 
     /// Writes a node, replacing any node with the same id or name. Returns `false` if an identical
     /// record is already stored. A renamed node keeps its create index.
-    pub(in crate::state) fn register(&mut self, index: u64, record: &NodeRecord) -> bool {
+    pub(crate) fn register(&mut self, index: u64, record: &NodeRecord) -> bool {
         let name = lower(record.name.as_str());
         let same_name = self.rows.get(&name);
         if same_name.is_some_and(|old| old.record == *record) {
@@ -78,7 +78,7 @@ impl Nodes {
     }
 
     /// Removes a node by its lower-case name and returns whether it existed.
-    pub(in crate::state) fn remove(&mut self, index: u64, name: &str) -> bool {
+    pub(crate) fn remove(&mut self, index: u64, name: &str) -> bool {
         let Some((name, old)) = self.rows.remove_with_key(name) else {
             return false;
         };
@@ -90,7 +90,7 @@ impl Nodes {
 
     /// Marks a node as modified at `index` without changing its record. Use this when related data
     /// in another table changes, such as the node's tagged addresses.
-    pub(in crate::state) fn touch(&mut self, index: u64, name: &str) {
+    pub(crate) fn touch(&mut self, index: u64, name: &str) {
         let name = name.to_ascii_lowercase();
         if self
             .rows
@@ -102,41 +102,38 @@ impl Nodes {
     }
 
     /// The lower-case name of the node with this id.
-    pub(in crate::state) fn name_of(&self, id: NodeId) -> Option<Key> {
+    pub(crate) fn name_of(&self, id: NodeId) -> Option<Key> {
         self.by_id(id).map(|(name, _)| name.clone())
     }
 
     /// The lower-case names of the nodes that differ from `before`.
-    pub(in crate::state) fn changed_since<'a>(
-        &'a self,
-        before: &'a Self,
-    ) -> impl Iterator<Item = &'a Key> {
+    pub(crate) fn changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a Key> {
         changed_keys(&before.rows, &self.rows)
     }
 
     /// Every node, sorted by name.
-    pub(in crate::state) fn list(&self) -> Vec<NodeEntry> {
+    pub(crate) fn list(&self) -> Vec<NodeEntry> {
         self.rows.values().cloned().collect()
     }
 
     /// The lower-case name of every node, sorted.
-    pub(in crate::state) fn names(&self) -> impl Iterator<Item = &Key> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Key> {
         self.rows.keys()
     }
 
     /// The nodes with this address, sorted by name.
-    pub(in crate::state) fn at(&self, address: IpAddr) -> impl Iterator<Item = &NodeEntry> {
+    pub(crate) fn at(&self, address: IpAddr) -> impl Iterator<Item = &NodeEntry> {
         let names = self.by_address.range((address, Key::from(""))..);
         names.map_while(move |(own, name)| self.rows.get(name).filter(|_| *own == address))
     }
 
     /// Looks up a node by name, case-insensitively.
-    pub(in crate::state) fn get(&self, name: &str) -> Option<&NodeEntry> {
+    pub(crate) fn get(&self, name: &str) -> Option<&NodeEntry> {
         self.rows.get(&lower(name))
     }
 
     /// Raft index of the last change of any node; 0 before the first.
-    pub(in crate::state) const fn index(&self) -> u64 {
+    pub(crate) const fn index(&self) -> u64 {
         self.index
     }
 
@@ -148,7 +145,7 @@ impl Nodes {
         found.filter(|_| *own == id && id != NodeId::default())
     }
 
-    pub(in crate::state) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.rows.len()
     }
 }
@@ -156,8 +153,8 @@ impl Nodes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::tests::{after, register};
-    use crate::state::{Answer, Command, Query, State};
+    use crate::testing::{after, register};
+    use crate::{Answer, Command, Query, State};
 
     /// Each node as `name id address create-index modify-index`.
     fn nodes(state: &State) -> Vec<String> {

@@ -3,11 +3,12 @@
 //! Removals cascade: from a node to its services, checks and sessions, from a service to its
 //! checks, and from a check to the sessions that depend on it.
 
-use crate::state::catalog::{Catalog, NodeDetails, lower};
-use crate::state::changes::{Changes, Topic};
-use crate::state::key::Key;
-use crate::state::{Applied, NodeInfo, NodeRecord, Registration, State};
-use crate::types::{Check, Health, NodeId, SessionId};
+use quorate_base::types::{Check, Health, NodeId, SessionId};
+
+use crate::catalog::{Catalog, NodeDetails, lower};
+use crate::changes::{Changes, Topic};
+use crate::key::Key;
+use crate::{Applied, NodeInfo, NodeRecord, Registration, State};
 
 /// The id of the built-in check that shows whether gossip considers a node alive. The leader
 /// updates this check.
@@ -19,7 +20,7 @@ const NO_IP: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECI
 
 impl State {
     /// Applies a registration atomically. If any part is refused, nothing changes.
-    pub(in crate::state) fn register(
+    pub(crate) fn register(
         &mut self,
         index: u64,
         registration: &Registration,
@@ -67,7 +68,7 @@ impl State {
     }
 
     /// Writes a node. Fails if the name already belongs to a healthy node with a different id.
-    pub(in crate::state) fn set_node(
+    pub(crate) fn set_node(
         &mut self,
         index: u64,
         info: &NodeInfo,
@@ -101,7 +102,7 @@ impl State {
     }
 
     /// Whether [`Self::set_node`] would change an existing node.
-    pub(in crate::state) fn changes_node(&self, info: &NodeInfo) -> bool {
+    pub(crate) fn changes_node(&self, info: &NodeInfo) -> bool {
         let name = lower(info.name.as_str());
         self.nodes.get(name.as_str()).is_some_and(|old| {
             let (record, details) = stored_form(info, old.record.id);
@@ -116,7 +117,7 @@ impl State {
     /// Writes a node's `NodeRecord`. Some node data, such as tagged addresses, is stored elsewhere.
     /// If that data has changed, set `is_changed` to mark the node as modified even when the record
     /// is identical.
-    pub(in crate::state) fn write_record(
+    pub(crate) fn write_record(
         &mut self,
         index: u64,
         record: &NodeRecord,
@@ -142,7 +143,7 @@ impl State {
     }
 
     /// Writes a check. If the check is critical, ends the sessions that depend on it.
-    pub(in crate::state) fn set_check(
+    pub(crate) fn set_check(
         &mut self,
         index: u64,
         node_name: &str,
@@ -162,20 +163,14 @@ impl State {
     }
 
     /// Removes a check, and ends the sessions that depend on it.
-    pub(in crate::state) fn remove_check(
-        &mut self,
-        index: u64,
-        node: &Key,
-        id: &str,
-        changes: &mut Changes,
-    ) {
+    pub(crate) fn remove_check(&mut self, index: u64, node: &Key, id: &str, changes: &mut Changes) {
         if self.tables.catalog.remove_check(index, node, id, changes) {
             self.end_dependent(index, node, id, changes);
         }
     }
 
     /// Removes a service instance and its checks.
-    pub(in crate::state) fn remove_service(
+    pub(crate) fn remove_service(
         &mut self,
         index: u64,
         node: &Key,
@@ -189,7 +184,7 @@ impl State {
     }
 
     /// Removes a node, given by its lower-case name, and everything registered on it.
-    pub(in crate::state) fn remove_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+    pub(crate) fn remove_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         if self.nodes.remove(index, node.as_str()) {
             changes.note(Topic::Nodes);
             self.clear_node(index, node, changes);
@@ -197,7 +192,7 @@ impl State {
     }
 
     /// Removes everything registered on a node, but not the node itself.
-    pub(in crate::state) fn clear_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+    pub(crate) fn clear_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
         self.tables.catalog.remove_node(index, node, changes);
         self.tables.coordinates.forget(index, node, changes);
         let sessions = self.tables.sessions.of_node(node);
@@ -235,13 +230,13 @@ fn stored_form(info: &NodeInfo, kept: NodeId) -> (NodeRecord, NodeDetails) {
 
 impl Catalog {
     /// Sets the create index of an imported service instance.
-    pub(in crate::state) fn backdate_service(&mut self, index: u64, node: &Key, id: &str) {
+    pub(crate) fn backdate_service(&mut self, index: u64, node: &Key, id: &str) {
         self.services
             .edit(&(node.clone(), lower(id)), |it| it.create_index = index);
     }
 
     /// Sets the create index of an imported check.
-    pub(in crate::state) fn backdate_check(&mut self, index: u64, node: &Key, id: &str) {
+    pub(crate) fn backdate_check(&mut self, index: u64, node: &Key, id: &str) {
         self.checks
             .edit(&(node.clone(), lower(id)), |it| it.create_index = index);
     }

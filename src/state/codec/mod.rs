@@ -12,14 +12,14 @@ mod stream;
 use std::io::{self, BufRead, Write};
 
 use super::State;
-pub(crate) use stream::{read_value, write_value};
+pub use stream::{read_value, write_value};
 
 /// Defines [`Section`] from lines of `Name = "tag" => field of the state`.
 macro_rules! sections {
     ($($name:ident = $tag:literal => $($field:ident).+,)+) => {
         /// A part of the state that is stored under its own tag.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub(crate) enum Section {
+        pub enum Section {
             $($name,)+
         }
 
@@ -33,7 +33,7 @@ macro_rules! sections {
             }
 
             /// Whether leaving this section out would lose data.
-            pub(crate) fn is_used(self, state: &State) -> bool {
+            pub fn is_used(self, state: &State) -> bool {
                 let empty = State::default();
                 match self {
                     $(Self::$name => state.$($field).+ != empty.$($field).+,)+
@@ -84,7 +84,7 @@ sections! {
 
 /// Why a stored state cannot be read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
     #[error(transparent)]
     Io(io::Error),
     #[error("its format is unknown; it may have been saved by a newer version of Quorate")]
@@ -99,7 +99,7 @@ pub(crate) enum DecodeError {
 
 /// Which sections a stream holds, and in which order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Layout {
+pub enum Layout {
     /// These sections, without tags.
     Fixed(&'static [Section]),
     /// A list of tags, then those sections. Unused sections are left out. The tags come first so
@@ -109,7 +109,7 @@ pub(crate) enum Layout {
 
 impl Layout {
     /// The layouts of raft's snapshots, from version 1.
-    pub(crate) const SNAPSHOTS: &[Self] = {
+    pub const SNAPSHOTS: &[Self] = {
         use Section::{
             Autopilot, Catalog, Coordinates, Events, Kv, Locks, Nodes, Removals, Restores, Sessions,
         };
@@ -158,7 +158,7 @@ impl Layout {
     ///
     /// Every server of the cluster can read that version, because a table stays unused until all
     /// servers know the commands that fill it.
-    pub(crate) fn oldest(versions: &[Self], state: &State) -> (u8, Self) {
+    pub fn oldest(versions: &[Self], state: &State) -> (u8, Self) {
         let used = used(state);
         let fits = |(_, layout): &(u8, Self)| match layout {
             Self::Fixed(sections) => used.iter().all(|section| sections.contains(section)),
@@ -170,12 +170,12 @@ impl Layout {
     }
 
     /// Returns the layout of a version, if this build knows it.
-    pub(crate) fn of(versions: &[Self], version: u16) -> Option<Self> {
+    pub fn of(versions: &[Self], version: u16) -> Option<Self> {
         versions.get(usize::from(version).checked_sub(1)?).copied()
     }
 
     /// Writes the state in many small pieces, so `to` should be buffered.
-    pub(crate) fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
+    pub fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
         let sections = match self {
             Self::Fixed(sections) => sections.to_vec(),
             Self::Tagged => {
@@ -189,7 +189,7 @@ impl Layout {
     }
 
     /// Reads what [`Self::write`] wrote, and nothing after it.
-    pub(crate) fn read(self, from: &mut impl BufRead) -> Result<State, DecodeError> {
+    pub fn read(self, from: &mut impl BufRead) -> Result<State, DecodeError> {
         let sections = match self {
             Self::Fixed(sections) => sections.to_vec(),
             Self::Tagged => read_tags(from)?,
@@ -224,9 +224,10 @@ fn read_tags(from: &mut impl BufRead) -> Result<Vec<Section>, DecodeError> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_formats::samples;
+
     use super::*;
-    use crate::formats::samples;
-    use crate::state::{Autopilot, Removals, Tables};
+    use crate::{Autopilot, Removals, Tables};
 
     /// States in which every section is used.
     fn states() -> impl Iterator<Item = State> {

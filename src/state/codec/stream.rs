@@ -14,7 +14,7 @@ use super::DecodeError;
 const VALUE_BYTES_MAX: u64 = 64 << 20;
 
 /// Writes a value in postcard.
-pub(crate) fn write_value(value: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
+pub fn write_value(value: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
     let mut failure = None;
     let sink = Sink {
         to,
@@ -25,7 +25,7 @@ pub(crate) fn write_value(value: &impl Serialize, to: &mut impl Write) -> io::Re
 }
 
 /// Reads a value in postcard, and nothing after it. The type must ask for owned strings and bytes.
-pub(crate) fn read_value<T: DeserializeOwned>(from: &mut impl BufRead) -> Result<T, DecodeError> {
+pub fn read_value<T: DeserializeOwned>(from: &mut impl BufRead) -> Result<T, DecodeError> {
     let mut failure = None;
     let source = Source {
         from,

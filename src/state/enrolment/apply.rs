@@ -1,31 +1,34 @@
 //! Applies changes of enrolment. A node's ACL token is created and deleted together with its record.
 
+use quorate_base::acl::Kind;
+use quorate_base::types::{Announcement, NodeId};
+
 use super::{
     Admission, Basis, CAS_MAX, Change, Class, Decision, Digest, Enrolment, EnrolmentCommand,
     JoinToken, PROOFS_MAX, Record, Replacement, SINCE_0_7, SINCE_0_8, TOKENS_MAX,
 };
-use crate::acl::Kind;
-use crate::state::map::changed_keys;
-use crate::state::{Applied, Changes, NodeInfo, State, acl};
-use crate::types::{Announcement, NodeId};
+use crate::map::changed_keys;
+use crate::{Applied, Changes, NodeInfo, State, acl};
 
 /// What the next command deletes.
 #[derive(Debug)]
-pub(crate) struct Expired {
+pub struct Expired {
     /// The names of records.
-    pub(crate) nodes: Vec<String>,
-    pub(crate) tokens: Vec<Digest>,
+    pub nodes: Vec<String>,
+    pub tokens: Vec<Digest>,
     /// How many of the oldest CAs.
-    pub(crate) cas: usize,
+    pub cas: usize,
 }
 
 impl State {
-    pub(crate) const fn enrolment(&self) -> &Enrolment {
+    #[doc(hidden)]
+    pub const fn enrolment(&self) -> &Enrolment {
         &self.enrolment
     }
 
     /// The digests of the operator's CAs that a node was given, if that is known.
-    pub(crate) fn server_cas_of(&self, name: &str) -> Option<&[Digest]> {
+    #[doc(hidden)]
+    pub fn server_cas_of(&self, name: &str) -> Option<&[Digest]> {
         self.given_cas
             .0
             .get(&name.to_lowercase())
@@ -33,18 +36,21 @@ impl State {
     }
 
     /// The id of the node that has enrolled with this name, if that is known.
-    pub(crate) fn enrolled_id(&self, name: &str) -> Option<NodeId> {
+    #[doc(hidden)]
+    pub fn enrolled_id(&self, name: &str) -> Option<NodeId> {
         self.enrolled_ids.0.get(&name.to_lowercase()).copied()
     }
 
     /// The links between node CAs by the time of their signer's creation, the latest first.
-    pub(crate) fn ca_links(&self) -> impl Iterator<Item = (&u64, &Vec<u8>)> {
+    #[doc(hidden)]
+    pub fn ca_links(&self) -> impl Iterator<Item = (&u64, &Vec<u8>)> {
         self.ca_links.0.iter().rev()
     }
 
     /// Whether a member is a client whose name was revoked, or has passed to another machine. One that
     /// is in the catalog may be the enrolled machine with a new id, which only its key could register.
-    pub(crate) fn has_lost_name(&self, says: &Announcement) -> bool {
+    #[doc(hidden)]
+    pub fn has_lost_name(&self, says: &Announcement) -> bool {
         let (name, id) = (says.name.as_str(), says.node_id);
         let is_taken = || self.enrolled_id(name).is_some_and(|it| it != id);
         says.server().is_none()
@@ -53,7 +59,7 @@ impl State {
 
     /// Refuses to add a revoked node to the catalog. The servers refuse that node's requests, but one
     /// that was already on its way can follow the revocation in the log.
-    pub(in crate::state) fn check_not_revoked(&self, node: &NodeInfo) -> Result<(), String> {
+    pub(crate) fn check_not_revoked(&self, node: &NodeInfo) -> Result<(), String> {
         let name = node.name.as_str();
         // Servers before 0.6 lack this rule, and only a cluster without them records its version.
         if self.version.is_none() || self.has_node(name) {
@@ -69,8 +75,9 @@ impl State {
         ))
     }
 
-    #[cfg(test)]
-    pub(crate) fn with_records(records: impl IntoIterator<Item = Record>) -> Self {
+    /// A state with these records, for tests.
+    #[doc(hidden)]
+    pub fn with_records(records: impl IntoIterator<Item = Record>) -> Self {
         let mut state = Self::default();
         for record in records {
             state.enrolment.put(record);
@@ -78,7 +85,7 @@ impl State {
         state
     }
 
-    pub(in crate::state) fn apply_enrolment(
+    pub(crate) fn apply_enrolment(
         &mut self,
         index: u64,
         command: &EnrolmentCommand,
@@ -229,7 +236,8 @@ impl State {
     }
 
     /// What has expired by `now_ms`. The record of a node in the catalog stays.
-    pub(crate) fn expired_enrolment(&self, now_ms: u64) -> Expired {
+    #[doc(hidden)]
+    pub fn expired_enrolment(&self, now_ms: u64) -> Expired {
         let it = &self.enrolment;
         let stale = |class| it.oldest(class).take_while(|it| it.is_stale(now_ms));
         let by_key = stale(Class::ByKey).take_while(|_| self.version < Some(SINCE_0_7));

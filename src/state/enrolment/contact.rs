@@ -9,24 +9,24 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::Digest;
-use crate::state::State;
+use crate::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Contact {
+pub struct Contact {
     /// The address from which the node has called.
-    pub(crate) address: IpAddr,
+    pub address: IpAddr,
     /// The address that it advertised then. The two differ behind NAT.
-    pub(crate) advertised: IpAddr,
+    pub advertised: IpAddr,
     /// The digest of the token that it has shown.
-    pub(crate) token: Option<Digest>,
+    pub token: Option<Digest>,
     /// When its proof or its address last met its rule, if that is known.
-    pub(crate) checked_ms: Option<u64>,
-    pub(crate) standing: Standing,
+    pub checked_ms: Option<u64>,
+    pub standing: Standing,
 }
 
 /// What is left to do about a contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Standing {
+pub enum Standing {
     Checked,
     /// The node has renewed with another address or token, or after a reboot.
     Unchecked,
@@ -36,10 +36,11 @@ pub(crate) enum Standing {
 
 /// By node name in lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Contacts(#[serde(with = "crate::state::map")] pub(super) OrdMap<String, Contact>);
+pub(crate) struct Contacts(#[serde(with = "crate::map")] pub(super) OrdMap<String, Contact>);
 
 impl State {
-    pub(crate) fn contact(&self, name: &str) -> Option<&Contact> {
+    #[doc(hidden)]
+    pub fn contact(&self, name: &str) -> Option<&Contact> {
         self.contacts.0.get(&name.to_lowercase())
     }
 }
@@ -47,7 +48,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::enrolment::CaLinks;
+    use crate::enrolment::CaLinks;
 
     #[test]
     fn bytes_of_contacts_and_links_are_pinned() {

@@ -6,11 +6,11 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use imbl::OrdSet;
 
 use super::{Enrolment, Record};
-use crate::state::key::Key;
+use crate::key::Key;
 
 /// How a record ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Class {
+pub enum Class {
     /// It expires soon, because its node can enrol again with a new proof.
     ByProof,
     /// It expires when the leader finds that its machine has left the group of its lasting token.
@@ -94,31 +94,31 @@ impl Enrolment {
     }
 
     /// The records that have the key or the instance of this one.
-    pub(crate) fn of_machine<'a>(&'a self, new: &'a Record) -> impl Iterator<Item = &'a Record> {
+    pub fn of_machine<'a>(&'a self, new: &'a Record) -> impl Iterator<Item = &'a Record> {
         let found = self.candidates(&[&new.public_key, new.instance.as_bytes()]);
         found.filter(|it| it.is_same_machine(new))
     }
 
     /// The records with this key.
-    pub(crate) fn of_key<'a>(&'a self, public_key: &'a [u8]) -> impl Iterator<Item = &'a Record> {
+    pub fn of_key<'a>(&'a self, public_key: &'a [u8]) -> impl Iterator<Item = &'a Record> {
         let found = self.candidates(&[public_key]);
         found.filter(move |record| record.public_key == public_key)
     }
 
     /// The records with this instance.
-    pub(crate) fn of_instance<'a>(&'a self, instance: &'a str) -> impl Iterator<Item = &'a Record> {
+    pub fn of_instance<'a>(&'a self, instance: &'a str) -> impl Iterator<Item = &'a Record> {
         let found = self.candidates(&[instance.as_bytes()]);
         found.filter(move |record| record.instance == instance)
     }
 
     /// The record whose ACL token has this accessor.
-    pub(crate) fn of_token(&self, accessor: &str) -> Option<&Record> {
+    pub fn of_token(&self, accessor: &str) -> Option<&Record> {
         let mut found = self.candidates(&[accessor.as_bytes()]);
         found.find(|it| it.accessor.as_deref() == Some(accessor))
     }
 
     /// The records of a class, beginning with the one that was renewed longest ago.
-    pub(crate) fn oldest(&self, class: Class) -> impl Iterator<Item = &Record> {
+    pub fn oldest(&self, class: Class) -> impl Iterator<Item = &Record> {
         let from = self.index.by_renewal.range((class, 0, Key::from(""))..);
         let names = from.map_while(move |(own, _, name)| (*own == class).then_some(name));
         names.filter_map(|name| self.records.get(name.as_str()))

@@ -7,7 +7,7 @@ mod apply;
 mod contact;
 mod index;
 mod record;
-pub(crate) mod refusal;
+pub mod refusal;
 mod restore;
 mod rights;
 #[cfg(test)]
@@ -19,13 +19,14 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::map::{changed_keys, reindex_on_load};
-use crate::acl::{NodeRights, Object};
-use crate::state::Version;
-use crate::state::counted::CountedMap;
-use crate::types::{NodeId, NodeName};
-pub(crate) use contact::{Contact, Contacts, Standing};
-pub(crate) use index::Class;
-pub(crate) use record::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
+use crate::Version;
+use crate::counted::CountedMap;
+pub(crate) use contact::Contacts;
+pub use contact::{Contact, Standing};
+pub use index::Class;
+use quorate_base::acl::{NodeRights, Object};
+use quorate_base::types::{NodeId, NodeName};
+pub use record::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
 pub(crate) use rights::Granted;
 
 const DAY_MS: u64 = 86_400_000;
@@ -36,33 +37,33 @@ const RECORD_MS: u64 = 4 * DAY_MS;
 /// The same before [`SINCE_0_7`], if the record is all that lets the node back in.
 const RECORD_BY_KEY_MS: u64 = 30 * DAY_MS;
 /// Maximum number of records, ten times the largest cluster that was tested.
-pub(crate) const RECORDS_MAX: usize = 50_000;
+pub const RECORDS_MAX: usize = 50_000;
 /// Maximum number of join tokens that have not expired.
 const TOKENS_MAX: usize = 10_000;
 /// Maximum number of CAs, and of links between them. Each one is tried in a handshake.
-pub(crate) const CAS_MAX: usize = 8;
+pub const CAS_MAX: usize = 8;
 /// How many proofs a record remembers. A node renews every two days, and proofs last one at most.
 const PROOFS_MAX: usize = 8;
 
 /// From this cluster version on, the record of a node that renews by its key does not expire, and a new
 /// join token can change a node's grants.
-pub(crate) const SINCE_0_7: Version = Version::new(0, 7);
+pub const SINCE_0_7: Version = Version::new(0, 7);
 
 /// From this cluster version on, the state holds each node's last [`Contact`] and the [`CaLinks`], and the
 /// leader decides when the record of a lasting token expires.
-pub(crate) const SINCE_0_8: Version = Version::new(0, 8);
+pub const SINCE_0_8: Version = Version::new(0, 8);
 
 /// The refusal of a node that has only its key, and no record.
-pub(crate) const NO_RECORD: &str = "this node is not enrolled, and has no token to enrol with";
+pub const NO_RECORD: &str = "this node is not enrolled, and has no token to enrol with";
 
 /// A CA that signs the certificates of nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeCa {
+pub struct NodeCa {
     /// In DER.
-    pub(crate) certificate: Vec<u8>,
+    pub certificate: Vec<u8>,
     /// In PKCS 8; a secret.
-    pub(crate) key: Vec<u8>,
-    pub(crate) created_ms: u64,
+    pub key: Vec<u8>,
+    pub created_ms: u64,
 }
 
 impl fmt::Debug for NodeCa {
@@ -73,33 +74,33 @@ impl fmt::Debug for NodeCa {
 
 /// A join token, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct JoinToken {
-    pub(crate) expires_ms: u64,
-    pub(crate) uses: u32,
+pub struct JoinToken {
+    pub expires_ms: u64,
+    pub uses: u32,
     /// The node name that it admits, or the beginning of that name. In lower case.
-    pub(crate) name: String,
-    pub(crate) is_prefix: bool,
+    pub name: String,
+    pub is_prefix: bool,
 }
 
 /// A request to write a record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Admission {
-    pub(crate) record: Record,
-    pub(crate) basis: Basis,
+pub struct Admission {
+    pub record: Record,
+    pub basis: Basis,
     /// The ACL token to create if the node has none.
-    pub(crate) token: Option<Object>,
+    pub token: Option<Object>,
     /// Whether the leader saw a running agent or an external node with this name.
-    pub(crate) is_name_in_use: bool,
+    pub is_name_in_use: bool,
 }
 
 /// An admission that first deletes the records in its way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Replacement {
-    pub(crate) admission: Admission,
+pub struct Replacement {
+    pub admission: Admission,
     /// As the leader saw them. If one has changed since, the admission is refused.
-    pub(crate) replaced: Vec<Record>,
+    pub replaced: Vec<Record>,
     /// The digests of the operator's CAs that the node is given.
-    pub(crate) server_cas: Vec<Digest>,
+    pub server_cas: Vec<Digest>,
 }
 
 /// Which of the operator's CAs each enrolled node was given, by node name in lower case.
@@ -117,7 +118,7 @@ pub(crate) struct CaLinks(#[serde(with = "super::map")] OrdMap<u64, Vec<u8>>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "a command boxes its change")]
-pub(crate) enum Change {
+pub enum Change {
     /// Makes a CA the active one. With `is_first`, only if there is none.
     AddCa {
         ca: NodeCa,
@@ -150,13 +151,16 @@ pub(crate) enum Change {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnrolmentCommand {
     /// A time that has certainly passed. Whatever had expired by then is deleted.
-    pub(crate) now_ms: u64,
-    pub(crate) change: Box<Change>,
+    #[doc(hidden)]
+    pub now_ms: u64,
+    #[doc(hidden)]
+    pub change: Box<Change>,
 }
 
 impl EnrolmentCommand {
     /// The node that this admits or renews, if it does.
-    pub(crate) fn admitted(&self) -> Option<&NodeName> {
+    #[doc(hidden)]
+    pub fn admitted(&self) -> Option<&NodeName> {
         let record = &self.change.admission()?.record;
         (!record.is_revoked).then_some(&record.name)
     }
@@ -182,7 +186,7 @@ impl Change {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
-pub(crate) struct Enrolment {
+pub struct Enrolment {
     /// The last one signs.
     cas: Vec<NodeCa>,
     /// By node name in lower case.
@@ -198,12 +202,12 @@ reindex_on_load!(Enrolment);
 type Decision = Result<(), &'static str>;
 
 impl Enrolment {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.records.bytes() + self.tokens.bytes()
     }
 
     /// The CAs that are trusted, the active one first.
-    pub(crate) fn cas(&self, now_ms: u64) -> impl Iterator<Item = &NodeCa> {
+    pub fn cas(&self, now_ms: u64) -> impl Iterator<Item = &NodeCa> {
         let mut replaced_ms = u64::MAX;
         self.cas.iter().rev().take_while(move |ca| {
             let replaced_ms = std::mem::replace(&mut replaced_ms, ca.created_ms);
@@ -211,32 +215,29 @@ impl Enrolment {
         })
     }
 
-    pub(crate) fn record(&self, name: &str) -> Option<&Record> {
+    pub fn record(&self, name: &str) -> Option<&Record> {
         self.records.get(&name.to_lowercase())
     }
 
-    pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
+    pub fn records(&self) -> impl Iterator<Item = &Record> {
         self.records.values()
     }
 
     /// The number of records.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.records.len()
     }
 
     /// The names in lower case whose records differ from `earlier`. What both share is skipped.
-    pub(crate) fn changed_since<'a>(
-        &'a self,
-        earlier: &'a Self,
-    ) -> impl Iterator<Item = &'a String> {
+    pub fn changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
         changed_keys(&earlier.records, &self.records)
     }
 
-    pub(crate) fn has_token(&self, digest: &Digest) -> bool {
+    pub fn has_token(&self, digest: &Digest) -> bool {
         self.tokens.contains_key(digest)
     }
 
-    pub(crate) fn tokens(&self, now_ms: u64) -> impl Iterator<Item = (&Digest, &JoinToken)> {
+    pub fn tokens(&self, now_ms: u64) -> impl Iterator<Item = (&Digest, &JoinToken)> {
         let tokens = self.tokens.iter();
         tokens.filter(move |(_, token)| now_ms < token.expires_ms)
     }
@@ -253,7 +254,7 @@ impl Enrolment {
     }
 
     /// A copy that lacks these records.
-    pub(crate) fn without(&self, records: &[Record]) -> Self {
+    pub fn without(&self, records: &[Record]) -> Self {
         let mut rest = self.clone();
         for record in records {
             rest.remove(record.name.as_str());
@@ -265,7 +266,7 @@ impl Enrolment {
     ///
     /// # Errors
     /// The reason, which the joiner may see.
-    pub(crate) fn check(&self, admission: &Admission) -> Decision {
+    pub fn check(&self, admission: &Admission) -> Decision {
         let new = &admission.record;
         let old = self.record(new.name.as_str());
         let is_renewal = old.is_some_and(|old| old.is_renewed_by(new));
@@ -286,7 +287,7 @@ impl Enrolment {
     }
 
     /// Whether a join token admits a node of this name.
-    pub(crate) fn check_token(&self, digest: &Digest, name: &str, now_ms: u64) -> Decision {
+    pub fn check_token(&self, digest: &Digest, name: &str, now_ms: u64) -> Decision {
         let token = self.tokens.get(digest);
         let token = token.ok_or(refusal::TOKEN_UNKNOWN)?;
         if now_ms >= token.expires_ms {
@@ -308,7 +309,7 @@ fn freed_prefix(name: &str) -> String {
 
 impl Replacement {
     /// Revokes a name that has no record. No machine has the key of that record.
-    pub(crate) fn revoking(name: NodeName, now_ms: u64) -> Self {
+    pub fn revoking(name: NodeName, now_ms: u64) -> Self {
         let record = Record {
             public_key: format!("{name} {now_ms}").into_bytes(),
             name,
@@ -323,7 +324,7 @@ impl Replacement {
     }
 
     /// Writes a record that no agent has asked for.
-    pub(crate) const fn without_node(record: Record, replaced: Vec<Record>) -> Self {
+    pub const fn without_node(record: Record, replaced: Vec<Record>) -> Self {
         let admission = Admission {
             record,
             basis: Basis::Verified,
@@ -339,7 +340,7 @@ impl Replacement {
 
     /// Frees the name of a revoked record by renaming the record, which servers of version 0.4 can
     /// apply too. Returns `None` if the record is not revoked.
-    pub(crate) fn freeing(old: &Record) -> Option<Self> {
+    pub fn freeing(old: &Record) -> Option<Self> {
         let digest = ring::digest::digest(&ring::digest::SHA256, &old.public_key);
         let suffix = data_encoding::HEXLOWER.encode(digest.as_ref().get(..4)?);
         let name = (freed_prefix(old.name.as_str()) + &suffix).parse().ok()?;
@@ -358,7 +359,7 @@ impl Record {
     }
 
     /// Whether so much time has passed since the last renewal that the record may expire.
-    pub(crate) fn is_stale(&self, now_ms: u64) -> bool {
+    pub fn is_stale(&self, now_ms: u64) -> bool {
         let by_key = self.method.renews_by_key();
         let kept_ms = if by_key { RECORD_BY_KEY_MS } else { RECORD_MS };
         !self.is_revoked && now_ms.saturating_sub(self.renewed_ms) > kept_ms

@@ -2,10 +2,10 @@
 //!
 //! `tests/model` includes this file.
 
+use quorate_base::types::NodeName;
 use serde::{Deserialize, Serialize};
 
 use super::refusal;
-use crate::types::NodeName;
 
 /// A record holds its group, zone and serial number as text, which servers of every version can store.
 const GROUP: &str = "lasting token group=";
@@ -16,11 +16,11 @@ const SERIAL: &str = " serial=";
 pub(super) const NAME_KEPT: usize = 110;
 
 /// A SHA-256 digest.
-pub(crate) type Digest = [u8; 32];
+pub type Digest = [u8; 32];
 
 /// How a node was admitted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Method {
+pub enum Method {
     AutoEncrypt,
     JoinToken,
     AutoConfig,
@@ -33,12 +33,12 @@ impl Method {
     /// Separates a rule's claims from its id. Both share one string, which every version can store.
     const RULE_ID: &str = " rule-id=";
 
-    pub(crate) fn of_rule(claims: &str, id: &str) -> Self {
+    pub fn of_rule(claims: &str, id: &str) -> Self {
         Self::Platform(format!("{claims}{}{id}", Self::RULE_ID))
     }
 
     /// The claims and the id of the rule that admitted the node.
-    pub(crate) fn rule(&self) -> Option<(&str, Option<&str>)> {
+    pub fn rule(&self) -> Option<(&str, Option<&str>)> {
         let Self::Platform(text) = self else {
             return None;
         };
@@ -47,19 +47,19 @@ impl Method {
     }
 
     /// The group whose lasting token admitted the node.
-    pub(crate) fn group(&self) -> Option<&str> {
+    pub fn group(&self) -> Option<&str> {
         self.rule()?.0.strip_prefix(GROUP)?.split(ZONE).next()
     }
 
     /// Version 0.3 lets a new key take a name over only if the methods are equal, and writes no id.
-    pub(crate) fn drop_rule_id(&mut self) {
+    pub fn drop_rule_id(&mut self) {
         if let Some((claims, _)) = self.rule() {
             *self = Self::Platform(claims.to_owned());
         }
     }
 
     /// How `secure-join list` shows it.
-    pub(crate) fn describe(&self) -> &str {
+    pub fn describe(&self) -> &str {
         match self {
             Self::AutoEncrypt => "auto_encrypt",
             Self::JoinToken => "join token",
@@ -69,30 +69,30 @@ impl Method {
     }
 
     /// Whether the proof works only once, so that the node renews with its key alone.
-    pub(crate) const fn renews_by_key(&self) -> bool {
+    pub const fn renews_by_key(&self) -> bool {
         matches!(self, Self::JoinToken | Self::AutoConfig)
     }
 }
 
 /// An enrolled node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Record {
-    pub(crate) name: NodeName,
-    pub(crate) public_key: Vec<u8>,
-    pub(crate) method: Method,
+pub struct Record {
+    pub name: NodeName,
+    pub public_key: Vec<u8>,
+    pub method: Method,
     /// What the proof identifies, such as a VM. Empty if that is no single machine.
-    pub(crate) instance: String,
+    pub instance: String,
     /// The digests of its latest proofs that could be replayed.
-    pub(crate) proofs: Vec<Digest>,
+    pub proofs: Vec<Digest>,
     /// The accessor of its ACL token.
-    pub(crate) accessor: Option<String>,
-    pub(crate) renewed_ms: u64,
-    pub(crate) is_revoked: bool,
+    pub accessor: Option<String>,
+    pub renewed_ms: u64,
+    pub is_revoked: bool,
 }
 
 /// What entitles a node to its record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Basis {
+pub enum Basis {
     /// A proof that the leader has verified.
     Verified,
     /// The join token with this digest, of which a use is spent.
@@ -102,13 +102,13 @@ pub(crate) enum Basis {
 }
 
 impl Record {
-    pub(crate) fn is_same_machine(&self, new: &Self) -> bool {
+    pub fn is_same_machine(&self, new: &Self) -> bool {
         self.public_key == new.public_key
             || !new.instance.is_empty() && self.instance == new.instance
     }
 
     /// The same record under a name of its own, for a machine whose name has passed to another.
-    pub(crate) fn superseded(&self) -> Option<Self> {
+    pub fn superseded(&self) -> Option<Self> {
         let name = self.name.as_str();
         let name = name.get(..name.floor_char_boundary(NAME_KEPT))?;
         let suffix = self
@@ -126,11 +126,7 @@ impl Record {
 
     /// Whether this record may be written. `others` are the records with its name, key or instance.
     /// Servers of every version must agree on this.
-    pub(crate) fn check_beside(
-        &self,
-        others: &[&Self],
-        is_name_in_use: bool,
-    ) -> Result<(), &'static str> {
+    pub fn check_beside(&self, others: &[&Self], is_name_in_use: bool) -> Result<(), &'static str> {
         if others.iter().any(|other| other.is_revoked) {
             return Err(refusal::REVOKED);
         }
@@ -159,26 +155,26 @@ impl Record {
 
 /// What a provider's list says about one machine. It is sent to that machine, and stored there.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ListedMachine {
-    pub(crate) provider: String,
+pub struct ListedMachine {
+    pub provider: String,
     /// The provider's id, or else the first address or host name.
-    pub(crate) id: String,
+    pub id: String,
     /// Empty if the provider lists none.
-    pub(crate) zone: String,
+    pub zone: String,
 }
 
 /// What the record of a node says about its admission by a lasting token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct GroupMember {
-    pub(crate) group: String,
+pub struct GroupMember {
+    pub group: String,
     /// `None` if the rule had only `networks`.
-    pub(crate) machine: Option<ListedMachine>,
+    pub machine: Option<ListedMachine>,
     /// Tells machines apart where the provider gives the id of a deleted machine to a new one.
-    pub(crate) serial: Option<String>,
+    pub serial: Option<String>,
 }
 
 impl GroupMember {
-    pub(crate) fn of(record: &Record) -> Option<Self> {
+    pub fn of(record: &Record) -> Option<Self> {
         let text = record.method.rule()?.0.strip_prefix(GROUP)?;
         let (group, zone) = text.split_once(ZONE).unwrap_or((text, ""));
         let (instance, serial) = match record.instance.rsplit_once(SERIAL) {
@@ -199,7 +195,7 @@ impl GroupMember {
         })
     }
 
-    pub(crate) fn method(&self) -> Method {
+    pub fn method(&self) -> Method {
         let group = &self.group;
         let claims = match &self.machine {
             Some(ListedMachine { zone, .. }) if !zone.is_empty() => {
@@ -211,7 +207,7 @@ impl GroupMember {
     }
 
     /// It names the group, because two lists of one provider may use the same ids.
-    pub(crate) fn instance(&self) -> String {
+    pub fn instance(&self) -> String {
         let Some(ListedMachine { provider, id, .. }) = &self.machine else {
             return String::new();
         };

@@ -1,21 +1,22 @@
 //! What a restore does to enrolment (ADR 51). `self` is the backup, and `current` the state that it
 //! is about to replace.
 
+use quorate_base::acl::Kind;
+
 use super::{CAS_MAX, Change, Class, Enrolment, EnrolmentCommand, Record};
-use crate::acl::Kind;
-use crate::state::catalog::lower;
-use crate::state::{Changes, State};
+use crate::catalog::lower;
+use crate::{Changes, State};
 
 impl State {
     /// Whether both states have the same node CA, which only a restore carries to another cluster.
-    pub(in crate::state) fn shares_ca_with(&self, current: &Self) -> bool {
+    pub(crate) fn shares_ca_with(&self, current: &Self) -> bool {
         let mut cas = self.enrolment.cas.iter();
         cas.any(|ca| current.enrolment.cas.contains(ca))
     }
 
     /// Takes the current enrolment in place of the backup's. A node that has lost its record since
     /// leaves the catalog, or else the services of a revoked machine would return to DNS.
-    pub(in crate::state) fn take_enrolment(&mut self, index: u64, current: &Self) {
+    pub(crate) fn take_enrolment(&mut self, index: u64, current: &Self) {
         let saved = std::mem::replace(&mut self.enrolment, current.enrolment.clone());
         (self.given_cas, self.granted) = (current.given_cas.clone(), current.granted.clone());
         self.enrolled_ids = current.enrolled_ids.clone();
@@ -31,7 +32,7 @@ impl State {
     /// revocation, revive a spent token, or lock out a node that enrolled later.
     ///
     /// Servers of version 0.4 do the same for a log entry, so the result must not change.
-    pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Self) {
+    pub(crate) fn keep_enrolment(&mut self, index: u64, current: &Self) {
         self.given_cas.0.extend(current.given_cas.0.clone());
         for name in current.enrolment.records.keys() {
             self.enrolled_ids.0.remove(name);
@@ -54,7 +55,7 @@ impl State {
     /// Follows [`Self::keep_enrolment`]. Gives each current record its current token, and deletes the
     /// records that the backup has of revoked machines, whose names may have been freed. Revoked
     /// machines leave the catalog.
-    pub(in crate::state) fn keep_node_tokens(&mut self, index: u64, current: &Self) {
+    pub(crate) fn keep_node_tokens(&mut self, index: u64, current: &Self) {
         for accessor in current.enrolment.records().flat_map(|it| &it.accessor) {
             match current.acls.get(Kind::Token, accessor) {
                 Some(token) => self.acls.insert(token.clone()),
@@ -79,12 +80,7 @@ impl State {
 
     /// Revokes the machines that the backup has revoked, of which the cluster may have an older record.
     /// If the backup is the cluster's past, a machine with another token was let in again on purpose.
-    pub(in crate::state) fn repeat_revocations(
-        &mut self,
-        index: u64,
-        saved: &Enrolment,
-        is_past: bool,
-    ) {
+    pub(crate) fn repeat_revocations(&mut self, index: u64, saved: &Enrolment, is_past: bool) {
         for old in saved.records().filter(|it| it.is_revoked) {
             let is_unaware = |it: &&Record| {
                 !it.is_revoked && (!is_past || it.accessor.is_some() && it.accessor == old.accessor)

@@ -1,12 +1,12 @@
 //! What join tokens grant. A node keeps the rights of the token that admitted it, because it renews
 //! without that token.
 
+use quorate_base::acl::NodeRights;
 use serde::{Deserialize, Serialize};
 
 use super::{Basis, Change, Digest, Enrolment, Record};
-use crate::acl::NodeRights;
-use crate::state::State;
-use crate::state::counted::CountedMap;
+use crate::State;
+use crate::counted::CountedMap;
 
 /// A table of its own, because the encoding of [`Enrolment`] is released.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,20 +19,22 @@ pub(crate) struct Granted {
 
 impl State {
     /// The rights that join tokens give the node of a record, which `basis` is about to write.
-    pub(crate) fn granted(&self, record: &Record, basis: Basis) -> Option<&NodeRights> {
+    #[doc(hidden)]
+    pub fn granted(&self, record: &Record, basis: Basis) -> Option<&NodeRights> {
         let former = self.enrolment.record(record.name.as_str());
         let former = former.filter(|_| !matches!(basis, Basis::JoinToken(_)));
         self.granted.of(record, basis, former)
     }
 
     /// The rights that a join token grants.
-    pub(crate) fn granted_by(&self, digest: &Digest) -> Option<&NodeRights> {
+    #[doc(hidden)]
+    pub fn granted_by(&self, digest: &Digest) -> Option<&NodeRights> {
         self.granted.tokens.get(digest)
     }
 }
 
 impl Granted {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.tokens.bytes() + self.nodes.bytes()
     }
 

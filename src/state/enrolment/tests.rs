@@ -1,9 +1,10 @@
 //! Who gets a record, and what ends with it.
 
+use quorate_base::acl::{Body, Kind, Token};
+
 use super::*;
-use crate::acl::{Body, Kind, Token};
-use crate::state::tests::{on_node, service, set};
-use crate::state::{Applied, Command, RestoreStep, State, Version, acl};
+use crate::testing::{on_node, service, set};
+use crate::{Applied, Command, RestoreStep, State, Version, acl};
 
 fn apply(state: &mut State, now_ms: u64, change: Change) -> Result<(), String> {
     let change = Box::new(change);
@@ -470,8 +471,8 @@ fn rights_end_with_their_join_token_and_record() {
 
 #[test]
 fn bytes_of_the_given_cas_and_enrolled_ids_are_pinned() {
-    crate::formats::pin::<EnrolledIds>("enrolled-ids");
-    crate::formats::pin::<GivenCas>("given-cas");
+    quorate_formats::pin::<EnrolledIds>("enrolled-ids");
+    quorate_formats::pin::<GivenCas>("given-cas");
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use imbl::OrdMap;
 
 use super::row::{Row, Rows};
-use crate::state::key::Key;
+use crate::key::Key;
 
 /// A folder with fewer keys is scanned. The tests' histories are short.
 const KEYS_MIN: usize = if cfg!(test) { 2 } else { 64 };

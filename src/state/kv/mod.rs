@@ -6,16 +6,16 @@ pub(super) mod row;
 pub(super) mod tombstones;
 
 use bytes::Bytes;
+use quorate_base::acl::Resource;
 use serde::{Deserialize, Serialize};
 
-use crate::acl::Resource;
-use crate::state::acl::View;
-use crate::state::key::Key;
-use crate::state::kv::folders::Folders;
-use crate::state::kv::row::{Content, Row, Rows};
-use crate::state::kv::tombstones::{TOMBSTONES_MAX, Tombstones};
-use crate::state::map::reindex_on_load;
-use crate::state::{Applied, KvEntry};
+use crate::acl::View;
+use crate::key::Key;
+use crate::kv::folders::Folders;
+use crate::kv::row::{Content, Row, Rows};
+use crate::kv::tombstones::{TOMBSTONES_MAX, Tombstones};
+use crate::map::reindex_on_load;
+use crate::{Applied, KvEntry};
 
 /// The key-value store. It also records the raft index of each write and delete, so that blocking
 /// queries can detect changes.

@@ -11,7 +11,7 @@ type Prefix = (String, usize, usize);
 impl Kv {
     /// Up to `count` entries of the top level, the largest first. A folder in which one entry takes
     /// nine tenths of the memory is replaced by that entry.
-    pub(in crate::state) fn largest_prefixes(&self, count: usize) -> Vec<Prefix> {
+    pub(crate) fn largest_prefixes(&self, count: usize) -> Vec<Prefix> {
         let mut all = self.largest_below("", count);
         for prefix in &mut all {
             for _ in 1..DEPTH_MAX {

@@ -18,19 +18,19 @@ use imbl::OrdSet;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::state::KvEntry;
+use crate::KvEntry;
 
 /// A key and its [`Content`], encoded with postcard. Rows are compared by their keys alone.
 #[derive(Clone)]
-pub(in crate::state) struct Row(Arc<[u8]>);
+pub(crate) struct Row(Arc<[u8]>);
 
 /// What is stored under a key. The order of the fields is part of the snapshot format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::state) struct Content<V> {
-    pub(in crate::state) value: V,
-    pub(in crate::state) flags: u64,
-    pub(in crate::state) create_index: u64,
-    pub(in crate::state) modify_index: u64,
+pub(crate) struct Content<V> {
+    pub(crate) value: V,
+    pub(crate) flags: u64,
+    pub(crate) create_index: u64,
+    pub(crate) modify_index: u64,
 }
 
 /// Makes serde serialize a byte slice in one call, instead of byte by byte.
@@ -56,7 +56,7 @@ impl<V: AsRef<[u8]>> Content<V> {
 // The `unwrap_or_default` calls below never see an error. Encoding into a `Vec` cannot fail, and
 // the only bytes decoded are those that `new` encoded.
 impl Row {
-    pub(in crate::state) fn new(key: &str, content: &Content<impl AsRef<[u8]>>) -> Self {
+    pub(crate) fn new(key: &str, content: &Content<impl AsRef<[u8]>>) -> Self {
         /// The most bytes that a row needs in addition to its key and value. A row stores five
         /// numbers: two lengths, the flags and two indexes. Each is a varint of up to ten bytes.
         const NUMBER_BYTES: usize = 50;
@@ -65,13 +65,13 @@ impl Row {
         Self(packed.unwrap_or_default().into())
     }
 
-    pub(in crate::state) fn key(&self) -> &str {
+    pub(crate) fn key(&self) -> &str {
         str::from_utf8(self.key_bytes()).unwrap_or_default()
     }
 
     /// The key as raw bytes. Skips the UTF-8 check, because that check would dominate the cost of a
     /// lookup.
-    pub(in crate::state) fn key_bytes(&self) -> &[u8] {
+    pub(crate) fn key_bytes(&self) -> &[u8] {
         match &*self.0 {
             // Postcard uses a single byte for any length below 128.
             [length @ ..128, rest @ ..] => rest.get(..usize::from(*length)).unwrap_or_default(),
@@ -79,7 +79,7 @@ impl Row {
         }
     }
 
-    pub(in crate::state) fn content(&self) -> Content<&[u8]> {
+    pub(crate) fn content(&self) -> Content<&[u8]> {
         let (_key, content): (&[u8], _) = postcard::from_bytes(&self.0).unwrap_or_default();
         content
     }
@@ -97,7 +97,7 @@ impl Row {
     }
 
     /// The row as queries return it. The value is shared, not copied.
-    pub(in crate::state) fn entry(&self) -> KvEntry {
+    pub(crate) fn entry(&self) -> KvEntry {
         let content = self.content();
         KvEntry {
             key: self.key().to_owned(),
@@ -144,7 +144,7 @@ impl Eq for Row {}
 /// All entries of the key-value store. Each `Row` holds both a key and its value, so a set is
 /// enough to store them. The set is compared and serialized as if it were a map.
 #[derive(Debug, Clone, Default, Eq)]
-pub(in crate::state) struct Rows(pub(in crate::state) OrdSet<Row>);
+pub(crate) struct Rows(pub(crate) OrdSet<Row>);
 
 impl PartialEq for Rows {
     fn eq(&self, other: &Self) -> bool {

@@ -11,14 +11,14 @@ use std::ops::Bound;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::state::key::Key;
-use crate::state::map::{self, reindex_on_load};
+use crate::key::Key;
+use crate::map::{self, reindex_on_load};
 
 /// Maximum number of deleted keys to remember. With typical keys, they take under a megabyte.
 ///
 /// Forgetting deleted keys can raise the index that a prefix query reports, even though its result
 /// has not changed. To make this rare, half of the keys are forgotten at once.
-pub(in crate::state) const TOMBSTONES_MAX: usize = 8_192;
+pub(crate) const TOMBSTONES_MAX: usize = 8_192;
 /// The most memory that they take with very long keys. The quota leaves them out, because no
 /// request can delete them.
 const TOMBSTONE_BYTES_MAX: usize = 16 << 20;
@@ -32,7 +32,7 @@ fn counted_bytes(key: &Key) -> usize {
 /// Maps each deleted key or prefix to the raft index of its deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
-pub(in crate::state) struct Tombstones {
+pub(crate) struct Tombstones {
     #[serde(with = "map")]
     by_key: OrdMap<Key, u64>,
     /// The highest index among the pruned tombstones.
@@ -51,7 +51,7 @@ impl Tombstones {
     }
 
     /// Records that a key was deleted.
-    pub(in crate::state) fn record_key(&mut self, index: u64, key: &str) {
+    pub(crate) fn record_key(&mut self, index: u64, key: &str) {
         let key = Key::from(key);
         let bytes = counted_bytes(&key);
         if self.by_key.insert(key, index).is_none() {
@@ -64,7 +64,7 @@ impl Tombstones {
     ///
     /// For example, deleting `a/` leaves no trace of `a/b/`. A query for `a/b/` then reports the
     /// index of the last change to any key, as in Consul.
-    pub(in crate::state) fn record_tree(&mut self, index: u64, prefix: &str) {
+    pub(crate) fn record_tree(&mut self, index: u64, prefix: &str) {
         let below: Vec<Key> = self.below(prefix).map(|(key, _)| key.clone()).collect();
         for key in below {
             self.by_key.remove(key.as_str());
@@ -74,7 +74,7 @@ impl Tombstones {
     }
 
     /// Returns the raft index of the latest recorded delete under `prefix`, or 0 if there is none.
-    pub(in crate::state) fn index_of_prefix(&self, prefix: &str) -> u64 {
+    pub(crate) fn index_of_prefix(&self, prefix: &str) -> u64 {
         let indexes = self.below(prefix).map(|(_, index)| *index);
         indexes.max().unwrap_or(0)
     }
@@ -82,12 +82,12 @@ impl Tombstones {
     /// Returns the raft index of the newest delete whose tombstone has been pruned, or 0 if there
     /// is none. A query for a key prefix reports at least this index. Otherwise pruning could make
     /// the reported index go backwards.
-    pub(in crate::state) const fn forgotten(&self) -> u64 {
+    pub(crate) const fn forgotten(&self) -> u64 {
         self.forgotten
     }
 
     /// Drops the older half of the tombstones if there are more than `limit`, or they are too large.
-    pub(in crate::state) fn prune(&mut self, limit: usize) {
+    pub(crate) fn prune(&mut self, limit: usize) {
         if self.by_key.len() <= limit && self.bytes <= TOMBSTONE_BYTES_MAX {
             return;
         }

@@ -6,15 +6,16 @@
 
 use std::sync::Arc;
 
+use quorate_base::acl::Level::Write;
+use quorate_base::acl::{Authorizer, DENIED, Denial, HIDDEN, Resource, Secret};
+
 use super::{PreparedAnswer, PreparedQuery, PreparedRead, PreparedWrite};
-use crate::acl::Level::Write;
-use crate::acl::{Authorizer, DENIED, Denial, HIDDEN, Resource, Secret};
-use crate::state::State;
-use crate::state::acl::View;
+use crate::State;
+use crate::acl::View;
 
 impl State {
     /// Requires write access to the new name, and to the name that the query has now.
-    pub(in crate::state) fn permit_prepared(
+    pub(crate) fn permit_prepared(
         &self,
         write: &PreparedWrite,
         authorizer: &Authorizer,
@@ -26,17 +27,14 @@ impl State {
     }
 
     /// The token of the query that serves this name, if it has one.
-    pub(crate) fn token_of_query(&self, name: &str) -> Option<Secret> {
+    #[doc(hidden)]
+    pub fn token_of_query(&self, name: &str) -> Option<Secret> {
         let token = self.resolve_query(name)?.token;
         (!token.expose().is_empty()).then_some(token)
     }
 
     /// Answers a read for a caller who lacks `acl:write`, or for a query that is run.
-    pub(in crate::state) fn read_prepared_for(
-        &self,
-        read: &PreparedRead,
-        view: &View<'_>,
-    ) -> PreparedAnswer {
+    pub(crate) fn read_prepared_for(&self, read: &PreparedRead, view: &View<'_>) -> PreparedAnswer {
         PreparedAnswer(self.read_prepared(read).and_then(|mut found| {
             let is_visible = |query: &Arc<PreparedQuery>| match query.known_as() {
                 Some(name) => view.shows(Resource::Query, name),
@@ -63,7 +61,7 @@ impl State {
 
 impl PreparedRead {
     /// Whether the result for `authorizer` can differ from that without ACLs.
-    pub(in crate::state) fn is_filtered_for(&self, authorizer: &Authorizer) -> bool {
+    pub(crate) fn is_filtered_for(&self, authorizer: &Authorizer) -> bool {
         match self {
             Self::Execute { .. } => {
                 !authorizer.reads_all(Resource::Service) || !authorizer.reads_all(Resource::Node)

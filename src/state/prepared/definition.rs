@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::acl::{HIDDEN, Secret};
+use quorate_base::types::{Datacenter, Health, Loose, LooseError, duration, encoded_len};
 use regex_lite::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 
-use crate::acl::{HIDDEN, Secret};
-use crate::state::Instance;
-use crate::types::{Datacenter, Health, Loose, LooseError, duration, encoded_len};
+use crate::Instance;
 
 /// Maximum length of a query's name, and of a name that is looked up, in bytes. DNS allows half.
 pub(super) const NAME_BYTES_MAX: usize = 512;
@@ -21,22 +21,22 @@ const DEFINITION_BYTES_MAX: usize = 64 << 10;
 /// A stored lookup of healthy service instances.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct PreparedQuery {
+pub struct PreparedQuery {
     /// A UUID in lower case.
     #[serde(rename = "ID")]
-    pub(crate) id: String,
+    pub id: String,
     /// For a template, the prefix of the names that it serves.
-    pub(crate) name: String,
+    pub name: String,
     /// The session with which the query ends; empty for none.
     pub(crate) session: String,
     /// The token with which the query runs. If it is empty, the caller's applies.
-    pub(crate) token: Secret,
+    pub token: Secret,
     pub(crate) template: Template,
-    pub(crate) service: Lookup,
+    pub service: Lookup,
     #[serde(rename = "DNS")]
-    pub(crate) dns: Dns,
-    pub(crate) create_index: u64,
-    pub(crate) modify_index: u64,
+    pub dns: Dns,
+    pub create_index: u64,
+    pub modify_index: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,8 +52,8 @@ pub(crate) struct Template {
 /// Which instances a query returns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Lookup {
-    pub(crate) service: String,
+pub struct Lookup {
+    pub service: String,
     failover: Failover,
     only_passing: bool,
     #[serde(rename = "IgnoreCheckIDs")]
@@ -79,21 +79,21 @@ struct Failover {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Dns {
+pub struct Dns {
     /// A duration such as `10s`. If it is empty, `dns_config.service_ttl` applies.
     #[serde(rename = "TTL")]
-    pub(crate) ttl: String,
+    pub ttl: String,
 }
 
 impl PreparedQuery {
     /// Reads Consul's JSON, without the indexes. Checks only the types of the fields.
-    pub(crate) fn parse(body: &mut Loose) -> Result<Self, LooseError> {
+    pub fn parse(body: &mut Loose) -> Result<Self, LooseError> {
         let mut service = body.object("Service")?.unwrap_or_default();
         Self::parse_parts(body, &mut service)
     }
 
     /// Like [`Self::parse`], with the object `Service` apart. Unknown fields remain in both.
-    pub(crate) fn parse_parts(body: &mut Loose, service: &mut Loose) -> Result<Self, LooseError> {
+    pub fn parse_parts(body: &mut Loose, service: &mut Loose) -> Result<Self, LooseError> {
         let mut template = body.object("Template")?.unwrap_or_default();
         let mut failover = service.object("Failover")?.unwrap_or_default();
         let target = |mut given: Loose| {
@@ -136,7 +136,7 @@ impl PreparedQuery {
     }
 
     /// Checks everything that does not depend on the state.
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub fn validate(&self) -> Result<(), String> {
         let ttl = &self.dns.ttl;
         Err(if self.known_as().is_none() && self.session.is_empty() {
             "Must be bound to a session".to_owned()
@@ -156,7 +156,7 @@ impl PreparedQuery {
     }
 
     /// Says which part of the definition has no effect in Quorate, if any.
-    pub(crate) fn unsupported(&self) -> Option<&'static str> {
+    pub fn unsupported(&self) -> Option<&'static str> {
         if self.service.is_remote() {
             Some("it finds nothing, because Connect and Peer need the service mesh")
         } else {
@@ -256,12 +256,12 @@ impl Lookup {
     }
 
     /// Whether the query names other datacenters to try.
-    pub(crate) fn fails_over(&self) -> bool {
+    pub fn fails_over(&self) -> bool {
         self.failover != Failover::default()
     }
 
     /// The datacenters to try, in order and each once. `known` has the nearest first.
-    pub(crate) fn failover_order<'a>(&self, known: &'a [Datacenter]) -> Vec<&'a Datacenter> {
+    pub fn failover_order<'a>(&self, known: &'a [Datacenter]) -> Vec<&'a Datacenter> {
         let nearest = usize::try_from(self.failover.nearest_n).unwrap_or(usize::MAX);
         let mut order: Vec<&Datacenter> = known.iter().take(nearest).collect();
         let targets = self.failover.targets.iter();
@@ -274,7 +274,7 @@ impl Lookup {
     }
 
     /// Whether an instance of the service belongs in the result.
-    pub(crate) fn accepts(&self, instance: &Instance) -> bool {
+    pub fn accepts(&self, instance: &Instance) -> bool {
         let service = &instance.service.service;
         let has_tag = |tag: &str| service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag));
         let fits = |tag: &String| match tag.strip_prefix('!') {

@@ -15,32 +15,32 @@ use super::catalog::lower;
 use super::key::Key;
 use super::map::reindex_on_load;
 use super::{Applied, Changes, Instance, Query, State, Topic};
-use crate::state::counted::CountedMap;
-use crate::types::SessionId;
+use crate::counted::CountedMap;
 use definition::NAME_BYTES_MAX;
-pub(crate) use definition::PreparedQuery;
+pub use definition::PreparedQuery;
+use quorate_base::types::SessionId;
 
 /// A change of the prepared queries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PreparedCommand(pub(crate) PreparedWrite);
+pub struct PreparedCommand(#[doc(hidden)] pub PreparedWrite);
 
 /// A read of the prepared queries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PreparedRequest(pub(crate) PreparedRead);
+pub struct PreparedRequest(#[doc(hidden)] pub PreparedRead);
 
 /// The result of a [`PreparedRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PreparedAnswer(pub(crate) Result<PreparedFound, String>);
+pub struct PreparedAnswer(#[doc(hidden)] pub Result<PreparedFound, String>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum PreparedWrite {
+pub enum PreparedWrite {
     Create(Arc<PreparedQuery>),
     Update(Arc<PreparedQuery>),
     Delete(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum PreparedRead {
+pub enum PreparedRead {
     List,
     /// The query with this id.
     Get(String),
@@ -57,16 +57,16 @@ pub(crate) enum PreparedRead {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PreparedFound {
+pub struct PreparedFound {
     /// Empty if no query was found. `Execute` gives only the name of the service and the TTL.
-    pub(crate) queries: Vec<Arc<PreparedQuery>>,
+    pub queries: Vec<Arc<PreparedQuery>>,
     /// The result of `Execute`, each with its distance from the node `Near` if that is known.
-    pub(crate) instances: Vec<(Instance, Option<Duration>)>,
+    pub instances: Vec<(Instance, Option<Duration>)>,
 }
 
 impl PreparedFound {
     /// The instances, nearest first. `shuffle` orders those that are equally near, to spread load.
-    pub(crate) fn ordered<'a>(
+    pub fn ordered<'a>(
         &'a self,
         shuffle: impl FnOnce(&mut [&'a (Instance, Option<Duration>)]),
     ) -> Vec<&'a Instance> {
@@ -95,7 +95,7 @@ pub(super) struct Queries {
 reindex_on_load!(Queries);
 
 impl Queries {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.rows.bytes()
     }
 
@@ -176,7 +176,8 @@ impl State {
     }
 
     /// The query that serves this id or name. A template is filled in.
-    pub(crate) fn resolve_query(&self, name: &str) -> Option<PreparedQuery> {
+    #[doc(hidden)]
+    pub fn resolve_query(&self, name: &str) -> Option<PreparedQuery> {
         self.prepared.resolve(name).ok()?
     }
 
@@ -232,7 +233,8 @@ impl State {
         }
     }
 
-    pub(crate) fn read_prepared(&self, read: &PreparedRead) -> Result<PreparedFound, String> {
+    #[doc(hidden)]
+    pub fn read_prepared(&self, read: &PreparedRead) -> Result<PreparedFound, String> {
         let mut found = PreparedFound::default();
         match read {
             PreparedRead::List => found.queries.extend(self.prepared.rows.values().cloned()),

@@ -1,11 +1,11 @@
 //! What prepared queries find, and when they are refused.
 
+use quorate_base::types::{Coordinate, Health, Loose, Real, Service};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::state::tests::{after, check, on_node, session};
-use crate::state::{Command, PreparedRequest};
-use crate::types::{Coordinate, Health, Loose, Real, Service};
+use crate::testing::{after, check, on_node, session};
+use crate::{Command, PreparedRequest};
 
 fn parse(body: Value) -> PreparedQuery {
     PreparedQuery::parse(&mut Loose::new(body).unwrap()).unwrap()
@@ -194,5 +194,5 @@ fn query_survives_a_backup_and_ends_with_its_session() {
 
 #[test]
 fn stored_queries_are_pinned() {
-    crate::formats::pin::<Queries>("prepared-queries");
+    quorate_formats::pin::<Queries>("prepared-queries");
 }

@@ -1,21 +1,21 @@
 //! Creates and ends sessions, and acquires and releases their locks.
 
 use bytes::Bytes;
+use quorate_base::types::{Health, Session, SessionBehavior, SessionId};
 
-use crate::state::catalog::lower;
-use crate::state::changes::{Changes, Topic};
-use crate::state::key::Key;
-use crate::state::session::locks::Lock;
-use crate::state::{Applied, State};
-use crate::types::{Health, Session, SessionBehavior, SessionId};
+use crate::catalog::lower;
+use crate::changes::{Changes, Topic};
+use crate::key::Key;
+use crate::session::locks::Lock;
+use crate::{Applied, State};
 
 /// A write to the key-value store, as `(key, (value, flags))`.
-pub(in crate::state) type KeyWrite<'a> = (&'a str, (&'a Bytes, u64));
+pub(crate) type KeyWrite<'a> = (&'a str, (&'a Bytes, u64));
 
 impl State {
     /// Creates a session. A session is tied to a node and to health checks. Creation fails if the
     /// node or a check is not registered, or if a check is critical.
-    pub(in crate::state) fn begin_session(
+    pub(crate) fn begin_session(
         &mut self,
         index: u64,
         session: &Session,
@@ -40,12 +40,7 @@ impl State {
     }
 
     /// Ends a session, if it exists, and releases its locks.
-    pub(in crate::state) fn end_session(
-        &mut self,
-        index: u64,
-        id: SessionId,
-        changes: &mut Changes,
-    ) {
+    pub(crate) fn end_session(&mut self, index: u64, id: SessionId, changes: &mut Changes) {
         let Some(session) = self.tables.sessions.remove(index, id) else {
             return;
         };
@@ -76,7 +71,7 @@ impl State {
 
     /// Writes a key and locks it for a session. Returns `Mismatch` if another session holds the
     /// lock.
-    pub(in crate::state) fn lock_key(
+    pub(crate) fn lock_key(
         &mut self,
         index: u64,
         (key, content): KeyWrite<'_>,
@@ -99,7 +94,7 @@ impl State {
     }
 
     /// Writes a key and releases its lock; `Mismatch` if the session does not hold the lock.
-    pub(in crate::state) fn unlock_key(
+    pub(crate) fn unlock_key(
         &mut self,
         index: u64,
         (key, content): KeyWrite<'_>,
@@ -137,7 +132,7 @@ impl State {
     }
 
     /// Deletes a key and its lock.
-    pub(in crate::state) fn delete_key(
+    pub(crate) fn delete_key(
         &mut self,
         index: u64,
         key: &str,
@@ -154,12 +149,7 @@ impl State {
     }
 
     /// Deletes all keys under a prefix, and their locks.
-    pub(in crate::state) fn delete_tree(
-        &mut self,
-        index: u64,
-        prefix: &str,
-        changes: &mut Changes,
-    ) {
+    pub(crate) fn delete_tree(&mut self, index: u64, prefix: &str, changes: &mut Changes) {
         for key in self.kv.delete_tree(index, prefix) {
             self.tables.locks.forget(key.as_str());
             changes.note(Topic::Key(key));

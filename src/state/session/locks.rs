@@ -1,40 +1,40 @@
 //! Tracks which session holds each key's lock.
 
+use quorate_base::types::SessionId;
 use serde::{Deserialize, Serialize};
 
-use crate::state::counted::CountedMap;
-use crate::state::key::Key;
-use crate::types::SessionId;
+use crate::counted::CountedMap;
+use crate::key::Key;
 
 /// Tracks which session holds each key's lock. A key has an entry from the first time it is locked
 /// until it is deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::state) struct Locks {
+pub(crate) struct Locks {
     rows: CountedMap<Key, Lock>,
     held: CountedMap<(SessionId, Key), ()>,
 }
 
 /// The lock of one key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::state) struct Lock {
+pub(crate) struct Lock {
     /// The session that holds the lock, if any.
-    pub(in crate::state) session: Option<SessionId>,
+    pub(crate) session: Option<SessionId>,
     /// How many times the lock has been acquired. If this number changes, the client that held the
     /// lock knows that it has lost it.
-    pub(in crate::state) count: u64,
+    pub(crate) count: u64,
 }
 
 impl Locks {
-    pub(in crate::state) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.rows.bytes() + self.held.bytes()
     }
 
     /// The lock state of a key. A key that was never locked has no session and a count of 0.
-    pub(in crate::state) fn get(&self, key: &str) -> Lock {
+    pub(crate) fn get(&self, key: &str) -> Lock {
         self.rows.get(key).copied().unwrap_or_default()
     }
 
-    pub(in crate::state) fn set(&mut self, key: &str, lock: Lock) {
+    pub(crate) fn set(&mut self, key: &str, lock: Lock) {
         let key = Key::from(key);
         if let Some(old) = self.get(key.as_str()).session {
             self.held.remove(&(old, key.clone()));
@@ -46,7 +46,7 @@ impl Locks {
     }
 
     /// Drops the lock of a deleted key.
-    pub(in crate::state) fn forget(&mut self, key: &str) {
+    pub(crate) fn forget(&mut self, key: &str) {
         if let Some(lock) = self.rows.remove(key)
             && let Some(session) = lock.session
         {
@@ -55,7 +55,7 @@ impl Locks {
     }
 
     /// The keys that begin with `prefix` and that any session holds, sorted.
-    pub(in crate::state) fn held_below(&self, prefix: &str) -> impl Iterator<Item = String> {
+    pub(crate) fn held_below(&self, prefix: &str) -> impl Iterator<Item = String> {
         let rows = self.rows.range(Key::from(prefix)..);
         rows.take_while(move |(key, _)| key.as_str().starts_with(prefix))
             .filter(|(_, lock)| lock.session.is_some())
@@ -63,7 +63,7 @@ impl Locks {
     }
 
     /// The keys that a session holds.
-    pub(in crate::state) fn held_by(&self, session: SessionId) -> Vec<Key> {
+    pub(crate) fn held_by(&self, session: SessionId) -> Vec<Key> {
         let from = (session, Key::from(""));
         let rows = self.held.range(from..);
         rows.map(|(held, ())| held)

@@ -4,14 +4,14 @@ pub(super) mod locking;
 pub(super) mod locks;
 
 use imbl::OrdSet;
+use quorate_base::types::{Session, SessionId};
 use serde::{Deserialize, Serialize};
 
-use crate::state::SessionEntry;
-use crate::state::catalog::lower;
-use crate::state::counted::CountedMap;
-use crate::state::key::Key;
-use crate::state::map::reindex_on_load;
-use crate::types::{Session, SessionId};
+use crate::SessionEntry;
+use crate::catalog::lower;
+use crate::counted::CountedMap;
+use crate::key::Key;
+use crate::map::reindex_on_load;
 
 /// The sessions by id.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

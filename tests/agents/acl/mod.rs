@@ -1,4 +1,4 @@
-//! ACLs with real agents. `src/serve/acl/tests.rs` tries every route with every kind of token.
+//! ACLs with real agents. `src/agent/tests/access/mod.rs` tries every route with every kind of token.
 
 mod agents;
 mod audit;

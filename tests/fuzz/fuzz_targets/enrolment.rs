@@ -8,13 +8,15 @@
 use futures_util::FutureExt as _;
 use libfuzzer_sys::fuzz_target;
 
-#[path = "../../../src/types/id.rs"]
+#[path = "../../../src/base/types/id.rs"]
 mod id;
-#[path = "../../../src/enrol/message.rs"]
+#[path = "../../../src/server/enrol/message.rs"]
 mod message;
-#[path = "../../../src/types/name.rs"]
+#[path = "../../../src/base/types/name.rs"]
 mod name;
 
+// `message` finds the included types under the name of their crate.
+extern crate self as quorate_base;
 mod types {
     pub(crate) use crate::id::{ClusterId, NodeId};
     pub(crate) use crate::name::NodeName;

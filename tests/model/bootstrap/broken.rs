@@ -1,11 +1,11 @@
 //! Breaks rules on purpose, by altering the input or the output of the real code. If no rule is
 //! broken, everything passes through unchanged.
 
-use quorate::bootstrap::{
+use quorate_autojoin::bootstrap::{
     Answer, Change, Contact, Decision, Draft, Expectation, Fate, Ledger, Message, Says, Seat,
     Server, Standing, Step, Tally, View, Waiting,
 };
-use quorate::types::MemberStatus;
+use quorate_base::types::MemberStatus;
 
 use super::terms::{Seen, Sight};
 use super::world::Lie;
@@ -106,7 +106,7 @@ pub(super) fn answerer(lie: Lie, mut view: View, message: &Message) -> View {
         || (lie == Lie::MemberPromises && is_member);
     if forgets {
         view.ledger = Ledger::default();
-        view.own.raft = quorate::bootstrap::Raft::Pristine;
+        view.own.raft = quorate_autojoin::bootstrap::Raft::Pristine;
     }
     view
 }

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::bootstrap::{
+use quorate_autojoin::bootstrap::{
     Admission, Answer, Contact, Decision, Draft, Expectation, Ledger, Message, Own, Peer, Proposal,
     Raft, Safety, Server, Speech, Standing, Tally, Verdict, View, admit, answer,
 };
-use quorate::types::{Address, ClusterId, MemberStatus};
+use quorate_base::types::{Address, ClusterId, MemberStatus};
 
 use super::terms::{
     Act, Begun, Count, Door, Fates, Map, NOBODY, Numbers, SERVERS, Seen, Sight, UNTOLD, index,

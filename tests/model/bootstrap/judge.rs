@@ -1,7 +1,7 @@
 //! The invariants of every state, and the goal states.
 
-use quorate::bootstrap::{Expectation, Seat, Standing};
-use quorate::types::ClusterId;
+use quorate_autojoin::bootstrap::{Expectation, Seat, Standing};
+use quorate_base::types::ClusterId;
 
 use super::steps::Steps;
 use super::terms::{Fates, NOBODY, UNTOLD};

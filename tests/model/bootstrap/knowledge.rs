@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use quorate::bootstrap::{Fate, Raft, Seat, Standing};
-use quorate::types::ClusterId;
+use quorate_autojoin::bootstrap::{Fate, Raft, Seat, Standing};
+use quorate_base::types::ClusterId;
 
 use super::steps::Steps;
 use super::terms::{Act, Fates, Map, NOBODY, SERVERS, Seen, Sight, UNTOLD};

@@ -1,6 +1,6 @@
 //! For each broken rule, the run that must detect it and the invariant that must fail.
 
-use quorate::bootstrap::Safety;
+use quorate_autojoin::bootstrap::Safety;
 
 use super::runs::{
     ALL_KNOWN, BESIDE_ONE, BESIDE_STARTING, BLIND, BOOTSTRAP, CUT_IN_TWO, DISAGREE_KNOWN,

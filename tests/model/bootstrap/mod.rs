@@ -16,7 +16,7 @@ mod search;
 mod seen;
 mod steps;
 mod terms;
-#[path = "../../../src/bootstrap/unseen.rs"]
+#[path = "../../../src/autojoin/bootstrap/unseen.rs"]
 mod unseen;
 mod wire;
 mod world;
@@ -25,9 +25,10 @@ use std::collections::BTreeSet;
 
 use lies::Broken;
 // Most of these are for the product's code in `unseen`.
-use quorate::bootstrap::{
+use quorate_autojoin::bootstrap::{
     Decision, Expectation, Ledger, Peer, Safety, Standing, View, Waiting, decide,
 };
+
 use results::holds;
 use runs::{LARGE, SMALL};
 use search::search;

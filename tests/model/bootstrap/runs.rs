@@ -1,6 +1,6 @@
 //! The named model configurations.
 
-use quorate::bootstrap::{Expectation, Safety};
+use quorate_autojoin::bootstrap::{Expectation, Safety};
 
 use super::terms::SERVERS;
 use super::world::{Heir, Knowledge, Lie, Setup};

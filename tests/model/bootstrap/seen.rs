@@ -1,6 +1,6 @@
 //! Coverage labels for every outcome of the bootstrap rules.
 
-use quorate::bootstrap::{
+use quorate_autojoin::bootstrap::{
     Aborted, Admission, Change, Contact, Decision, Expectation, Fate, Message, No, Says, Shut,
     Standing, Step, Verdict, View, Waiting,
 };

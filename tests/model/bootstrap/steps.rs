@@ -1,6 +1,6 @@
 //! Generates successor states: the main loop, and the steps that a server takes on its own.
 
-use quorate::bootstrap::{Ballot, Ledger, Raft, Seat};
+use quorate_autojoin::bootstrap::{Ballot, Ledger, Raft, Seat};
 
 use super::code::Code;
 use super::knowledge::Memo;

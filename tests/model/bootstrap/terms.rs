@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 use std::net::{Ipv4Addr, SocketAddr};
 
-use quorate::bootstrap::{Answer, Fate, Says, Server, Standing};
-use quorate::types::{NodeId, RaftId};
+use quorate_autojoin::bootstrap::{Answer, Fate, Says, Server, Standing};
+use quorate_base::types::{NodeId, RaftId};
 
 /// The maximum number of servers in a run.
 pub(super) const SERVERS: usize = 6;

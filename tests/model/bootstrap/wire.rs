@@ -1,6 +1,6 @@
 //! Steps that deliver messages: bootstrap requests, their responses, and raft messages.
 
-use quorate::bootstrap::{Answer, Fate, Says, Speech, Standing};
+use quorate_autojoin::bootstrap::{Answer, Fate, Says, Speech, Standing};
 
 use super::steps::Steps;
 use super::terms::{Door, index, is_yes, raft_id};

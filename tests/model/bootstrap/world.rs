@@ -7,8 +7,8 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-use quorate::bootstrap::{Expectation, Ledger, Proposal, Raft, Safety, Speech};
-use quorate::types::ClusterId;
+use quorate_autojoin::bootstrap::{Expectation, Ledger, Proposal, Raft, Safety, Speech};
+use quorate_base::types::ClusterId;
 
 use super::code::Code;
 use super::terms::{Door, SERVERS};

@@ -1,12 +1,12 @@
 //! The life cycle of enrolled nodes. The product's own code makes the decisions.
 
-#[path = "../../../src/enrol/decide.rs"]
+#[path = "../../../src/server/enrol/decide.rs"]
 #[expect(dead_code, reason = "the model has no unknown tokens")]
 mod decide;
 mod histories;
-#[path = "../../../src/enrol/machine_list.rs"]
+#[path = "../../../src/server/enrol/machine_list.rs"]
 mod machine_list;
-#[path = "../../../src/enrol/proving.rs"]
+#[path = "../../../src/server/enrol/proving.rs"]
 mod proving;
 pub(crate) mod stand_ins;
 mod stored;
@@ -15,15 +15,16 @@ mod world;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use quorate_base::types::NodeName;
+
 use decide::{
     ABSENT_MAX, Admitted, Candidate, Decision, Evidence, Grants, Holder, Lists, Origin, Refusal,
     Situation,
 };
 use machine_list::{MachineList, RunningMachine};
 
-use crate::config::TokenRule;
-use crate::state::enrolment::{Enrolment, GroupMember, ListedMachine, Method, Record};
-use crate::types::NodeName;
+use stand_ins::TokenRule;
+pub(crate) use stand_ins::{Basis, Digest, Enrolment, GroupMember, ListedMachine, Method, Record};
 
 const NAMES: [&str; 2] = ["a", "b"];
 
@@ -154,10 +155,7 @@ fn only_a_join_token_with_other_grants_replaces_the_record_of_its_node() {
         let decision = at_rest(&enrolment, &rule, &lists)
             .admit(&candidate(&name(0), b"a", address(1)), evidence)
             .unwrap();
-        assert_eq!(
-            decision.basis == crate::state::enrolment::Basis::Record,
-            !has_other_grants
-        );
+        assert_eq!(decision.basis == Basis::Record, !has_other_grants);
         assert_eq!(decision.replaced.len(), usize::from(has_other_grants));
     }
 }

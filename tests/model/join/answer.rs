@@ -1,7 +1,7 @@
 //! The possible outcomes of lookups and joins, and the corresponding engine events.
 
-use quorate::join::{Event, Failure, Found, Reason, Retry};
-use quorate::types::Address;
+use quorate_autojoin::join::{Event, Failure, Found, Reason, Retry};
+use quorate_base::types::Address;
 
 use super::world::{Step, Work};
 

@@ -1,6 +1,6 @@
 //! Coverage labels. Each must occur in some run, or the properties could hold vacuously.
 
-use quorate::join::{Action, Activity, Ended, Notice, Outcome, Phase, Source, Waker};
+use quorate_autojoin::join::{Action, Activity, Ended, Notice, Outcome, Phase, Source, Waker};
 
 use super::world::World;
 

@@ -13,7 +13,7 @@ mod world;
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::num::NonZeroU32;
 
-use quorate::join::{Kind, Token};
+use quorate_autojoin::join::{Kind, Token};
 
 use answer::{Contact, Lookup, Ways};
 use world::{Bounds, Step, World};

@@ -1,8 +1,9 @@
 //! The join engine's safety and liveness properties.
 
-use quorate::join::{Action, Activity, Ended, Event, Kind, Notice, Outcome, Phase, Source, Token};
-
-use quorate::types::Address;
+use quorate_autojoin::join::{
+    Action, Activity, Ended, Event, Kind, Notice, Outcome, Phase, Source, Token,
+};
+use quorate_base::types::Address;
 
 use super::answer::{Contact, address, event};
 use super::world::{SOURCES, Step, Work, WorkKind, World};

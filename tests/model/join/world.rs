@@ -3,7 +3,7 @@
 
 use std::num::NonZeroU32;
 
-use quorate::join::{
+use quorate_autojoin::join::{
     Action, Actions, Activity, Engine, Event, Kind, Notice, Phase, Policy, SourceId, Token,
 };
 

@@ -1,17 +1,17 @@
 //! The head record, over every order of events. The product's own code makes the decisions.
 
-#[path = "../../../src/backup/decide.rs"]
+#[path = "../../../src/autojoin/backup/decide.rs"]
 mod decide;
-#[path = "../../../src/backup/head.rs"]
+#[path = "../../../src/autojoin/backup/head.rs"]
 mod head;
 #[expect(dead_code, reason = "the model's cloud answers at once")]
-#[path = "../../../src/backup/observed.rs"]
+#[path = "../../../src/autojoin/backup/observed.rs"]
 mod observed;
 #[expect(dead_code, reason = "the model shows no warnings")]
-#[path = "../../../src/backup/records.rs"]
+#[path = "../../../src/autojoin/backup/records.rs"]
 mod records;
 mod rules;
-#[path = "../../../src/backup/stop.rs"]
+#[path = "../../../src/autojoin/backup/stop.rs"]
 mod stop;
 mod stops;
 mod survivors;
@@ -19,9 +19,10 @@ mod takeovers;
 
 use std::collections::{BTreeSet, VecDeque};
 
+use quorate_base::types::{ClusterId, RaftId};
+
 use head::Head;
 use observed::{Answer, Leader, Member, Observed, Role, Stored};
-use quorate::types::{ClusterId, RaftId};
 use records::{Backup, Machine, Name, Position, Server};
 
 const FIRST: ClusterId = ClusterId::new(1);

@@ -1,6 +1,6 @@
 //! Decisions that do not depend on an order of events.
 
-use quorate::types::ClusterId;
+use quorate_base::types::ClusterId;
 
 use super::decide::{Cause, Stage, decide};
 use super::head::{Fork, Head, UNKNOWN_SOURCE};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate::types::RaftId;
+use quorate_base::types::RaftId;
 
 use super::head::Head;
 use super::records::{Backup, Name, Position, SuccessorRecord};
@@ -142,7 +142,7 @@ impl World {
     fn counts_as_complete(&self) -> bool {
         let newest = self.newest();
         let claim = SuccessorRecord {
-            successor: quorate::types::ClusterId::new(2),
+            successor: quorate_base::types::ClusterId::new(2),
             servers: Vec::new(),
             restores: Some(newest.name),
             index: 0,

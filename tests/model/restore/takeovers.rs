@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::types::ClusterId;
+use quorate_base::types::ClusterId;
 
 use super::decide::{Stage, decide};
 use super::head::{Head, Order};

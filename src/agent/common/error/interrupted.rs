@@ -4,8 +4,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use quorate_base::types::{chain, join_with};
+
 use super::recover::RecoverError;
-use crate::types::{chain, join_with};
 
 /// A recovery that failed before it completed.
 #[derive(Debug)]

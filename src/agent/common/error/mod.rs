@@ -6,12 +6,12 @@ pub(crate) mod recover;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::datadir::DataDirError;
-use crate::dns::DnsError;
-use crate::gossip::{GossipError, KeyError};
-use crate::raft::RaftError;
-use crate::rpc::RpcError;
-use crate::tls::TlsError;
+use quorate_base::datadir::DataDirError;
+use quorate_base::tls::TlsError;
+use quorate_dns::DnsError;
+use quorate_gossip::{GossipError, KeyError};
+use quorate_raft::RaftError;
+use quorate_server::rpc::RpcError;
 
 /// Why an agent exited on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]

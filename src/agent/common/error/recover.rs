@@ -3,10 +3,11 @@
 use std::io;
 use std::path::PathBuf;
 
+use quorate_base::datadir::DataDirError;
+use quorate_base::types::RaftId;
+use quorate_raft::offline::OfflineError;
+
 use super::interrupted::BrokenOff;
-use crate::datadir::DataDirError;
-use crate::raft::offline::OfflineError;
-use crate::types::RaftId;
 
 /// The error returned when a cluster recovery is refused or fails.
 #[derive(Debug, thiserror::Error)]

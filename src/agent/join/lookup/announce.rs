@@ -13,11 +13,10 @@ use hickory_proto::op::{Message, MessageType, OpCode};
 use hickory_proto::rr::rdata::{PTR, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrStorage, sockopt};
+use quorate_base::log::warn;
+use quorate_base::types::NodeId;
 use quorate_providers::Query;
 use tokio::net::UdpSocket;
-use tracing::warn;
-
-use crate::types::NodeId;
 
 const PORT: u16 = 5353;
 const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);

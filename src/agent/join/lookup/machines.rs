@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_providers::{Answer, Fate, Host, Notes};
 
-use crate::agent::membership::evidence::{Instance, Instances};
-use crate::bootstrap::machines::Addresses;
+use crate::membership::evidence::{Instance, Instances};
 
 /// The instances of a provider's answer, each with all its addresses.
 pub(super) fn of_instances(answer: &Answer, default_port: u16) -> BTreeSet<Addresses> {

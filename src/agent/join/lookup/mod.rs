@@ -14,21 +14,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use quorate_autojoin::bootstrap::machines::Addresses;
+use quorate_autojoin::join::Cost;
+use quorate_autojoin::why::Gap;
+use quorate_base::host::lock;
+use quorate_base::types::{Address, chain};
+use quorate_config::DnsConfig;
 use quorate_providers::{
     Answer, Contact, DnsError, Host, Io, Kind, Notes, Query, ResolveError, Retry, Secret, plugins,
     redact,
 };
 use tokio::time::timeout;
 
-use crate::agent::membership::evidence::Instances;
-use crate::bootstrap::machines::Addresses;
-use crate::config::DnsConfig;
-use crate::join::Cost;
-use crate::types::{Address, chain};
-use crate::why::Gap;
+use crate::membership::evidence::Instances;
 use rate_limit::RateLimiter;
-
-use crate::host::lock;
 
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;
@@ -215,7 +214,7 @@ impl Lookup {
         let mut logged = lock(&self.logged);
         for step in notes.steps() {
             if logged.insert(step.clone()) {
-                tracing::info!(target: "agent", source = %query, step = %step, "join source auto-detected a setting");
+                quorate_base::log::info!(target: "agent", source = %query, step = %step, "join source auto-detected a setting");
             }
         }
     }
@@ -496,7 +495,7 @@ mod tests {
     #[tokio::test]
     async fn unresolved_name_of_the_own_domain_has_its_remedy() {
         let io = Io::new(Environment::fixed([]), FakeDns::default());
-        let config = crate::agent::common::dev_config(&[]);
+        let config = quorate_config::testing::dev_config(&[]);
         let lookup = Lookup::new(io, 8301).answering(&config.dns);
         for (name, is_own) in [
             ("consul.service.consul", true),

@@ -9,10 +9,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_base::host::lock;
 use quorate_providers::{Answer, Kind, Query, ResolveError, Retry};
 use tokio::time::Instant;
-
-use crate::host::lock;
 
 /// Each provider's minimum interval between API requests assumes a cluster of this many agents.
 /// With twice as many agents, the interval doubles.

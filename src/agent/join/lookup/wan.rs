@@ -12,18 +12,18 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::join::{Action, Engine, Event, Policy, SourceId, Token};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::{Address, short_list};
+use quorate_config::AgentConfig;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::Lookup;
-use crate::agent::join::files::Files;
-use crate::agent::join::sources::socket_addr;
-use crate::agent::join::{Done, Sources, work};
-use crate::agent::peers::datacenters::Datacenters;
-use crate::config::AgentConfig;
-use crate::join::{Action, Engine, Event, Policy, SourceId, Token};
-use crate::types::{Address, short_list};
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
+use crate::join::files::Files;
+use crate::join::sources::socket_addr;
+use crate::join::{Done, Sources, work};
+use crate::peers::datacenters::Datacenters;
 
 /// How long the table gets to try new addresses: until its next round, and a second more.
 const TRIAL: Duration = Duration::from_secs(2);

@@ -10,17 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use quorate_api::enrolment::Operation;
+use quorate_base::host::LogLimiter;
+use quorate_base::log::warn;
+use quorate_base::types::FleetInterval;
+use quorate_server::enrol::Backoff;
+use quorate_server::protocol::call;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
-use crate::agent::running::Parts;
-use crate::api::enrolment::Operation;
-use crate::enrol::Backoff;
-use crate::host::LogLimiter;
-use crate::protocol::call;
-use crate::types::FleetInterval;
+use crate::running::Parts;
 
 const FILE: &str = "https-ca.pem";
 /// How often the agent looks whether its own certificate has changed. That needs no request.

@@ -1,13 +1,13 @@
 //! What an enrolled client takes over from the servers, and stores: the name that its rule gives,
 //! their default policy for its own API, and the rights of its token.
 
-use tracing::warn;
+use quorate_base::acl::{Authorizer, DefaultPolicy, Grant};
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::log::warn;
+use quorate_base::types::{NodeName, chain};
+use quorate_config::{AgentConfig, ProofKind};
 
-use crate::acl::{Authorizer, DefaultPolicy, Grant};
-use crate::agent::running::tokens::{Inherited, RECOVERY_FILE};
-use crate::config::{AgentConfig, ProofKind};
-use crate::datadir::{DataDir, DataDirError};
-use crate::types::{NodeName, chain};
+use crate::running::tokens::{Inherited, RECOVERY_FILE};
 
 /// The name of the record in the data directory.
 const RECORD: &str = "inherited";

@@ -8,19 +8,19 @@ pub(super) mod inherit;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::acl::{ApiCaller, Authorizer, DefaultPolicy, Grant, Secret};
+use quorate_base::log::{info, warn};
+use quorate_base::tls::Fault;
+use quorate_base::types::{ErrorKind, NodeId, NodeName, chain};
+use quorate_gossip::members::alive_servers;
+use quorate_server::enrol::{Backoff, JoinFailure, Joiner};
+use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
 
-use crate::acl::{ApiCaller, Authorizer, DefaultPolicy, Grant, Secret};
-use crate::agent::common::End;
-use crate::agent::running::Parts;
-use crate::agent::running::tokens::Inherited;
-use crate::enrol::{Backoff, JoinFailure, Joiner};
-use crate::gossip::members::alive_servers;
-use crate::protocol::{call, upgrade};
-use crate::tls::Fault;
-use crate::types::{ErrorKind, NodeId, NodeName, chain};
-use crate::why::{Warning, WarningCode};
+use crate::common::End;
+use crate::running::Parts;
+use crate::running::tokens::Inherited;
 
 /// The longest pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);

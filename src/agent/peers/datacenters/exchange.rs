@@ -8,18 +8,20 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_api::{ErrorKind, NodeError};
+use quorate_autojoin::peers::datacenters::{
+    Claim, Contact, Listed, Met, Rejection, Trouble, TroubleKind,
+};
+use quorate_base::host::lock;
+use quorate_base::tls::Fault;
+use quorate_base::types::{ClusterId, Datacenter, Member, NodeId, chain};
+use quorate_server::protocol::call::{self, CallError};
+use quorate_server::protocol::wan::{Greeting, Hello, Welcome};
+use quorate_server::protocol::{self, Response};
+use quorate_server::rpc::{HelloError, Pool, RpcError};
 use tokio::time::Instant;
 
 use super::{Datacenters, Neighbour};
-use crate::api::{ErrorKind, NodeError};
-use crate::host::lock;
-use crate::peers::datacenters::{Claim, Contact, Listed, Met, Rejection, Trouble, TroubleKind};
-use crate::protocol::call::{self, CallError};
-use crate::protocol::wan::{Greeting, Hello, Welcome};
-use crate::protocol::{self, Response};
-use crate::rpc::{HelloError, Pool, RpcError};
-use crate::tls::Fault;
-use crate::types::{ClusterId, Datacenter, Member, NodeId, chain};
 
 /// The timeout of an exchange. It allows TCP, TLS, the handshake and the request half a second each,
 /// and one lost packet. It leaves a read time for another server within `rpc_hold_timeout`.
@@ -306,7 +308,7 @@ impl Datacenters {
             failed(self.explain(&to, failure).to_string())
         })?;
         if met.name == self.own && addr == self.addr {
-            return Err(ErrorKind::OwnAddress.error(&addr.to_string()));
+            return Err(NodeError::of_kind(ErrorKind::OwnAddress, &addr.to_string()));
         }
         self.update(|table, now| table.record(&to, Ok(met), now));
         let stored = self.store().await;

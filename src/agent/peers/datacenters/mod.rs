@@ -1,4 +1,4 @@
-//! A server's [table of datacenters](crate::peers::datacenters): shares it, probes what it lists,
+//! A server's [table of datacenters](quorate_autojoin::peers::datacenters): shares it, probes what it lists,
 //! stores it, and turns its troubles into warnings.
 
 mod exchange;
@@ -11,26 +11,28 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use quorate_api::NodeError;
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::peers::datacenters::{Contact, Listed, Stored, Table, Trouble, TroubleKind};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::{Host, lock};
+use quorate_base::log::{info, warn};
+use quorate_base::tls::Tls;
+use quorate_base::types::{
+    ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, chain, short_list,
+};
+use quorate_config::AgentConfig;
+use quorate_gossip::Gossip;
+use quorate_gossip::members::{alive_servers, other_servers};
+use quorate_server::protocol::upgrade;
+use quorate_server::rpc::Pool;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
-use tracing::{info, warn};
 
-use crate::agent::common::publish;
-use crate::agent::membership::cluster_id::Membership;
-use crate::api::NodeError;
-use crate::config::AgentConfig;
-use crate::datadir::{DataDir, DataDirError};
-use crate::gossip::Gossip;
-use crate::gossip::members::{alive_servers, other_servers};
-use crate::host::{Host, lock};
-use crate::peers::datacenters::{Contact, Listed, Stored, Table, Trouble, TroubleKind};
-use crate::protocol::upgrade;
-use crate::rpc::Pool;
-use crate::tls::Tls;
-use crate::types::{ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, chain, short_list};
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
+use crate::common::publish;
+use crate::membership::cluster_id::Membership;
 pub(crate) use exchange::kind_of;
 
 /// The name of the table in the data directory.

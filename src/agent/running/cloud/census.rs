@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_autojoin::cloud::{META_CLOUD, META_RECONNECT, META_ZONE};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::every;
+use quorate_base::types::{Member, MemberStatus, NodeName, short_list};
+use quorate_state::State;
+
 use super::Parts;
-use crate::cloud::{META_CLOUD, META_RECONNECT, META_ZONE};
-use crate::host::every;
-use crate::state::State;
-use crate::types::{Member, MemberStatus, NodeName, short_list};
-use crate::why::{Warning, WarningCode};
 
 /// A client is reported at its second count, because a new one first has to learn its place.
 const INTERVAL: Duration = Duration::from_secs(10);

@@ -9,20 +9,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use quorate_autojoin::cloud::{
+    Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report,
+};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::every;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{Health, MemberStatus, NOT_A_MEMBER, NodeId, duration};
+use quorate_gossip::Roster;
 use quorate_providers::{MachineAnswer, MachineId, MachineState, OwnCloud};
+use quorate_raft::{Freshness, Raft};
+use quorate_server::enrol::MachineList;
+use quorate_state::enrolment::GroupMember;
+use quorate_state::{Command, SERF_HEALTH, State};
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 use super::{Parts, asked_pause, trouble};
-use crate::cloud::{Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report};
-use crate::enrol::MachineList;
-use crate::gossip::Roster;
-use crate::host::every;
-use crate::raft::{Freshness, Raft};
-use crate::state::enrolment::GroupMember;
-use crate::state::{Command, SERF_HEALTH, State};
-use crate::types::{Health, MemberStatus, NOT_A_MEMBER, NodeId, duration};
-use crate::why::{Warning, WarningCode};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How many members are pinged and removed at the same time.
@@ -385,7 +387,7 @@ fn full_scope(cloud: &str, scope: &str, own_scope: &str) -> String {
 }
 
 /// What an answer means, given the answer about this server's `own` machine in the same round.
-pub(in crate::agent::running) fn report(answer: &MachineAnswer, own: &MachineAnswer) -> Report {
+pub(in crate::running) fn report(answer: &MachineAnswer, own: &MachineAnswer) -> Report {
     match (answer, own) {
         (Ok(MachineState::Exists), _) => Report::Exists,
         (_, Ok(MachineState::Terminated)) => Report::Unknown,

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use quorate_base::host::run_blocking;
+use quorate_base::log::info;
+use quorate_config::AgentConfig;
 use quorate_providers::{Provider, plugins, providers, read_pairs};
 use tokio::sync::mpsc;
-use tracing::info;
 
-use crate::agent::common::End;
-use crate::config::AgentConfig;
-use crate::host::run_blocking;
+use crate::common::End;
 
 /// Each attempt may run a program for five seconds.
 const RETRY_DELAY: Duration = Duration::from_secs(10);

@@ -6,15 +6,15 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::ExponentialBackoff;
+use quorate_config::JoinSource;
 use quorate_providers::{Io, Place, Query};
+use quorate_server::enrol::{Joiner, read_list};
+use quorate_state::enrolment::ListedMachine;
 use tokio::time::sleep;
 
 use super::{Parts, asked_pause, publish_place, trouble};
-use crate::config::JoinSource;
-use crate::enrol::{Joiner, read_list};
-use crate::state::enrolment::ListedMachine;
-use crate::types::ExponentialBackoff;
-use crate::why::{Warning, WarningCode};
 
 /// The first and the longest pause while the list lacks this server. A new machine is listed late.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);

@@ -1,5 +1,5 @@
 //! Carries out what follows from the agent's cloud: publishes the machine's place, acts on its
-//! notices, and on the leader removes members whose machines are gone. [`crate::cloud`] decides.
+//! notices, and on the leader removes members whose machines are gone. [`quorate_autojoin::cloud`] decides.
 //!
 //! All of it runs beside the agent, so a slow or wrong cloud delays nothing else.
 
@@ -17,20 +17,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use quorate_autojoin::backup::Machine;
+use quorate_autojoin::cloud::{
+    META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE, ROUND_PAUSE,
+};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::log::info;
+use quorate_base::types::{FleetInterval, Locality, chain};
+use quorate_config::CloudConfig;
 use quorate_providers::{Io, Kind, MachineId, OwnCloud, Place, Query, ResolveError, Retry};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::info;
 
 use super::Parts;
-use crate::backup::Machine;
-use crate::cloud::{
-    META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE, ROUND_PAUSE,
-};
-use crate::config::CloudConfig;
-use crate::host::lock;
-use crate::types::{FleetInterval, Locality, chain};
-use crate::why::{Warning, WarningCode};
 
 /// The pause before the place is read again after a failure. In Kubernetes the whole fleet asks one API.
 const PLACE_RETRY: FleetInterval = FleetInterval {

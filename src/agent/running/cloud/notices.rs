@@ -4,20 +4,20 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use quorate_autojoin::autopilot::{Candidate, Outlook};
+use quorate_autojoin::cloud::{Announced, Ending, Stage};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::log::{info, warn};
+use quorate_base::telemetry::rfc3339;
+use quorate_base::types::duration::millis;
+use quorate_base::types::{ENDING, FleetInterval, STANDBY, chain};
 use quorate_providers::OwnCloud;
+use quorate_raft::{Raft, TransferError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
 
 use super::{Parts, trouble};
-use crate::autopilot::{Candidate, Outlook};
-use crate::cloud::{Announced, Ending, Stage};
-use crate::host::lock;
-use crate::raft::{Raft, TransferError};
-use crate::telemetry::rfc3339;
-use crate::types::duration::millis;
-use crate::types::{ENDING, FleetInterval, STANDBY, chain};
-use crate::why::{Warning, WarningCode};
 
 /// How often the time of a notice is compared with the clock.
 const TICK: Duration = Duration::from_secs(1);

@@ -5,15 +5,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tracing::{info, warn};
+use quorate_autojoin::autopilot::{Candidate, Outlook, Peer, next_leader};
+use quorate_base::log::{info, warn};
+use quorate_gossip::members::alive_servers;
+use quorate_raft::{Raft, TransferError};
+use quorate_server::protocol::{call, upgrade};
+use quorate_server::serve::stopping::draining_servers;
 
-use crate::agent::running::Parts;
-use crate::agent::server::leader::peers;
-use crate::autopilot::{Candidate, Outlook, Peer, next_leader};
-use crate::gossip::members::alive_servers;
-use crate::protocol::{call, upgrade};
-use crate::raft::{Raft, TransferError};
-use crate::serve::stopping::draining_servers;
+use crate::running::Parts;
+use crate::server::leader::peers;
 
 /// How long another server may take to try the store. One that needs longer is no better as the leader.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);

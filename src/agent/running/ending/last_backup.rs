@@ -6,20 +6,20 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_autojoin::backup::stop::Stop;
+use quorate_autojoin::backup::{Head, Location, Position};
+use quorate_base::log::warn;
+use quorate_base::types::duration::millis;
+use quorate_base::types::{ClusterId, chain};
+use quorate_raft::{Raft, Status, offline};
+use quorate_server::bucket::BucketError;
+use quorate_server::protocol::call;
+use quorate_server::serve::backups::Stores;
+use quorate_server::serve::backups::upload::{Upload, position};
+use quorate_state::State;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use tracing::warn;
 
-use crate::agent::running::Parts;
-use crate::backup::stop::Stop;
-use crate::backup::{Head, Location, Position};
-use crate::bucket::BucketError;
-use crate::protocol::call;
-use crate::raft::{Raft, Status, offline};
-use crate::serve::backups::Stores;
-use crate::serve::backups::upload::{Upload, position};
-use crate::state::State;
-use crate::types::duration::millis;
-use crate::types::{ClusterId, chain};
+use crate::running::Parts;
 
 /// The time for a step whose failure costs only a needless backup or a needless warning.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);

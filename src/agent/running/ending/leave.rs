@@ -12,21 +12,21 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use quorate_api::ApiCaller;
+use quorate_autojoin::autopilot::{Outlook, Server, breaks_quorum};
+use quorate_autojoin::peers::{Probe, Question};
+use quorate_base::datadir::DataDir;
+use quorate_base::host::lock;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{MemberStatus, RaftId, Reason, chain, short_list};
+use quorate_http::NodeError;
+use quorate_raft::Raft;
+use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
 
-use crate::agent::common::End;
-use crate::agent::running::Parts;
-use crate::agent::server::leader::{peers, servers};
-use crate::api::ApiCaller;
-use crate::autopilot::{Outlook, Server, breaks_quorum};
-use crate::datadir::DataDir;
-use crate::host::lock;
-use crate::http::NodeError;
-use crate::peers::{Probe, Question};
-use crate::protocol::{call, upgrade};
-use crate::raft::Raft;
-use crate::types::{MemberStatus, RaftId, Reason, chain, short_list};
+use crate::common::End;
+use crate::running::Parts;
+use crate::server::leader::{peers, servers};
 
 /// How often a leaving server asks whether it has been removed from raft.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

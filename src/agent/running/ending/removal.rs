@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::log::{error, info};
+use quorate_base::types::chain;
 use tokio::time::sleep;
-use tracing::{error, info};
 
-use crate::agent::common::End;
-use crate::agent::running::Parts;
-use crate::agent::server::removed::{RECORD, Verdict, as_said};
-use crate::types::chain;
+use crate::common::End;
+use crate::running::Parts;
+use crate::server::removed::{RECORD, Verdict, as_said};
 
 /// How long a removed server keeps handling requests, so that health probes see why it is stopping.
 /// Probes usually arrive every second.

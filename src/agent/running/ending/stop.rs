@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
+use quorate_autojoin::autopilot::{Outlook, voters_to_keep};
+use quorate_base::log::warn;
+use quorate_gossip::members::alive_servers;
+use quorate_raft::{Raft, TransferError};
+use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep, timeout};
-use tracing::warn;
 
-use crate::agent::running::Parts;
-use crate::autopilot::{Outlook, voters_to_keep};
-use crate::gossip::members::alive_servers;
-use crate::protocol::{call, upgrade};
-use crate::raft::{Raft, TransferError};
+use crate::running::Parts;
 
 /// How long the leader may take to move the votes.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);

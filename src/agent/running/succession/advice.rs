@@ -2,13 +2,14 @@
 
 use std::fmt::Display;
 
+use quorate_autojoin::backup::decide::Cause;
+use quorate_autojoin::backup::observed::{Observed, Role};
+use quorate_autojoin::backup::{Fork, Head, Location};
+use quorate_autojoin::why::Warning;
+use quorate_base::types::{ClusterId, short_list};
+use quorate_server::bucket::BucketError;
+
 use super::observe::OBJECTION_TIME;
-use crate::backup::decide::Cause;
-use crate::backup::observed::{Observed, Role};
-use crate::backup::{Fork, Head, Location};
-use crate::bucket::BucketError;
-use crate::types::{ClusterId, short_list};
-use crate::why::Warning;
 
 pub(super) const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
 const NO_CONDITIONS: &str =

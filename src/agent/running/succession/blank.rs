@@ -3,23 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::backups::BackupAvailability;
+use quorate_autojoin::backup::Name;
+use quorate_autojoin::backup::decide::{Cause, Stage};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::types::chain;
+use quorate_gossip::members::alive_servers;
+use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::advice::{Advice, unreadable, unusable};
 use super::observe::Observer;
 use super::partners::{left_out, missed_backup, partners};
-use crate::agent::running::Parts;
-use crate::agent::server::bootstrap::{Gate, Plan};
-use crate::api::backups::BackupAvailability;
-use crate::backup::Name;
-use crate::backup::decide::{Cause, Stage};
-use crate::bucket::{Bucket, BucketError};
-use crate::gossip::members::alive_servers;
-use crate::host::lock;
-use crate::serve::backups::Stores;
-use crate::types::chain;
-use crate::why::{Warning, WarningCode};
+use crate::running::Parts;
+use crate::server::bootstrap::{Gate, Plan};
 
 /// The pause between two rounds. Each reads the store.
 const PAUSE: Duration = Duration::from_secs(5);

@@ -3,21 +3,21 @@
 
 use std::time::Duration;
 
+use quorate_api::backups::{Replaced, Replacement};
+use quorate_autojoin::backup::{Backup, Fork, Head, Name, Order, SuccessorRecord};
+use quorate_autojoin::why::Warning;
+use quorate_base::host::lock;
+use quorate_base::types::{ClusterId, short_list};
+use quorate_http::NodeError;
+use quorate_raft::Raft;
+use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::serve::backups::Stores;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::advice::{released, unusable};
 use super::observe::{OBJECTION_TIME, POLL_INTERVAL, check_empty_store};
 use super::partners::found_by_others;
-use crate::agent::running::Parts;
-use crate::api::backups::{Replaced, Replacement};
-use crate::backup::{Backup, Fork, Head, Name, Order, SuccessorRecord};
-use crate::bucket::{Bucket, BucketError};
-use crate::host::lock;
-use crate::http::NodeError;
-use crate::raft::Raft;
-use crate::serve::backups::Stores;
-use crate::types::{ClusterId, short_list};
-use crate::why::Warning;
+use crate::running::Parts;
 
 /// The caller waits, so a large backup is verified only before the bootstrap.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);

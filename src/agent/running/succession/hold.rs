@@ -4,20 +4,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_api::ApiCaller;
+use quorate_autojoin::backup::Machine;
+use quorate_autojoin::why::WarningCode;
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::lock;
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, chain};
+use quorate_raft::Raft;
+use quorate_server::protocol::call;
 use tokio::time::{sleep, timeout};
-use tracing::warn;
 
 use super::TIMEOUT;
 use super::advice;
-use crate::agent::running::Parts;
-use crate::api::ApiCaller;
-use crate::backup::Machine;
-use crate::datadir::{DataDir, DataDirError};
-use crate::host::lock;
-use crate::protocol::call;
-use crate::raft::Raft;
-use crate::types::{ClusterId, chain};
-use crate::why::WarningCode;
+use crate::running::Parts;
 
 /// The record of the machine on which this data directory has last served.
 const RECORD: &str = "machine";
@@ -152,7 +152,7 @@ async fn serves_with_this_server(
 mod tests {
     #[test]
     fn bytes_of_the_records_of_a_survivor_are_pinned() {
-        crate::formats::pin::<super::Machine>("record-machine");
-        crate::formats::pin::<crate::agent::server::identity::HandedOver>("record-handed-over");
+        quorate_formats::pin::<super::Machine>("record-machine");
+        quorate_formats::pin::<crate::server::identity::HandedOver>("record-handed-over");
     }
 }

@@ -3,28 +3,28 @@
 
 use std::time::Duration;
 
+use quorate_autojoin::backup::decide::{Cause, Stage, decide};
+use quorate_autojoin::backup::observed::{Observed, Role};
+use quorate_autojoin::backup::{Head, Name};
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, ExponentialBackoff, chain};
+use quorate_raft::Raft;
+use quorate_raft::view::until;
+use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::serve::backups::upload::Upload;
 use tokio::time::{Instant, timeout};
-use tracing::warn;
 
 use super::advice::{self, Advice};
 use super::hold;
 use super::observe::{Observer, POLL_INTERVAL, READ_INTERVAL};
 use super::partners::peers;
 use super::role::last_state;
-use crate::agent::common::End;
-use crate::agent::running::Parts;
-use crate::agent::server::identity::HandedOver;
-use crate::backup::decide::{Cause, Stage, decide};
-use crate::backup::observed::{Observed, Role};
-use crate::backup::{Head, Name};
-use crate::bootstrap::Predecessors;
-use crate::bucket::{Bucket, BucketError};
-use crate::host::lock;
-use crate::raft::Raft;
-use crate::raft::view::until;
-use crate::serve::backups::upload::Upload;
-use crate::types::{ClusterId, ExponentialBackoff, chain};
-use crate::why::{Warning, WarningCode};
+use crate::common::End;
+use crate::running::Parts;
+use crate::server::identity::HandedOver;
 
 /// The pause after a change in raft. It doubles, because a new server learns its machine within a moment.
 const PAUSE_MIN: Duration = Duration::from_secs(1);

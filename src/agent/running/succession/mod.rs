@@ -21,23 +21,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_api::backups::Replacement;
+use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
+use quorate_base::datadir::{DataDirError, Home};
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, FleetInterval, Reason, chain, short_list};
+use quorate_gossip::ConflictKind;
+use quorate_gossip::members::{alive_servers, other_servers};
+use quorate_http::NodeError;
+use quorate_server::protocol::call;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 use super::Parts;
-use crate::agent::common::End;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::membership::{cluster_id, conflicts};
-use crate::api::backups::Replacement;
-use crate::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
-use crate::datadir::{DataDirError, Home};
-use crate::gossip::ConflictKind;
-use crate::gossip::members::{alive_servers, other_servers};
-use crate::http::NodeError;
-use crate::protocol::call;
-use crate::types::{ClusterId, FleetInterval, Reason, chain, short_list};
+use crate::common::End;
+use crate::membership::evidence::Evidence;
+use crate::membership::{cluster_id, conflicts};
 
 /// How often an agent that does not serve looks for a successor.
 const POLL_INTERVAL: FleetInterval = FleetInterval {

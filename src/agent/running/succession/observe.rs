@@ -2,23 +2,23 @@
 
 use std::time::Duration;
 
+use quorate_autojoin::backup::decide::{Cause, Stage, decide};
+use quorate_autojoin::backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
+use quorate_autojoin::backup::{Backup, Head, Server};
+use quorate_autojoin::why::Warning;
+use quorate_base::host::lock;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, RaftId};
+use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 use super::cloud::Witness;
 use super::partners::{missed_backup, peers};
 use super::role::Roles;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::running::Parts;
-use crate::backup::decide::{Cause, Stage, decide};
-use crate::backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
-use crate::backup::{Backup, Head, Server};
-use crate::bucket::{Bucket, BucketError};
-use crate::host::lock;
-use crate::serve::backups::Stores;
-use crate::types::{ClusterId, RaftId};
-use crate::why::Warning;
+use crate::membership::evidence::Evidence;
+use crate::running::Parts;
 
 /// How often a server looks for a new head.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);

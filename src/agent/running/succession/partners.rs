@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_api::backups::{BackupAvailability, BackupView};
+use quorate_autojoin::backup::Server;
+use quorate_autojoin::backup::observed::Peer;
+use quorate_autojoin::why::Warning;
+use quorate_base::types::{NodeName, short_list};
+use quorate_gossip::members::{alive_servers, has_raft_id, other_servers};
+use quorate_server::protocol::{call, upgrade};
 
-use crate::agent::running::Parts;
-use crate::agent::server::bootstrap::{Gate, Partners};
-use crate::api::backups::{BackupAvailability, BackupView};
-use crate::backup::Server;
-use crate::backup::observed::Peer;
-use crate::gossip::members::{alive_servers, has_raft_id, other_servers};
-use crate::protocol::{call, upgrade};
-use crate::types::{NodeName, short_list};
-use crate::why::Warning;
+use crate::running::Parts;
+use crate::server::bootstrap::{Gate, Partners};
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 

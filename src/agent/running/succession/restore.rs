@@ -6,11 +6,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use quorate_api::backups::BackupAvailability;
+use quorate_autojoin::backup::Restored;
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::datadir::DataDirError;
+use quorate_base::host::{chunked, lock, propagate_panic};
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, chain, short_list};
+use quorate_raft::{Raft, Status};
+use quorate_server::bucket::BucketError;
+use quorate_server::protocol::cluster_version::cluster_version;
+use quorate_server::protocol::upgrade;
+use quorate_server::serve::backups::Stores;
+use quorate_state::{Applied, Command, RestoreStep, SessionsOf, State};
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
 
 use super::advice::unusable;
 use super::blank::Blank;
@@ -19,25 +32,11 @@ use super::hold;
 use super::member::Watcher;
 use super::observe::{Observer, check_empty_store};
 use super::role::Roles;
-use crate::agent::membership::conflicts;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::running::Parts;
-use crate::agent::server::bootstrap::Gate;
-use crate::agent::server::identity::HandedOver;
-use crate::api::archive::Archive;
-use crate::api::backups::BackupAvailability;
-use crate::backup::Restored;
-use crate::bootstrap::Predecessors;
-use crate::bucket::BucketError;
-use crate::datadir::DataDirError;
-use crate::host::{chunked, lock, propagate_panic};
-use crate::protocol::cluster_version::cluster_version;
-use crate::protocol::upgrade;
-use crate::raft::{Raft, Status};
-use crate::serve::backups::Stores;
-use crate::state::{Applied, Command, RestoreStep, SessionsOf, State};
-use crate::types::{ClusterId, chain, short_list};
-use crate::why::{Warning, WarningCode};
+use crate::membership::conflicts;
+use crate::membership::evidence::Evidence;
+use crate::running::Parts;
+use crate::server::bootstrap::Gate;
+use crate::server::identity::HandedOver;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -239,7 +238,7 @@ impl Successor<'_> {
             .fetch(&name, &self.stores.keys, Vec::new(), progress)
             .await?;
         let decoding = spawn_blocking(move || {
-            let mut state = Archive::load(packed.as_slice())?.state.0;
+            let mut state = quorate_http::archive::load(packed.as_slice())?.state.0;
             state.advance_to(index);
             std::io::Result::Ok(state)
         });

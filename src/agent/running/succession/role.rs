@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
+use quorate_autojoin::backup::observed::{Leader, Member, Peer, Role};
+use quorate_autojoin::backup::{Head, Machine, Server};
+use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, chain};
+use quorate_raft::{Freshness, PeerStatus, Raft, offline};
+use quorate_server::serve::backups::upload::position;
+use quorate_state::State;
 use tokio::time::Instant;
-use tracing::warn;
 
 use super::cloud::NEW_MACHINE_TIME;
-use crate::agent::running::Parts;
-use crate::backup::observed::{Leader, Member, Peer, Role};
-use crate::backup::{Head, Machine, Server};
-use crate::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
-use crate::raft::{Freshness, PeerStatus, Raft, offline};
-use crate::serve::backups::upload::position;
-use crate::state::State;
-use crate::types::{ClusterId, chain};
+use crate::running::Parts;
 
 /// How long a server has no leader before it counts as a survivor. An election takes less.
 const ELECTION: Duration = Duration::from_secs(3);

@@ -1,12 +1,12 @@
 //! `quorate operator bootstrap abandon`: lets an operator abort a bootstrap that cannot finish, for
 //! example because servers that accepted the proposal are permanently lost.
 
-use tracing::warn;
+use quorate_autojoin::bootstrap::{self, Decision, Ledger, Raft, Seat, Waiting};
+use quorate_base::log::warn;
+use quorate_base::types::{Reason, chain};
+use quorate_http::{Abandoned, NodeError};
 
 use super::BootstrapDriver;
-use crate::bootstrap::{self, Decision, Ledger, Raft, Seat, Waiting};
-use crate::http::{Abandoned, NodeError};
-use crate::types::{Reason, chain};
 
 impl BootstrapDriver {
     /// Aborts a stuck attempt to create a cluster, on an operator's request. This server must have

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use quorate_autojoin::bootstrap::{self, Admission, Seat, Speech};
+use quorate_base::types::chain;
+
 use super::BootstrapDriver;
-use crate::agent::membership::conflicts;
-use crate::bootstrap::{self, Admission, Seat, Speech};
-use crate::types::chain;
+use crate::membership::conflicts;
 
 impl BootstrapDriver {
     /// Checks whether to accept a raft message. The error explains a rejection.

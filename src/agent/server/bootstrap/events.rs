@@ -2,12 +2,12 @@
 //! member list changes, when `retry_join` yields new results, and when raft commits its first
 //! entry.
 
+use quorate_gossip::Roster;
+use quorate_raft::StatusWatch;
 use tokio::sync::watch;
 
 use super::Dependencies;
-use crate::agent::membership::evidence::Evidence;
-use crate::gossip::Roster;
-use crate::raft::StatusWatch;
+use crate::membership::evidence::Evidence;
 
 /// Wakes the bootstrap loop when its inputs change, such as the gossip member list. If an input
 /// changes while the loop is busy, the next wait returns immediately.

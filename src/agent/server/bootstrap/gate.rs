@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_autojoin::backup::{Machine, Name, Server, SuccessorRecord};
+use quorate_autojoin::bootstrap::{self, Expectation, Ledger, Peer, Proposal, Seat, Tally};
+use quorate_base::types::{ClusterId, RaftId};
+use quorate_server::bucket::Bucket;
+use quorate_server::protocol::call;
 
 use super::{ASK_DEADLINE, BootstrapDriver, messages};
-use crate::backup::{Machine, Name, Server, SuccessorRecord};
-use crate::bootstrap::{self, Expectation, Ledger, Peer, Proposal, Seat, Tally};
-use crate::bucket::Bucket;
-use crate::protocol::call;
-use crate::types::{ClusterId, RaftId};
 
 /// Whether this server may propose a cluster, or agree to one. It may always join one.
 #[derive(Debug, Clone)]

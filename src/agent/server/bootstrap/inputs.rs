@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use quorate_autojoin::bootstrap::{self, Server};
+use quorate_base::datadir::DataDirError;
+use quorate_base::host::Host;
+use quorate_gossip::Gossip;
+use quorate_raft::view::RaftView;
+use quorate_raft::{Raft, RaftError};
+use quorate_server::rpc::Pool;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::agent::common::End;
-use crate::agent::membership::cluster_id::Membership;
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::peers::Peers;
-use crate::bootstrap::{self, Server};
-use crate::datadir::DataDirError;
-use crate::gossip::Gossip;
-use crate::host::Host;
-use crate::raft::view::RaftView;
-use crate::raft::{Raft, RaftError};
-use crate::rpc::Pool;
+use crate::common::End;
+use crate::membership::cluster_id::Membership;
+use crate::membership::evidence::Evidence;
+use crate::peers::Peers;
 
 /// This server's identity and its settings for the bootstrap.
 #[derive(Debug, Clone)]

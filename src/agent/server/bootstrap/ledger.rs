@@ -1,14 +1,13 @@
 //! Persists the [`Ledger`]: this server's record of the bootstrap proposals that it has made or
 //! accepted.
 
+use quorate_autojoin::bootstrap::{Ledger, Seat, Speech};
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::SyncTimes;
+use quorate_base::types::chain;
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use crate::bootstrap::{Ledger, Seat, Speech};
-use crate::datadir::{DataDir, DataDirError};
-use crate::host::SyncTimes;
-use crate::types::chain;
 
 /// Name under which this server's bootstrap state is stored in the data directory.
 pub(crate) const RECORD: &str = "founding";

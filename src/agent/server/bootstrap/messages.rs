@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::autopilot::QuorumLost;
-use crate::bootstrap::{Aborted, Waiting};
-use crate::types::{ClusterId, Member, MemberStatus, Reason, short_list};
-use crate::why::Said;
+use quorate_autojoin::autopilot::QuorumLost;
+use quorate_autojoin::bootstrap::{Aborted, Waiting};
+use quorate_autojoin::why::Said;
+use quorate_base::types::{ClusterId, Member, MemberStatus, Reason, short_list};
 
 /// Builds the status message that tells an operator what the bootstrap is waiting for. `starting`
 /// has the machines that are still starting, each with what its provider says about it.

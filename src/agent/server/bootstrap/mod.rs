@@ -1,5 +1,5 @@
 //! Runs the protocol by which servers agree to create a new cluster. A loop collects the current
-//! state, asks [`bootstrap`](crate::bootstrap) for the next step, and executes that step. State
+//! state, asks [`bootstrap`](quorate_autojoin::bootstrap) for the next step, and executes that step. State
 //! changes are written to disk before any other server can see them.
 //!
 //! This module contains no protocol rules, only timing: how long a response stays valid, how long a
@@ -20,25 +20,26 @@ mod round;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
-use tokio::time::timeout_at;
-use tracing::{debug, info, warn};
-
-use crate::agent::common::{End, publish};
-use crate::agent::membership::conflicts;
-use crate::bootstrap::machines::Claims;
-use crate::bootstrap::{
+use quorate_autojoin::bootstrap::machines::Claims;
+use quorate_autojoin::bootstrap::{
     self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Says, Seat, Speech,
 };
-use crate::host::{SyncTimes, propagate_panic};
-use crate::peers::{self, Probe};
-use crate::types::{ClusterId, NodeId, Reason, chain};
-use crate::why::{self, Said};
+use quorate_autojoin::peers::{self, Probe};
+use quorate_autojoin::why::{self, Said};
+use quorate_base::host::{SyncTimes, propagate_panic};
+use quorate_base::log::{debug, info, warn};
+use quorate_base::types::{ClusterId, NodeId, Reason, chain};
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
+use tokio::time::timeout_at;
+
+use crate::common::{End, publish};
+use crate::membership::conflicts;
 
 use events::Events;
 use facts::Fates;
 pub(crate) use facts::expectation;
-pub(crate) use gate::{Gate, Partners, Plan};
+pub(crate) use gate::Plan;
+pub(crate) use gate::{Gate, Partners};
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
 pub(crate) use ledger::{EMPTY_LOG_MARKER, LedgerStore, RECORD};
 

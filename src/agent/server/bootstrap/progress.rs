@@ -1,8 +1,8 @@
 //! The state of the bootstrap as structured data: how many servers are needed, which are present,
 //! and which are missing.
 
-use crate::bootstrap::{Decision, Expectation, View, Waiting};
-use crate::why::Founding;
+use quorate_autojoin::bootstrap::{Decision, Expectation, View, Waiting};
+use quorate_autojoin::why::Founding;
 
 /// Summarises the bootstrap's progress for the status report. Returns `None` if a cluster already
 /// exists.

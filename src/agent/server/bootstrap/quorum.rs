@@ -1,20 +1,20 @@
 //! Reports whether enough voters are available to elect a leader. Reporting starts once the server
 //! belongs to a cluster.
 //!
-//! [`autopilot`](crate::autopilot) detects a lost quorum, and this module only reports it. Recovery
+//! [`autopilot`](quorate_autojoin::autopilot) detects a lost quorum, and this module only reports it. Recovery
 //! can lose data, so it is always left to an operator.
 
 use std::time::Duration;
 
+use quorate_autojoin::autopilot::quorum_lost;
+use quorate_autojoin::why::Said;
+use quorate_base::types::ClusterId;
+use quorate_raft::Status;
+use quorate_raft::view::until;
 use tokio::time::timeout;
 
 use super::{BootstrapDriver, messages};
-use crate::agent::server::leader::{peers, servers};
-use crate::autopilot::quorum_lost;
-use crate::raft::Status;
-use crate::raft::view::until;
-use crate::types::ClusterId;
-use crate::why::Said;
+use crate::server::leader::{peers, servers};
 
 /// How often the voters are checked while there is no leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use quorate_autojoin::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
+use quorate_autojoin::why::Said;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, RaftId, Reason, join_with};
+use quorate_raft::Peer;
+use quorate_server::protocol::call;
+use quorate_server::rpc::Pool;
 use rand::RngExt as _;
 use tokio::time::{Instant, timeout_at};
-use tracing::{info, warn};
 
 use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError, Gate, Plan, messages};
-use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
-use crate::protocol::call;
-use crate::raft::Peer;
-use crate::rpc::Pool;
-use crate::types::{ClusterId, RaftId, Reason, join_with};
-use crate::why::Said;
 
 /// Timeout for one attempt to bootstrap a cluster on fast disks. It allows for a hundred round trips.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);

@@ -4,14 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_base::types::{Member, NodeId};
+use quorate_gossip::{Gossip, Roster};
+use quorate_raft::Raft;
+use quorate_server::protocol::cluster_version::cluster_version;
+use quorate_server::protocol::upgrade;
+use quorate_state::State;
+
 use super::member_nodes::MemberNodes;
 use super::stale_nodes::StaleNodes;
-use crate::gossip::{Gossip, Roster};
-use crate::protocol::cluster_version::cluster_version;
-use crate::protocol::upgrade;
-use crate::raft::Raft;
-use crate::state::State;
-use crate::types::{Member, NodeId};
 
 /// Keeps the catalog in line with the member list while this server leads.
 #[derive(Debug, Default)]
@@ -95,13 +96,14 @@ fn names(
 mod tests {
     use std::sync::Arc;
 
+    use quorate_base::host::Real;
+    use quorate_base::types::testing::server;
+    use quorate_base::types::{Announcement, Health, MemberStatus, RaftId, Role};
+    use quorate_gossip::{GossipConfig, Tuning};
+    use quorate_raft::testing::{Cluster, leader};
+    use quorate_state::{Command, NodeRecord, RestoreStep, SERF_HEALTH};
+
     use super::*;
-    use crate::gossip::{GossipConfig, Tuning};
-    use crate::host::Real;
-    use crate::http::fake::server;
-    use crate::raft::tests::{Cluster, leader};
-    use crate::state::{Command, NodeRecord, RestoreStep, SERF_HEALTH};
-    use crate::types::{Announcement, Health, MemberStatus, RaftId, Role};
 
     /// The gossip of the server `s1`, whose raft id is 1.
     fn gossip() -> Gossip {
@@ -133,7 +135,7 @@ mod tests {
             ..gossip.own()
         };
         for n in 100..600 {
-            gossip.add_failed(client(n));
+            assert!(gossip.add_failed(client(n)));
         }
         let due = |catalog: &mut Catalog| {
             catalog.note_changes(gossip.roster(), raft.state());
@@ -145,7 +147,7 @@ mod tests {
         }
         assert_eq!(due(&mut catalog), [""; 0]);
 
-        gossip.add_failed(client(7));
+        assert!(gossip.add_failed(client(7)));
         assert_eq!(due(&mut catalog), ["web7"]);
         let record = NodeRecord {
             id: client(7).node_id,

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join;
+use quorate_base::types::{MemberStatus, NodeId};
+use quorate_gossip::Gossip;
+use quorate_raft::{Freshness, Raft};
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::answering_voters;
-use crate::gossip::Gossip;
-use crate::raft::{Freshness, Raft};
-use crate::types::{MemberStatus, NodeId};
 
 /// How many pings must fail. One outage of the leader itself can spoil only one of them, because
 /// a quorum must answer before each.
@@ -188,13 +188,13 @@ mod tests {
     use std::net::SocketAddr;
 
     use futures_util::future::BoxFuture;
+    use quorate_base::host::{Datagrams, Host, Listener, Real, Store, Stream};
+    use quorate_base::types::testing::server;
+    use quorate_base::types::{Announcement, MemberStatus, RaftId};
+    use quorate_gossip::{GossipConfig, Tuning};
+    use quorate_raft::testing::{Cluster, leader};
 
     use super::*;
-    use crate::gossip::{GossipConfig, Tuning};
-    use crate::host::{Datagrams, Host, Listener, Real, Store, Stream};
-    use crate::http::fake::server;
-    use crate::raft::tests::{Cluster, leader};
-    use crate::types::{Announcement, MemberStatus, RaftId};
 
     /// A host that sends no datagrams, so that gossip cannot repair its own list.
     #[derive(Debug, Clone, Copy)]
@@ -291,11 +291,11 @@ mod tests {
     async fn only_the_node_itself_passes_its_check() {
         let (mut checks, _follower) = leading(Mute::Connects).await;
         let healthy = gossip(2, Mute::Connects);
-        checks.gossip.add_failed(healthy.own());
-        checks.gossip.add_failed(Announcement {
+        assert!(checks.gossip.add_failed(healthy.own()));
+        assert!(checks.gossip.add_failed(Announcement {
             gossip_addr: healthy.local_addr(),
             ..says(3)
-        });
+        }));
         assert!(check(&mut checks, 3).await, "its address has a new owner");
         assert!(!check(&mut checks, 2).await);
         assert_eq!(checks.gossip.members()[1].status, MemberStatus::Alive);
@@ -314,7 +314,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn leader_that_loses_its_quorum_finds_nobody_gone() {
         let (mut checks, follower) = leading(Mute::Hangs).await;
-        checks.gossip.add_failed(says(2));
+        assert!(checks.gossip.add_failed(says(2)));
         let cut = async {
             sleep(Tuning::default().confirmation / 2).await;
             follower.shutdown().await;
@@ -328,7 +328,7 @@ mod tests {
         let mut left = BTreeSet::new();
         for node in (2..502).map(says) {
             left.insert(node.node_id);
-            checks.gossip.add_failed(node);
+            assert!(checks.gossip.add_failed(node));
         }
         let began = Instant::now();
         loop {

@@ -5,16 +5,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_autojoin::autopilot::{ServerHealth, Stability, View, failure_tolerance};
+use quorate_base::host::Host;
+use quorate_base::types::duration::millis;
+use quorate_base::types::{Member, RaftId};
+use quorate_gossip::members::has_raft_id;
+use quorate_http::{AutopilotReport, AutopilotServer};
+use quorate_raft::{PeerStatus, Status};
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use crate::autopilot::{ServerHealth, Stability, View, failure_tolerance};
-use crate::gossip::members::has_raft_id;
-use crate::host::Host;
-use crate::http::{AutopilotReport, AutopilotServer};
-use crate::raft::{PeerStatus, Status};
-use crate::types::duration::millis;
-use crate::types::{Member, RaftId};
 
 /// Tracks how long each server has been healthy or unhealthy, and publishes the health report.
 #[derive(Debug)]
@@ -114,10 +113,11 @@ fn describe(
 
 #[cfg(test)]
 mod tests {
+    use quorate_autojoin::autopilot::{Peer, Server};
+    use quorate_base::host::Real;
+    use quorate_base::types::{AutopilotConfig, ClusterId, MemberStatus, NodeId};
+
     use super::*;
-    use crate::autopilot::{Peer, Server};
-    use crate::host::Real;
-    use crate::types::{AutopilotConfig, ClusterId, MemberStatus, NodeId};
 
     /// A leader and a learner that keeps up.
     fn view() -> View {

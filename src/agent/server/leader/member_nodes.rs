@@ -6,12 +6,11 @@
 
 use std::time::Duration;
 
+use quorate_base::log::{info, warn};
+use quorate_base::types::{Check, Health, Member, MemberStatus, NodeId, ServerRole, Service};
+use quorate_raft::Raft;
+use quorate_state::{Command, Deregistration, NodeInfo, Registration, SERF_HEALTH, State};
 use tokio::time::Instant;
-use tracing::{info, warn};
-
-use crate::raft::Raft;
-use crate::state::{Command, Deregistration, NodeInfo, Registration, SERF_HEALTH, State};
-use crate::types::{Check, Health, Member, MemberStatus, NodeId, ServerRole, Service};
 
 /// Name and id of the service that every server has.
 const CONSUL: &str = "consul";
@@ -158,7 +157,7 @@ fn service(server: &ServerRole) -> Service {
         ("serf_protocol_current", "2"),
         ("serf_protocol_min", "1"),
         ("serf_protocol_max", "5"),
-        ("version", crate::types::CONSUL_VERSION),
+        ("version", quorate_base::types::CONSUL_VERSION),
     ];
     Service {
         id: CONSUL.to_owned(),
@@ -185,9 +184,10 @@ fn node(member: &Member) -> NodeInfo {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::testing::{member, server};
+    use quorate_base::types::{RaftId, Role};
+
     use super::*;
-    use crate::http::fake::{member, server};
-    use crate::types::{RaftId, Role};
 
     #[test]
     fn members_are_registered_and_updated_on_status_change() {
@@ -233,7 +233,7 @@ mod tests {
 
     #[tokio::test]
     async fn server_that_returns_as_a_client_loses_the_consul_service() {
-        use crate::raft::tests::{Cluster, leader};
+        use quorate_raft::testing::{Cluster, leader};
         let nodes = Cluster::in_memory().bootstrap(&[RaftId::new(1)]).await;
         let (raft, mut sweeper) = (leader(&nodes).await, MemberNodes::default());
         let client = |n, status| member(n, "s1", status, Role::Client);

@@ -1,7 +1,7 @@
 //! The duties of a leader: keeps raft's configuration and the catalog in line with the member
 //! list.
 //!
-//! [`autopilot`](crate::autopilot) makes the decisions, and this module executes them. The task
+//! [`autopilot`](quorate_autojoin::autopilot) makes the decisions, and this module executes them. The task
 //! runs on every server, and sleeps while another server leads.
 
 mod catalog;
@@ -14,31 +14,31 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
-use tracing::{info, warn};
-
-use crate::agent::peers::Peers;
-use crate::autopilot::{
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::autopilot::{
     Cause, Duty, Handover, Peer as AutopilotPeer, Server, Stability, View, Zones,
 };
-use crate::gossip::Gossip;
-use crate::gossip::members::{expected, holder};
-use crate::peers::{Probe, Question};
-use crate::protocol::cluster_version::Versions;
-use crate::raft::view::{RaftView, until};
-use crate::raft::{MembershipError, Peer, Raft, Status};
-use crate::serve::acl::AclAdmin;
-use crate::serve::backups::BackupStatus;
-use crate::serve::session_timers::{SessionTimers, sessions};
-use crate::serve::stopping::{StoppingServers, draining_servers};
-use crate::state::{Command, SessionsOf};
-use crate::tls::Tls;
-use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
-use crate::warnings::Warnings;
-use crate::why::WarningCode;
+use quorate_autojoin::peers::{Probe, Question};
+use quorate_autojoin::why::WarningCode;
+use quorate_base::log::{info, warn};
+use quorate_base::tls::Tls;
+use quorate_base::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
+use quorate_gossip::Gossip;
+use quorate_gossip::members::{expected, holder};
+use quorate_raft::view::{RaftView, until};
+use quorate_raft::{MembershipError, Peer, Raft, Status};
+use quorate_server::protocol::cluster_version::Versions;
+use quorate_server::protocol::upgrade;
+use quorate_server::serve::acl::AclAdmin;
+use quorate_server::serve::backups::BackupStatus;
+use quorate_server::serve::session_timers::{SessionTimers, sessions};
+use quorate_server::serve::stopping::{StoppingServers, draining_servers};
+use quorate_state::{Command, SessionsOf};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
-use crate::protocol::upgrade;
+use crate::peers::Peers;
+
 use catalog::Catalog;
 use checks::Checks;
 use health::Health;
@@ -198,7 +198,7 @@ impl Reconciler {
 
     /// Applies every raft configuration change that autopilot currently calls for.
     async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability, checks: &mut Checks) {
-        let _timing = crate::telemetry::series::LEADER_RECONCILE.time();
+        let _timing = quorate_base::telemetry::series::LEADER_RECONCILE.time();
         let _waiting_servers = self.stopping_servers.begin_round();
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
@@ -465,7 +465,7 @@ const fn reason(cause: Cause) -> &'static str {
 /// So every leader decides alike, whatever its own settings. With an empty tag, none has a zone.
 pub(crate) fn zones(raft: &Raft, tag: &str) -> Zones {
     let state = raft.shared_state();
-    let zone = |entry: &crate::raft::PeerStatus| {
+    let zone = |entry: &quorate_raft::PeerStatus| {
         Some((
             entry.id,
             state.node_meta(entry.peer.node_id, tag)?.to_owned(),
@@ -536,9 +536,10 @@ pub(crate) fn peers(status: &Status) -> Vec<AutopilotPeer> {
 #[cfg(test)]
 mod tests {
 
+    use quorate_base::types::Role;
+    use quorate_base::types::testing::{member, server};
+
     use super::*;
-    use crate::http::fake::{member, server};
-    use crate::types::Role;
 
     #[test]
     fn expected_servers_is_maximum_among_the_live() {

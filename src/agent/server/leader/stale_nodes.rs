@@ -6,18 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::time::Instant;
-use tracing::{info, warn};
-
-use crate::gossip::members::alive;
-use crate::raft::Raft;
-use crate::state::{
-    Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb,
-};
-use crate::types::{
+use quorate_autojoin::why::Warning;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{
     Check, Health, META_ON_CONSUL, Member, MemberStatus, NOT_A_MEMBER, NodeId, short_list,
 };
-use crate::why::Warning;
+use quorate_gossip::members::alive;
+use quorate_raft::Raft;
+use quorate_state::{
+    Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb,
+};
+use tokio::time::Instant;
 
 /// A node is removed from the catalog once it has been missing from the gossip member list for
 /// this long. The delay gives a newly started leader ample time to learn of all members.
@@ -246,10 +245,11 @@ fn has_agent(state: &State, node: &NodeRecord) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::types::testing::server;
+    use quorate_base::types::{RaftId, Session, SessionBehavior, SessionId};
+    use quorate_raft::testing::{Cluster, leader};
+
     use super::*;
-    use crate::http::fake::server;
-    use crate::raft::tests::{Cluster, leader};
-    use crate::types::{RaftId, Session, SessionBehavior, SessionId};
 
     /// A node that is in the catalog, and in no member list.
     const STALE_NODE: u8 = 7;

@@ -6,8 +6,9 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 
+use quorate_base::host::create_private_dir;
+
 use super::RecoverError;
-use crate::host::create_private_dir;
 
 /// Raft's directory in the data directory.
 const RAFT: &str = "raft";

@@ -7,25 +7,25 @@
 //! agent completes an unfinished recovery at startup.
 //!
 //! `autopilot::majorities_meet` decides whether the cluster keeps its id;
-//! see [ADR 12](crate::docs::adr::adr_0012_recovery).
+//! see ADR 12.
 
 mod backup;
 mod peers_json;
 mod steps;
 
-pub use crate::agent::common::error::interrupted::{BrokenOff, Left};
-pub use crate::agent::common::error::recover::RecoverError;
+pub use crate::common::error::interrupted::{BrokenOff, Left};
+pub use crate::common::error::recover::RecoverError;
 pub use steps::{Done, Recovery, Step};
 
 use std::path::{Path, PathBuf};
 
-use tracing::warn;
+use quorate_autojoin::bootstrap::Ledger;
+use quorate_base::datadir::DataDir;
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, RaftId};
+use quorate_raft::offline::{self, Stored, StoredPeer};
 
 use super::bootstrap;
-use crate::bootstrap::Ledger;
-use crate::datadir::DataDir;
-use crate::raft::offline::{self, Stored, StoredPeer};
-use crate::types::{ClusterId, RaftId};
 
 /// What a stopped server has on disk, and what a recovery would do.
 #[derive(Debug, Clone, PartialEq, Eq)]

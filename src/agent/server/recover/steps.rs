@@ -3,18 +3,18 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_base::datadir::owner::Owner;
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::types::{ClusterId, RaftId};
+use quorate_raft::offline::{self, StoredPeer, Upto};
 use serde::{Deserialize, Serialize};
 
 use super::{
     BrokenOff, Left, RecoverError, Survey, backup, load_ledger, load_raft_id, peers_json, survey,
 };
-use crate::agent::membership::cluster_id;
-use crate::agent::server::{bootstrap, removed};
-use crate::bootstrap::Predecessors;
-use crate::datadir::owner::Owner;
-use crate::datadir::{DataDir, DataDirError};
-use crate::raft::offline::{self, StoredPeer, Upto};
-use crate::types::{ClusterId, RaftId};
+use crate::membership::cluster_id;
+use crate::server::{bootstrap, removed};
 
 /// Name of a file in the data directory. The file holds the plan of a recovery, and exists only
 /// while the recovery is unfinished.
@@ -273,8 +273,8 @@ mod tests {
 
     #[test]
     fn bytes_of_the_records_of_a_recovery_are_pinned() {
-        crate::formats::pin::<Intent>("record-recovery");
-        crate::formats::pin::<crate::bootstrap::Ledger>("record-founding");
-        crate::formats::pin::<ClusterId>("record-cluster");
+        quorate_formats::pin::<Intent>("record-recovery");
+        quorate_formats::pin::<quorate_autojoin::bootstrap::Ledger>("record-founding");
+        quorate_formats::pin::<ClusterId>("record-cluster");
     }
 }

@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::datadir::DataDir;
+use quorate_base::telemetry::series;
+use quorate_raft::Raft;
+
 use super::{Inputs, every};
-use crate::datadir::DataDir;
-use crate::raft::Raft;
-use crate::telemetry::series;
-use crate::warnings::Warnings;
-use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MIB: u64 = 1 << 20;

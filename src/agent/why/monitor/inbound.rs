@@ -6,13 +6,14 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use quorate_autojoin::why::{Warning, WarningCode, loopback_warning};
+use quorate_base::types::Announcement;
+use quorate_gossip::members::other_servers;
+use quorate_gossip::{Counters, Gossip};
+use quorate_server::protocol::upgrade;
+use quorate_services::Services;
+
 use super::{Inputs, every};
-use crate::gossip::members::other_servers;
-use crate::gossip::{Counters, Gossip};
-use crate::protocol::upgrade;
-use crate::services::Services;
-use crate::types::Announcement;
-use crate::why::{Warning, WarningCode, loopback_warning};
 
 /// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every
 /// second, so each interval should see replies.

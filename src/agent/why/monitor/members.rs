@@ -8,12 +8,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::{Member, MemberStatus, NodeId, short_list};
+use quorate_gossip::Roster;
 use tokio::time::{Instant, timeout};
 
 use super::{Inputs, every};
-use crate::gossip::Roster;
-use crate::types::{Member, MemberStatus, NodeId, short_list};
-use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Allows for one lost SYN.

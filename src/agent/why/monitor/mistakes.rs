@@ -4,16 +4,17 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::tls::Tls;
+use quorate_base::types::{Announcement, Member, MemberStatus, Reason, short_list};
+use quorate_gossip::members::alive_servers;
+use quorate_gossip::{ConflictKind, Roster, SeenConflict};
+use quorate_server::enrol::Issuer;
+use quorate_server::protocol::cluster_version::Versions;
+use quorate_server::protocol::upgrade;
+
 use super::{Inputs, every, strangers};
-use crate::agent::membership::conflicts::FRESH;
-use crate::enrol::Issuer;
-use crate::gossip::members::alive_servers;
-use crate::gossip::{ConflictKind, Roster, SeenConflict};
-use crate::protocol::cluster_version::Versions;
-use crate::protocol::upgrade;
-use crate::tls::Tls;
-use crate::types::{Announcement, Member, MemberStatus, Reason, short_list};
-use crate::why::{Warning, WarningCode};
+use crate::membership::conflicts::FRESH;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

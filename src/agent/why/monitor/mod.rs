@@ -9,10 +9,11 @@ mod sources;
 mod strangers;
 mod voters;
 
+use quorate_base::datadir::DataDir;
+use quorate_base::host::every;
+use quorate_services::Services;
+
 use super::Inputs;
-use crate::datadir::DataDir;
-use crate::host::every;
-use crate::services::Services;
 
 /// Runs until the agent stops.
 pub(crate) async fn run(inputs: Inputs, dir: DataDir, services: Services) {

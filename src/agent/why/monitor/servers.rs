@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_autojoin::peers::{Probe, Question};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::{FleetInterval, short_list};
+use quorate_gossip::members::other_servers;
 use tokio::time::sleep;
 
 use super::Inputs;
-use crate::agent::peers::loses_large;
-use crate::gossip::members::other_servers;
-use crate::peers::{Probe, Question};
-use crate::types::{FleetInterval, short_list};
-use crate::why::{Warning, WarningCode};
+use crate::peers::loses_large;
 
 /// The interval at which a server asks others for their status.
 const ASK_EVERY: Duration = Duration::from_secs(2);

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::short_list;
 use tokio::time::{Instant, sleep_until};
 
 use super::Inputs;
-use crate::agent::join::{SourceStatus, provider_lacking_self};
-use crate::types::short_list;
-use crate::why::{Warning, WarningCode};
+use crate::join::{SourceStatus, provider_lacking_self};
 
 const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quorate discover \
     -explain` on this machine, as the agent's user.";

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_autojoin::why::Warning;
+use quorate_base::tls::Fault;
+use quorate_base::types::{MemberStatus, Reason, short_list};
+
 use super::Inputs;
-use crate::agent::membership::conflicts::refused_agents;
-use crate::tls::Fault;
-use crate::types::{MemberStatus, Reason, short_list};
-use crate::why::Warning;
+use crate::membership::conflicts::refused_agents;
 
 /// How long a failure counts: longer than the default pause between two attempts to join.
 const FAILURE_KEPT: Duration = Duration::from_secs(45);

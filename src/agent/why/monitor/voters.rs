@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_autojoin::autopilot::Zones;
+use quorate_autojoin::cloud::{META_CLOUD, META_ZONE, REGION_IS_ZONE};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::{Member, MemberStatus, RaftId, short_list};
+use quorate_gossip::members::{alive_servers, holder};
+use quorate_raft::{PeerStatus, Status};
 use tokio::time::Instant;
 
 use super::{Inputs, every};
-use crate::agent::server::leader::zones;
-use crate::autopilot::Zones;
-use crate::cloud::{META_CLOUD, META_ZONE, REGION_IS_ZONE};
-use crate::gossip::members::{alive_servers, holder};
-use crate::raft::{PeerStatus, Status};
-use crate::types::{Member, MemberStatus, RaftId, short_list};
-use crate::why::{Warning, WarningCode};
+use crate::server::leader::zones;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A voter is reported once it has been failed for this long, which is more than a restart takes.

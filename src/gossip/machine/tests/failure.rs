@@ -1,9 +1,10 @@
 //! Failures are detected, and live members are not declared failed.
 
+use quorate_base::types::NodeId;
+
 use super::*;
-use crate::gossip::wire::swim::State;
-use crate::gossip::wire::{Intent, IntentKind};
-use crate::types::NodeId;
+use crate::wire::swim::State;
+use crate::wire::{Intent, IntentKind};
 
 #[test]
 fn failure_is_found_within_five_seconds_in_a_small_cluster() {
@@ -46,7 +47,7 @@ fn longer_probe_interval_delays_detection() {
 fn spread_sets_the_rounds_of_gossip() {
     let mut world = World::of(8);
     world.pass(Duration::from_secs(10));
-    let spread = crate::gossip::Spread {
+    let spread = crate::Spread {
         interval: Duration::from_millis(5),
         nodes: 6,
         retransmit_mult: 8,
@@ -87,7 +88,7 @@ fn verdict_about_an_older_incarnation_is_ignored() {
     world.pass(Duration::from_secs(2));
     let now = world.now;
     let machine = world.machines.get_mut(&addr(2)).unwrap();
-    let mut stale = crate::gossip::wire::Record::alive(says("s3", 3), 0);
+    let mut stale = crate::wire::Record::alive(says("s3", 3), 0);
     stale.state = State::Down;
     machine
         .with_table(now, |it| it.apply_record(stale))

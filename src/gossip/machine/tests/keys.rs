@@ -1,10 +1,11 @@
 //! Key rotation while datagrams are exchanged. Push/pulls are not encrypted in these tests.
 
+use quorate_base::types::{RaftId, Role, ServerRole};
+
 use super::*;
-use crate::gossip::key::Fingerprint;
-use crate::gossip::keys::{KeyUse, Keys};
-use crate::gossip::testing::{key, keys};
-use crate::types::{RaftId, Role, ServerRole};
+use crate::key::Fingerprint;
+use crate::keys::{KeyUse, Keys};
+use crate::testing::{key, keys};
 
 /// Long enough for all agents to exchange datagrams.
 const WHILE: Duration = Duration::from_secs(10);

@@ -12,14 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_base::types::{MemberStatus, NodeId};
 use rand::RngExt;
 
 use super::*;
-use crate::gossip::ConflictKind;
-use crate::gossip::call::Partner;
-use crate::gossip::testing::says;
-use crate::gossip::wire::{Message, News};
-use crate::types::{MemberStatus, NodeId};
+use crate::ConflictKind;
+use crate::call::Partner;
+use crate::testing::says;
+use crate::wire::{Message, News};
 
 /// A handler for the answer to a push/pull.
 type Take = fn(PushPull<'_>, SocketAddr, Message) -> Result<Partner, GossipError>;
@@ -193,7 +193,7 @@ impl World {
     }
 
     fn send(&mut self, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
-        assert!(datagram.len() <= crate::gossip::wire::DATAGRAM_BYTES_MAX);
+        assert!(datagram.len() <= crate::wire::DATAGRAM_BYTES_MAX);
         self.datagrams += 1;
         *self.bytes.entry(to).or_default() += datagram.len();
         let lost = self.rng.random_range(0..100) < self.loss_percent;

@@ -1,9 +1,9 @@
 //! Agents of other clusters: in a datagram, in a request, and in an answer.
 
 use super::*;
-use crate::gossip::error::GossipError;
-use crate::gossip::testing::record;
-use crate::gossip::wire::{MemberList, Record};
+use crate::error::GossipError;
+use crate::testing::record;
+use crate::wire::{MemberList, Record};
 
 fn of_cluster(name: &str, number: u16, n: u128) -> Announcement {
     Announcement {

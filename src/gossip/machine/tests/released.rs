@@ -5,8 +5,8 @@ use std::cell::Cell;
 use foca::{AccumulatingRuntime, Config, Foca, Member, NoCustomBroadcast, PostcardCodec, State};
 
 use super::*;
-use crate::gossip::testing::record;
-use crate::gossip::wire::swim;
+use crate::testing::record;
+use crate::wire::swim;
 
 thread_local! {
     /// How often foca has looked at a member's node id.

@@ -1,10 +1,11 @@
 //! What a change costs as the cluster grows.
 
+use quorate_base::types::{RaftId, Role, ServerRole};
+
 use super::*;
-use crate::gossip::testing::record;
-use crate::gossip::wire::Record;
-use crate::gossip::wire::swim::State;
-use crate::types::{RaftId, Role, ServerRole};
+use crate::testing::record;
+use crate::wire::Record;
+use crate::wire::swim::State;
 
 /// A list from agent 1 with the agents from 2 to `count`.
 fn list(count: u16) -> MemberList {

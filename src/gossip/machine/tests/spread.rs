@@ -1,10 +1,11 @@
 //! How fast news spreads, and which agents it must not reach.
 
+use quorate_base::types::ClusterId;
+
 use super::*;
-use crate::gossip::testing::record;
-use crate::gossip::wire::Record;
-use crate::gossip::wire::swim::State;
-use crate::types::ClusterId;
+use crate::testing::record;
+use crate::wire::Record;
+use crate::wire::swim::State;
 
 #[test]
 fn three_agents_converge_in_one_round() {

@@ -8,12 +8,13 @@ mod rules;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_base::types::{ClusterId, RaftId, Role, ServerRole};
+
 use super::entry::LEFT_KEPT;
 use super::*;
-use crate::gossip::conflict::ConflictKind;
-use crate::gossip::identity::Life;
-use crate::gossip::testing::{record, says};
-use crate::types::{ClusterId, RaftId, Role, ServerRole};
+use crate::conflict::ConflictKind;
+use crate::identity::Life;
+use crate::testing::{record, says};
 
 /// Differs from `LEFT_KEPT`, so that tests can tell the two timeouts apart.
 const FAILED_KEPT: Duration = Duration::from_hours(72);

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::types::Member;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
-use crate::types::Member;
 
 fn change_at_random(table: &mut Table, rng: &mut StdRng) {
     let number = rng.random_range(2..400_u16);

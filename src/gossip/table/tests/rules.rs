@@ -1,8 +1,8 @@
 //! The admission rules for names, node ids and clusters.
 
 use super::*;
-use crate::gossip::table::rules::{admit_list, admit_partner};
-use crate::gossip::wire::swim::{Member, State};
+use crate::table::rules::{admit_list, admit_partner};
+use crate::wire::swim::{Member, State};
 
 #[test]
 fn name_is_reusable_only_after_failure() {

@@ -14,12 +14,12 @@ mod tests;
 
 use std::io;
 
+use quorate_base::types::ClusterId;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{MAGIC, Malformed, VERSION};
-use crate::gossip::key::{Key, OVERHEAD_BYTES};
-use crate::gossip::keys::{Decrypted, Keys};
-use crate::types::ClusterId;
+use crate::key::{Key, OVERHEAD_BYTES};
+use crate::keys::{Decrypted, Keys};
 
 /// Maximum message size in bytes; enough for the longest allowed member list.
 const MESSAGE_BYTES_MAX: usize = 32 * 1_024 * 1_024;

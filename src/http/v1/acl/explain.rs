@@ -1,15 +1,15 @@
 //! `/v1/acl/explain`, which Consul lacks: says which rule decides an access, or which rule to add.
 
+use quorate_base::acl::{Authorizer, Grant, Level, Resource, Rule};
 use serde_json::json;
 
-use crate::acl::{Authorizer, Grant, Level, Resource, Rule};
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Explains `?resource`, `?name` and `?access` for the caller's token. With `?accessor` it explains
 /// another token, which needs `acl:read`.
-pub(in crate::http) async fn explain(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn explain(context: Context, request: ApiRequest) -> HandlerResult {
     let param = |name| request.params.value(name).unwrap_or_default();
     let resource = Resource::parse(param("resource")).ok_or_else(|| {
         let all = Resource::ALL.map(Resource::as_str).join(", ");

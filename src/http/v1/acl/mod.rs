@@ -1,33 +1,33 @@
 //! `/v1/acl/`: policies, tokens, roles, auth methods and binding rules. The servers check
 //! permissions and contents.
 
-pub(in crate::http) mod explain;
-pub(in crate::http) mod templates;
+pub(crate) mod explain;
+pub(crate) mod templates;
 
 use axum::http::Method;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use quorate_api::{Edit, ErrorKind, ReadResult, Replication, query};
+use quorate_base::acl::{Kind, NOT_FOUND, Object, TokenSetting};
+use quorate_base::types::{NodeId, parse_switch};
+use quorate_state::acl::{ListFilter, Lookup};
 use serde_json::Value;
 
-use crate::acl::{Kind, NOT_FOUND, Object, TokenSetting};
-use crate::api::{Edit, ErrorKind, ReadResult, Replication, query};
-use crate::http::json::acl::{decode, encode, encode_status, id_field};
-use crate::http::listing;
-use crate::http::server::endpoint::Context;
-use crate::http::server::endpoints::Handler;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
-use crate::state::acl::{ListFilter, Lookup};
-use crate::types::{NodeId, parse_switch};
+use crate::json::acl::{decode, encode, encode_status, id_field};
+use crate::listing;
+use crate::server::endpoint::Context;
+use crate::server::endpoints::Handler;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// Lists the objects of a kind.
-pub(in crate::http) struct List(pub(in crate::http) Kind);
+pub(crate) struct List(pub(crate) Kind);
 
 /// Creates an object, or reads, updates or deletes the one whose id is in the path.
-pub(in crate::http) struct One(pub(in crate::http) Kind);
+pub(crate) struct One(pub(crate) Kind);
 
 /// Reads the object whose name is in the path.
-pub(in crate::http) struct Named(pub(in crate::http) Kind);
+pub(crate) struct Named(pub(crate) Kind);
 
 impl Handler for List {
     fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
@@ -130,7 +130,7 @@ async fn get(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult
 }
 
 /// Shows the caller's own token.
-pub(in crate::http) async fn own_token(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn own_token(context: Context, request: ApiRequest) -> HandlerResult {
     let lookup = Lookup::Secret(context.reader.caller().token.unwrap_or_default());
     let shown = show(absent(Kind::Token), &context, &request, lookup).await;
     shown.map_err(|refusal| {
@@ -227,7 +227,7 @@ async fn delete(kind: Kind, context: Context, request: ApiRequest) -> HandlerRes
 }
 
 /// Creates the first management token.
-pub(in crate::http) async fn bootstrap(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn bootstrap(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
     let secret = request.into_object().await?.text("BootstrapSecret")?;
     let token = write(&context, Edit::Bootstrap(secret.as_str().into())).await?;
@@ -241,7 +241,7 @@ pub(in crate::http) async fn bootstrap(context: Context, request: ApiRequest) ->
 }
 
 /// Exchanges the proof of an identity for a token.
-pub(in crate::http) async fn login(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn login(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
     let mut body = request.into_object().await?;
     let edit = Edit::Login {
@@ -253,7 +253,7 @@ pub(in crate::http) async fn login(context: Context, request: ApiRequest) -> Han
 }
 
 /// Deletes the caller's token, which a login created.
-pub(in crate::http) async fn logout(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn logout(context: Context, request: ApiRequest) -> HandlerResult {
     if context.reader.caller().is_anonymous() {
         return Err(Refusal::unauthorized("Supplied token does not exist"));
     }
@@ -262,12 +262,12 @@ pub(in crate::http) async fn logout(context: Context, request: ApiRequest) -> Ha
 }
 
 /// Reports how the primary datacenter's objects are copied.
-pub(in crate::http) async fn replication(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn replication(context: Context, request: ApiRequest) -> HandlerResult {
     operate(&context, &request, Replication::Status).await
 }
 
 /// Lets a new primary replace the stored objects.
-pub(in crate::http) async fn accept(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn accept(context: Context, request: ApiRequest) -> HandlerResult {
     operate(&context, &request, Replication::Accept).await
 }
 
@@ -277,10 +277,7 @@ async fn operate(context: &Context, request: &ApiRequest, what: Replication) -> 
 }
 
 /// Sets one of this agent's own tokens.
-pub(in crate::http) async fn set_agent_token(
-    context: Context,
-    request: ApiRequest,
-) -> HandlerResult {
+pub(crate) async fn set_agent_token(context: Context, request: ApiRequest) -> HandlerResult {
     let acls = context.acls()?;
     let unknown = || Refusal::not_found(format!("Token {:?} is unknown", request.rest));
     let setting = TokenSetting::parse(&request.rest).ok_or_else(unknown)?;
@@ -290,7 +287,7 @@ pub(in crate::http) async fn set_agent_token(
 }
 
 /// The response for any other path below `/v1/acl/`.
-pub(in crate::http) async fn unknown(_context: Context, _request: ApiRequest) -> HandlerResult {
+pub(crate) async fn unknown(_context: Context, _request: ApiRequest) -> HandlerResult {
     Err(Refusal::not_found(
         "Invalid URL path: not a recognized HTTP API endpoint",
     ))

@@ -1,13 +1,13 @@
 //! `/v1/acl/templated-polic...`: the built-in templates.
 
+use quorate_base::acl::template::{self, Template};
+use quorate_base::acl::{Identity, Level, Resource};
 use serde_json::{Map, Value, json};
 
-use crate::acl::template::{self, Template};
-use crate::acl::{Identity, Level, Resource};
-use crate::http::json::acl::encode;
-use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
-use crate::http::server::request::ApiRequest;
+use crate::json::acl::encode;
+use crate::server::endpoint::Context;
+use crate::server::reply::{HandlerResult, Refusal, Reply};
+use crate::server::request::ApiRequest;
 
 /// The JSON schema of the variables of a template that takes a name.
 const SCHEMA: &str = r#"{"type":"object","properties":{"name":{"type":"string","minLength":1}},"required":["name"]}"#;
@@ -36,7 +36,7 @@ fn named(request: &ApiRequest) -> Result<&'static Template, Refusal> {
         .ok_or_else(|| Refusal::bad(format!("Invalid templated policy Name: {name}")))
 }
 
-pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
     permit(&context).await?;
     let all = template::ALL
         .iter()
@@ -44,13 +44,13 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
     Reply::json(&request.params, &all.collect::<Map<_, _>>())
 }
 
-pub(in crate::http) async fn read(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn read(context: Context, request: ApiRequest) -> HandlerResult {
     permit(&context).await?;
     Reply::json(&request.params, &describe(named(&request)?))
 }
 
 /// Shows the policy that a template gives for the variables in the body.
-pub(in crate::http) async fn preview(context: Context, request: ApiRequest) -> HandlerResult {
+pub(crate) async fn preview(context: Context, request: ApiRequest) -> HandlerResult {
     permit(&context).await?;
     let (template, params) = (named(&request)?, request.params.clone());
     let name = request.into_object().await?.text("Name")?;

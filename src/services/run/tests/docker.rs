@@ -9,7 +9,7 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::services::run::docker::run;
+use crate::run::docker::run;
 
 /// A daemon with the container `web`, in which `exit N` prints a line and ends with that code.
 fn daemon() -> Router {

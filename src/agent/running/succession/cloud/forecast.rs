@@ -5,6 +5,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_autojoin::backup::Head;
+use quorate_autojoin::why::Warning;
+use quorate_base::host::lock;
+use quorate_raft::Raft;
+use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -12,13 +17,8 @@ use super::super::advice::NEEDS_OPERATOR;
 use super::super::observe::READ_INTERVAL;
 use super::ask_cloud;
 use super::leftovers::{Leftovers, answering};
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::running::Parts;
-use crate::backup::Head;
-use crate::host::lock;
-use crate::raft::Raft;
-use crate::serve::backups::Stores;
-use crate::why::Warning;
+use crate::membership::evidence::Evidence;
+use crate::running::Parts;
 
 /// A restore outlasts a machine that boots or shuts down, and a passing error of the cloud. Those take
 /// less than this.

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use quorate_autojoin::backup::{Head, Server};
+use quorate_base::types::{Member, MemberStatus, chain, short_list};
 use quorate_providers::{Host, Instance};
+use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::running::Parts;
-use crate::backup::{Head, Server};
-use crate::serve::backups::Stores;
-use crate::types::{Member, MemberStatus, chain, short_list};
+use crate::membership::evidence::Evidence;
+use crate::running::Parts;
 
 /// What may be a server of the head's cluster.
 pub(super) struct Leftovers {

@@ -10,20 +10,20 @@ pub(super) use forecast::Forecast;
 
 use std::time::Duration;
 
+use quorate_autojoin::backup::observed::CloudReport;
+use quorate_autojoin::backup::{Head, Server};
+use quorate_autojoin::cloud::{CONFIRMATION, Report};
+use quorate_base::host::lock;
+use quorate_base::types::{chain, short_list};
 use quorate_providers::{MachineId, OwnCloud};
+use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::leftovers::{Leftovers, answering};
-use crate::agent::membership::evidence::Evidence;
-use crate::agent::running::Parts;
-use crate::agent::running::cloud::report;
-use crate::backup::observed::CloudReport;
-use crate::backup::{Head, Server};
-use crate::cloud::{CONFIRMATION, Report};
-use crate::host::lock;
-use crate::serve::backups::Stores;
-use crate::types::{chain, short_list};
+use crate::membership::evidence::Evidence;
+use crate::running::Parts;
+use crate::running::cloud::report;
 
 /// No cloud denies a machine that has existed for this long.
 pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_autojoin::bootstrap::machines::{Addresses, Claims, may_claim};
+use quorate_base::host::lock;
+use quorate_gossip::members::other_servers;
+use quorate_server::protocol::{call, upgrade};
 use tokio::time::{sleep, timeout};
 
-use crate::agent::server::bootstrap::{ASK_DEADLINE, BootstrapDriver};
-use crate::bootstrap::machines::{Addresses, Claims, may_claim};
-use crate::gossip::members::other_servers;
-use crate::host::lock;
-use crate::protocol::{call, upgrade};
+use crate::server::bootstrap::{ASK_DEADLINE, BootstrapDriver};
 
 /// How often the servers are asked again. An interface may come up, or another agent may start.
 const REFRESH: Duration = Duration::from_secs(2);

@@ -6,16 +6,16 @@ mod claims;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
-use super::{BootstrapDriver, LedgerStore};
-use crate::bootstrap::{
+use quorate_autojoin::bootstrap::{
     Answer, Expectation, Fate, Ledger, Own, Peer, Raft, Says, Server, Standing, Unseen, View,
     is_ignored_by_restore,
 };
-use crate::host::{SyncTimes, lock};
-use crate::peers::FRESH;
-use crate::types::{ClusterId, Member, RaftId, ServerRole};
+use quorate_autojoin::peers::FRESH;
+use quorate_base::host::{SyncTimes, lock};
+use quorate_base::types::{ClusterId, Member, RaftId, ServerRole};
+use tokio::time::Instant;
+
+use super::{BootstrapDriver, LedgerStore};
 
 /// How long a server waits for the outcome of a bootstrap attempt before it asks the other
 /// participants. The proposal has reached all of them long before, so asking cannot disturb an

@@ -13,19 +13,19 @@ use std::io::{self, Read as _, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use quorate_autojoin::autopilot::majorities_meet;
+use quorate_autojoin::bootstrap::MEMBERS_MAX;
+use quorate_base::datadir::DataDir;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, RaftId, join_with};
 use quorate_providers::decode_text;
+use quorate_raft::Peer;
+use quorate_raft::offline::{Stored, StoredPeer, Upto};
 use ring::digest;
 use serde::Deserialize;
-use tracing::{info, warn};
 
 use super::steps::{Intent, Recovery};
 use super::{RecoverError, backup, survey};
-use crate::autopilot::majorities_meet;
-use crate::bootstrap::MEMBERS_MAX;
-use crate::datadir::DataDir;
-use crate::raft::Peer;
-use crate::raft::offline::{Stored, StoredPeer, Upto};
-use crate::types::{ClusterId, RaftId, join_with};
 
 /// Maximum size of `peers.json` in bytes, far more than any cluster needs.
 const BYTES_MAX: u64 = 64 * 1024;
@@ -139,7 +139,7 @@ pub(super) fn file(path: &Path) -> PathBuf {
 
 fn write_info(path: &Path) -> Result<(), RecoverError> {
     let folder = path.parent().unwrap_or(path);
-    crate::host::create_private_dir(folder).map_err(RecoverError::file("create", folder))?;
+    quorate_base::host::create_private_dir(folder).map_err(RecoverError::file("create", folder))?;
     File::create(path)
         .and_then(|mut file| {
             file.write_all(INFO.as_bytes())

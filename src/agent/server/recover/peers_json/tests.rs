@@ -1,7 +1,8 @@
 //! Valid and invalid files, and the resulting cluster id.
 
+use quorate_base::types::NodeId;
+
 use super::*;
-use crate::types::NodeId;
 
 fn server(n: u8) -> StoredPeer {
     StoredPeer {

@@ -3,8 +3,9 @@
 
 use std::ops::RangeInclusive;
 
+use quorate_base::types::{RaftId, ServerRole};
+
 use super::*;
-use crate::types::{RaftId, ServerRole};
 
 const CROWD: u16 = 150;
 const _: () = assert!(LARGE_CLUSTER < 75, "each half of a partition is large");

@@ -10,13 +10,13 @@ mod stream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_base::types::{NodeId, Role};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::*;
-use crate::gossip::testing::says;
-use crate::gossip::wire::Message;
-use crate::types::{NodeId, Role};
+use crate::testing::says;
+use crate::wire::Message;
 use accusations::Leak;
 use stream::StreamId;
 

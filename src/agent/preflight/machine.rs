@@ -1,0 +1,101 @@
+//! Checks this machine's ports and the data directory.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+
+use quorate_autojoin::why::loopback_warning;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{is_caused_by, why_not_bound};
+use quorate_base::types::chain;
+use quorate_config::ApiPlace;
+use quorate_gossip::GossipError;
+
+use super::sources::Found;
+use super::{Check, CheckResult, Subject};
+use crate::common::AgentError;
+use crate::lifecycle::start::check_addresses;
+use crate::ports::dns;
+
+pub(super) async fn check(
+    subject: &Subject,
+    found: impl Future<Output = Found>,
+) -> Vec<CheckResult> {
+    let mut address = address(subject).await;
+    // Only then does this finding have to wait for the lookups.
+    if subject.config.advertise_addr.is_loopback() {
+        address = on_loopback(subject, &found.await.others).unwrap_or(address);
+    }
+    vec![address, data_dir(subject)]
+}
+
+/// Fails a loopback address if one of `peers` is on another machine.
+pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Option<CheckResult> {
+    let own = subject.config.advertise_addr;
+    let warning = loopback_warning("this agent", own, peers.iter().copied(), || {
+        subject.host.addresses()
+    })?;
+    Some(
+        Check::Address
+            .failed(warning.line)
+            .advising(&*warning.advice),
+    )
+}
+
+async fn address(subject: &Subject) -> CheckResult {
+    let advertised = subject.config.advertise_addr;
+    match bind_ports(subject).await {
+        Ok(()) => Check::Address.passed(format!("advertises {advertised}; its ports are free")),
+        Err(error) if is_caused_by(&error, &[ErrorKind::AddrInUse]) && subject.is_running() => {
+            Check::Address.passed(format!("advertises {advertised}; the agent is running"))
+        }
+        // The service manager may give the agent a capability that this process lacks.
+        Err(error) if is_caused_by(&error, &[ErrorKind::PermissionDenied]) => {
+            Check::Address.unknown(chain(&error))
+        }
+        Err(error) => Check::Address.failed(chain(&error)),
+    }
+}
+
+/// Opens each port and closes it at once. Unix sockets are tried with the other files.
+async fn bind_ports(subject: &Subject) -> Result<(), AgentError> {
+    let Subject { config, host, .. } = subject;
+    check_addresses(&**host, config)?;
+    let addr = config.gossip_bind();
+    host.datagrams(addr).map_err(|source| GossipError::Bind {
+        protocol: "UDP",
+        addr,
+        source,
+    })?;
+    for port in config.api_ports() {
+        if let ApiPlace::Tcp(addr) = port.place
+            && let Err(error) = host.listen(addr)
+        {
+            let source = why_not_bound(addr, error);
+            return Err(if port.is_tls {
+                AgentError::Https { addr, source }
+            } else {
+                AgentError::Http { addr, source }
+            });
+        }
+    }
+    dns::open(config).await?;
+    Ok(())
+}
+
+fn data_dir(subject: &Subject) -> CheckResult {
+    let Some(dir) = &subject.config.data_dir else {
+        return Check::DataDir.skipped("the agent keeps its data in memory");
+    };
+    let mut tried = DataDir::try_writing(dir);
+    if subject.is_server() {
+        tried = tried.and_then(|()| DataDir::check_not_consul(dir));
+    }
+    let uid = nix::unistd::geteuid();
+    let user = nix::unistd::User::from_uid(uid).ok().flatten();
+    let user = user.map_or_else(|| format!("the user {uid}"), |user| user.name);
+    match tried {
+        Ok(()) => Check::DataDir.passed(format!("{user} can write to {}", dir.display())),
+        Err(error) => Check::DataDir.failed(chain(&error)),
+    }
+}

@@ -1,0 +1,134 @@
+//! DNS queries over real sockets on loopback.
+
+use std::net::SocketAddr;
+
+use quorate_dns::{DnsError, Ports, QUERY_BYTES_MAX, tcp};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpStream, UdpSocket};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+
+const ANY_PORT: &str = "ports { dns = 0 }";
+
+/// Serves a node `n1` at 10.0.0.1 until the token is cancelled.
+async fn serve(hcl: &str) -> (SocketAddr, CancellationToken, JoinHandle<()>) {
+    let ports = Ports::bind(
+        &settings(&format!("{ANY_PORT}, {hcl}")),
+        &"dc1".parse().unwrap(),
+    )
+    .await
+    .unwrap();
+    let (addr, stop) = (ports.addrs()[0], CancellationToken::new());
+    let catalog = Arc::new(Fake::default().node("n1", "10.0.0.1"));
+    let serving = tokio::spawn(ports.serve(
+        catalog,
+        futures_util::stream::empty(),
+        stop.clone().cancelled_owned(),
+    ));
+    (addr, stop, serving)
+}
+
+async fn receive(socket: &UdpSocket) -> Message {
+    let mut buffer = [0; 512];
+    let length = socket.recv(&mut buffer).await.unwrap();
+    Message::from_vec(&buffer[..length]).unwrap()
+}
+
+#[tokio::test]
+async fn one_port_answers_over_udp_and_tcp_until_it_is_stopped() {
+    let (addr, stop, serving) = serve("").await;
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    socket.connect(addr).await.unwrap();
+    socket
+        .send(&question("n1.node.consul.", RecordType::A))
+        .await
+        .unwrap();
+    assert_eq!(
+        lines(&receive(&socket).await.answers),
+        ["n1.node.consul. 0 A 10.0.0.1"]
+    );
+
+    let mut stream = TcpStream::connect(addr).await.unwrap();
+    for name in ["n1.node.consul.", "n2.node.consul."] {
+        tcp::write(&mut stream, &question(name, RecordType::A))
+            .await
+            .unwrap();
+        let answer = tcp::read(&mut stream, 512).await.unwrap();
+        let answer = Message::from_vec(&answer).unwrap();
+        assert_eq!(answer.answers.len(), usize::from(name.starts_with("n1")));
+    }
+    stop.cancel();
+    serving.await.unwrap();
+    assert_eq!(stream.read(&mut [0; 1]).await.unwrap_or(0), 0);
+    UdpSocket::bind(addr).await.unwrap();
+}
+
+#[tokio::test]
+async fn answer_comes_from_the_address_that_was_asked() {
+    for (any, asked) in [("0.0.0.0", "127.0.0.2"), ("::", "127.0.0.2"), ("::", "::1")] {
+        let (addr, _stop, _serving) = serve(&format!("addresses {{ dns = \"{any}\" }}")).await;
+        let asked: std::net::IpAddr = asked.parse().unwrap();
+        let from = if asked.is_ipv4() {
+            "127.0.0.1:0"
+        } else {
+            "[::1]:0"
+        };
+        let socket = UdpSocket::bind(from).await.unwrap();
+        // A connected socket receives only datagrams from the address that it asked.
+        socket.connect((asked, addr.port())).await.unwrap();
+        let question = question("n1.node.consul.", RecordType::A);
+        socket.send(&question).await.unwrap();
+        assert_eq!(receive(&socket).await.answers.len(), 1, "{any} {asked}");
+    }
+}
+
+#[tokio::test]
+async fn slow_query_does_not_block_others() {
+    let (addr, ..) = serve("").await;
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    socket.connect(addr).await.unwrap();
+    let silent = question(&format!("{SILENT}.node.consul."), RecordType::A);
+    socket.send(&silent).await.unwrap();
+    socket
+        .send(&question("n1.node.consul.", RecordType::A))
+        .await
+        .unwrap();
+    assert_eq!(receive(&socket).await.answers.len(), 1);
+}
+
+#[tokio::test]
+async fn oversized_tcp_query_closes_connection() {
+    let (addr, ..) = serve("").await;
+    let mut stream = TcpStream::connect(addr).await.unwrap();
+    let length = u16::try_from(QUERY_BYTES_MAX + 1).unwrap();
+    stream.write_u16(length).await.unwrap();
+    assert_eq!(stream.read(&mut [0; 1]).await.unwrap(), 0);
+}
+
+#[tokio::test]
+async fn leaked_tcp_connections_keep_nobody_out() {
+    let (addr, _stop, _serving) = serve("").await;
+    let (count, _text) = quorate_base::host::connection_limit(tcp::CONNECTIONS_MAX, 4);
+    let (mut leaked, question) = (Vec::new(), question("n1.node.consul.", RecordType::A));
+    for _connection in 0..=count {
+        let mut stream = TcpStream::connect(addr).await.unwrap();
+        tcp::write(&mut stream, &question).await.unwrap();
+        tcp::read(&mut stream, 512).await.unwrap();
+        leaked.push(stream);
+    }
+    let _may_be_closed = tcp::write(&mut leaked[0], &question).await;
+    tcp::read(&mut leaked[0], 512).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn port_in_use_suggests_flag() {
+    let taken = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let port = taken.local_addr().unwrap().port();
+    let settings = settings(&format!("ports {{ dns = {port} }}"));
+    let bound = Ports::bind(&settings, &"dc1".parse().unwrap()).await;
+    let error = bound.unwrap_err();
+    assert!(matches!(&error, DnsError::Listen { addr, .. } if addr.port() == port));
+    assert!(error.to_string().contains("-dns-port"), "{error}");
+}

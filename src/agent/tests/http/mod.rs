@@ -1,0 +1,8 @@
+//! The HTTP API over real sockets.
+
+mod catalog;
+mod external;
+mod keys;
+mod requests;
+
+use quorate_http::testing::{assert_rows, get, send};

@@ -1,0 +1,5 @@
+//! Tests of the interfaces on a whole agent, which the crates below this one cannot start.
+
+mod access;
+mod dns;
+mod http;

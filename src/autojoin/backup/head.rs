@@ -1,0 +1,358 @@
+//! The head record: which cluster a store belongs to, and on which machines that cluster runs (ADR 62).
+//!
+//! A change creates the record with the next number, and only if that number is free. So of two
+//! servers that have read the same head, only one changes it.
+
+use std::collections::BTreeSet;
+
+use quorate_base::types::ClusterId;
+use serde::{Deserialize, Serialize};
+
+use super::records::{Backup, Name, Position, Server, SuccessorRecord, as_text, as_texts};
+use super::stop::{self, Stop};
+
+/// How far a successor's indexes start above all that the bucket shows. The lost cluster has issued
+/// further ones; to reach this, it needs 100,000 writes a second for a week without a backup. A
+/// JavaScript number still holds the index after 100,000 restores.
+pub(super) const INDEX_GAP: u64 = 1 << 36;
+
+/// How many clusters back a client may be and still follow. A group that is scaled to zero each night
+/// makes a cluster a day, and an agent records only 64 predecessors.
+pub(crate) const PREDECESSORS_MAX: usize = 32;
+
+/// Bounds the record's size. Older backups of predecessors are left in the store.
+const INHERITED_MAX: usize = 1_000;
+
+/// Stands for sources that the store has lost, and matches those of no server.
+pub const UNKNOWN_SOURCE: &str = "unknown";
+
+/// One version of the head record.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Head {
+    /// The number in the record's name, or 0 if the store has no record yet.
+    #[serde(skip)]
+    pub number: u64,
+    #[serde(with = "as_text")]
+    pub cluster: ClusterId,
+    pub phase: Phase,
+    /// The servers that may hold the cluster's data.
+    pub servers: Vec<Server>,
+    /// Whether all their machines are too old for the cloud to deny them by mistake.
+    pub has_old_machines: bool,
+    /// The provider strings of the servers' `retry_join`, without secrets.
+    pub sources: Vec<String>,
+    /// Its other entries. Versions before 0.8 have not recorded them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Vec<String>>,
+    /// Random for each term of a leader, because a copied disk has all other ids of its original.
+    pub leader: Option<u64>,
+    /// The leader renews the record each day, because a bucket's rules may expire old objects.
+    pub day: u64,
+    /// The backup that the cluster has begun with, or that its successor will begin with.
+    pub backup: Option<Backup>,
+    /// Backups with names up to this index do not displace `backup`. It never falls.
+    pub index: u64,
+    pub challenge: Option<Challenge>,
+    pub fork: Option<Fork>,
+    /// Other clusters that store backups here.
+    #[serde(with = "as_texts")]
+    pub rivals: BTreeSet<ClusterId>,
+    /// The latest first.
+    pub predecessors: Vec<Predecessor>,
+    /// The servers as they were before their disks took over on other machines. The latest first.
+    pub moved_from: Vec<Server>,
+    /// The backups of restored predecessors, which count towards `backup.retain`. The oldest first.
+    pub inherited: Vec<Name>,
+    /// The servers that have stopped in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stops: Vec<Stop>,
+    /// The backup that has every write of the predecessor, if one is known to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_backup: Option<Name>,
+}
+
+/// Where the head's cluster is in its life.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// Its bootstrap may still fail. It has never served.
+    Proposed,
+    Serving,
+    /// It may not serve, and waits for a successor. The head lists only its survivors.
+    Lost {
+        declared_by: Server,
+        /// The position of its last backup at that time.
+        committed: Position,
+    },
+}
+
+/// Announces that somebody wants to take over. A leader objects by removing it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Challenge {
+    /// The number of the record that has introduced it.
+    pub number: u64,
+    pub(crate) order: Option<Order>,
+}
+
+/// An operator's `replace-cluster`. An objection removes it, so it cannot take effect at a later outage.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Order {
+    /// The order counts only for servers that reach this one.
+    pub given_to: Server,
+    /// The head's cluster, or one of its rivals.
+    #[serde(with = "as_text")]
+    pub cluster: ClusterId,
+    /// The backup to restore, if that is not the head's newest.
+    pub backup: Option<Backup>,
+}
+
+/// Says that the cluster's backups come from more than one history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fork {
+    /// The cluster's data went back. This backup has the writes that were undone, and is not pruned.
+    Reverted(Name),
+    /// Two leaders have used the cluster's id at once. Nothing is pruned, and no backup counts as the newest.
+    Copied,
+    /// An operator has chosen the running cluster, whose next backup ends the fork.
+    Confirmed,
+}
+
+/// A cluster that the head has named earlier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Predecessor {
+    #[serde(with = "as_text")]
+    pub cluster: ClusterId,
+    /// Only a cluster that could object in this store stops serving. Servers before 0.7 replace a
+    /// cluster without a challenge, and records may have been copied from another store.
+    pub(crate) was_challenged: bool,
+    /// The highest index in the names of its backups that is accounted for. Version 0.7 records none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_index: Option<u64>,
+}
+
+impl Head {
+    pub const fn new(cluster: ClusterId) -> Self {
+        Self {
+            number: 0,
+            cluster,
+            phase: Phase::Serving,
+            servers: Vec::new(),
+            has_old_machines: false,
+            sources: Vec::new(),
+            addresses: None,
+            leader: None,
+            day: 0,
+            backup: None,
+            index: 0,
+            challenge: None,
+            fork: None,
+            rivals: BTreeSet::new(),
+            predecessors: Vec::new(),
+            moved_from: Vec::new(),
+            inherited: Vec::new(),
+            stops: Vec::new(),
+            complete_backup: None,
+        }
+    }
+
+    pub const fn is_lost(&self) -> bool {
+        matches!(self.phase, Phase::Lost { .. })
+    }
+
+    pub const fn is_disputed(&self) -> bool {
+        matches!(self.fork, Some(Fork::Copied | Fork::Confirmed))
+    }
+
+    pub fn order(&self) -> Option<&Order> {
+        self.challenge.as_ref()?.order.as_ref()
+    }
+
+    /// The head's cluster and its predecessors. Clients may belong to any of them.
+    pub fn lineage(&self) -> BTreeSet<ClusterId> {
+        let earlier = self.predecessors.iter().map(|old| old.cluster);
+        earlier.chain([self.cluster]).collect()
+    }
+
+    /// Whether others have taken the place of this server of `cluster`, or may do so at any time.
+    pub fn has_replaced(&self, cluster: ClusterId, server: &Server) -> bool {
+        let has_moved = self.moved_from.contains(server) && !self.servers.contains(server);
+        if cluster == self.cluster {
+            return self.is_lost() || has_moved;
+        }
+        let mut earlier = self.predecessors.iter();
+        earlier.any(|old| old.cluster == cluster && (old.was_challenged || has_moved))
+    }
+
+    /// Whether this proposal has won the claim, while its predecessor still counted as lost.
+    pub fn admits(&self, proposed: ClusterId) -> bool {
+        self.cluster == proposed
+            && self
+                .predecessors
+                .first()
+                .is_some_and(|old| old.was_challenged)
+    }
+
+    /// Whether a leader of `cluster` has recorded itself, so that nobody takes it for a failed proposal.
+    pub fn is_led_by(&self, cluster: ClusterId) -> bool {
+        self.cluster == cluster && self.phase == Phase::Serving && self.leader.is_some()
+    }
+
+    /// Whether the successor of `cluster` waits for this server's data.
+    pub fn awaits_survivor(&self, cluster: ClusterId, server: &Server) -> bool {
+        self.cluster == cluster
+            && self.is_lost()
+            && self.servers.iter().any(|listed| listed.is(server))
+    }
+
+    /// The backup with the cluster's latest data. `newest` is the last one in its folder.
+    pub fn source(&self, newest: Option<Backup>) -> Option<Backup> {
+        let displaces = |newest: &Backup| {
+            self.backup.is_none_or(|known| {
+                newest.name.index > self.index && !known.position.outranks(newest.position)
+            })
+        };
+        newest.filter(displaces).or(self.backup)
+    }
+
+    /// Makes [`Self::source`] the head's backup, so that a late upload of older data cannot hide it.
+    pub(crate) fn with_newest(&self, newest: Option<Backup>) -> Self {
+        Self {
+            backup: self.source(newest),
+            index: self.index.max(newest.map_or(0, |newest| newest.name.index)),
+            ..self.clone()
+        }
+    }
+
+    pub fn challenged(&self, order: Option<Order>) -> Self {
+        let number = self.number + 1;
+        Self {
+            challenge: Some(Challenge { number, order }),
+            ..self.clone()
+        }
+    }
+
+    /// Records that the leader of `cluster` is about to store older data after this backup.
+    pub fn note_revert(&mut self, cluster: ClusterId, undone: Name) {
+        if self.cluster == cluster && !self.is_disputed() {
+            self.fork = Some(Fork::Reverted(undone));
+        }
+    }
+
+    /// Records a stop of one of `cluster`'s servers.
+    pub fn note_stop(&mut self, cluster: ClusterId, stop: &Stop) {
+        if self.cluster == cluster && !self.stops.contains(stop) {
+            self.stops.retain(|known| known.server != stop.server);
+            self.stops.push(stop.clone());
+        }
+    }
+
+    /// Makes the predecessor a rival if `newest` shows that it went on after it was replaced. That also
+    /// happens if a copy of the store is refreshed after a drill in it.
+    pub fn note_backup_of_predecessor(&mut self, newest: Option<Name>) {
+        if let Some((old, newest)) = self.predecessors.first_mut().zip(newest)
+            && old.cluster == newest.cluster
+            && old.last_index.is_some_and(|last| newest.index > last)
+        {
+            old.last_index = Some(newest.index);
+            self.rivals.insert(old.cluster);
+        }
+    }
+
+    /// For a record that was copied from another store: keeps its history, and drops what it has
+    /// concluded about servers, which could not object there.
+    pub fn forget_verdicts(&mut self) {
+        if self.is_lost() {
+            self.phase = Phase::Serving;
+            self.servers.clear();
+        }
+        for old in &mut self.predecessors {
+            old.was_challenged = false;
+        }
+        self.challenge = None;
+        self.moved_from.clear();
+        self.stops.clear();
+    }
+
+    /// Records an operator's word that the running `cluster` has the right data.
+    pub fn confirm(&mut self, cluster: ClusterId) {
+        match self.fork.filter(|_| self.cluster == cluster) {
+            Some(Fork::Reverted(_)) => self.fork = None,
+            Some(Fork::Copied) => {
+                self.fork = Some(Fork::Confirmed);
+                // The copy's last record must not count as a new sign of it.
+                self.leader = None;
+            }
+            Some(Fork::Confirmed) | None => {}
+        }
+    }
+
+    /// Lets the successor prune these backups, except any with data that it does not restore.
+    pub(super) fn inherit(&mut self, folder: &[Name]) {
+        let restored = self.backup.map(|backup| backup.name);
+        let restored = restored.filter(|_| self.fork.is_none());
+        let is_covered = |name: &&Name| {
+            restored.is_some_and(|last| last.cluster == name.cluster && last.index >= name.index)
+        };
+        self.inherited.retain(|name| name.cluster != self.cluster);
+        self.inherited.extend(folder.iter().filter(is_covered));
+        let surplus = self.inherited.len().saturating_sub(INHERITED_MAX);
+        self.inherited.drain(..surplus);
+    }
+
+    /// An index above all that any cluster here may have issued.
+    pub(crate) const fn next_index(&self) -> u64 {
+        self.index.saturating_add(INDEX_GAP)
+    }
+
+    /// The head once its cluster has this successor.
+    pub fn succeeded_by(mut self, claim: SuccessorRecord) -> Self {
+        let old = Predecessor {
+            cluster: self.cluster,
+            was_challenged: self.is_lost(),
+            last_index: Some(self.index.max(claim.index.saturating_sub(INDEX_GAP))),
+        };
+        // Nobody has challenged this leader, so the claim is no proof that its cluster has ended.
+        if self.leader.is_some() && !self.is_lost() {
+            self.rivals.insert(self.cluster);
+        }
+        let complete = self
+            .backup
+            .filter(|last| self.fork.is_none() && stop::is_complete(last.position, &self.stops));
+        self.predecessors.insert(0, old);
+        self.predecessors
+            .retain(|old| old.cluster != claim.successor);
+        self.predecessors.truncate(PREDECESSORS_MAX);
+        self.rivals.remove(&claim.successor);
+        let mut next = Self {
+            number: self.number,
+            servers: claim.servers,
+            sources: self.sources,
+            addresses: self.addresses,
+            complete_backup: complete.map(|last| last.name),
+            index: self.index.max(claim.index),
+            rivals: self.rivals,
+            predecessors: self.predecessors,
+            moved_from: self.moved_from,
+            ..Self::new(claim.successor)
+        };
+        if let Some(name) = claim.restores {
+            next.phase = Phase::Proposed;
+            next.backup = Some(Backup::at(name, Position::at(claim.index)));
+            next.inherited = self.inherited;
+        }
+        next
+    }
+
+    /// Adds the list that a leader before 0.7 keeps instead of the head.
+    pub fn add_servers(&mut self, listed: Vec<Server>) {
+        for server in listed {
+            if let Some(known) = self.servers.iter_mut().find(|known| known.is(&server)) {
+                known.machine = known.machine.take().or(server.machine);
+            } else {
+                self.has_old_machines = false;
+                self.servers.push(server);
+            }
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! Scheduled backups: where they go, what they are called, which ones may be deleted, and which one
+//! new servers may restore (ADR 62).
+//!
+//! This module does no I/O. `server::bucket` reads and writes what is described here. `tests/model`
+//! includes [`decide`] and what it uses, which is why those files import only ids.
+
+pub mod decide;
+mod head;
+mod import;
+mod location;
+pub mod observed;
+mod records;
+pub mod stop;
+
+pub use head::{Fork, Head, Order, Phase, UNKNOWN_SOURCE};
+pub use import::History;
+pub use location::{Credentials, Location, Service};
+pub use records::{Backup, Machine, Name, Position, Restored, Server, SuccessorRecord};

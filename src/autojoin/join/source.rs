@@ -1,0 +1,267 @@
+//! The state of one source of join addresses: its current activity, attempt count and latest
+//! results.
+//!
+//! This module only stores state. The engine makes all decisions.
+
+use super::evidence::Listing;
+use super::{Action, Reason, Token, Window};
+
+/// The zero-based index of a source in the list passed to [`Engine::new`](super::Engine::new).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SourceId(pub u16);
+
+/// Whether a join source's failure is retried or fatal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Kind {
+    /// Failed attempts are retried. The Quorate agent always uses this variant.
+    Retry,
+    /// If the first join attempt fails, the `Engine` stops. If that attempt succeeds, later
+    /// failures are retried as with `Retry`. This variant is for other programs that use `Engine`
+    /// as a library.
+    Once,
+}
+
+/// How much load a lookup puts on external services.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Cost {
+    /// Looking up the addresses is free or needs only DNS. Once the agent has joined, it repeats
+    /// such a lookup in every refresh interval, unless the last result is still within its TTL.
+    Light,
+    /// Looking up the addresses needs an API call, for example to a cloud provider. Once the agent
+    /// has joined, such `retry_join` entries take turns: only one is looked up per refresh
+    /// interval.
+    Call,
+}
+
+/// The per-source settings of the engine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Manner {
+    /// Whether a failure is retried or fatal.
+    pub kind: Kind,
+    /// How expensive a lookup is.
+    pub cost: Cost,
+}
+
+impl From<Kind> for Manner {
+    /// Defaults to the higher cost, [`Cost::Call`].
+    fn from(kind: Kind) -> Self {
+        Self {
+            kind,
+            cost: Cost::Call,
+        }
+    }
+}
+
+/// What a source is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Activity {
+    /// Not started, or done for this round.
+    Idle,
+    /// The source is being resolved.
+    Resolving {
+        /// The attempt's number, counted from 1 in each round of lookups.
+        attempt: u32,
+        /// The token of the awaited event.
+        token: Token,
+    },
+    /// The agent is trying to join the addresses that the source listed.
+    Joining {
+        /// The attempt's number, counted from 1 in each round of lookups.
+        attempt: u32,
+        /// The token of the awaited event.
+        token: Token,
+    },
+    /// The source waits for its next attempt.
+    Sleeping {
+        /// The number of the attempt that was made last.
+        attempt: u32,
+        /// The token of the awaited event.
+        token: Token,
+    },
+    /// The source is not tried again.
+    Ended(Ended),
+}
+
+/// Why a source is not tried again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Ended {
+    /// The `retry_join` entry used up its `retry_max` retries before the agent first joined. The
+    /// entry is tried again if a new search starts.
+    Exhausted,
+    /// The source cannot work until the configuration is changed.
+    Misconfigured,
+}
+
+/// One source as the engine sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Source {
+    id: SourceId,
+    pub(super) kind: Kind,
+    pub(super) cost: Cost,
+    pub(super) activity: Activity,
+    pub(super) last_failure: Option<Reason>,
+    pub(super) listing: Listing,
+    /// The remaining budget of fast retries. A fast retry repeats a successful address lookup
+    /// within seconds instead of backing off. Servers use fast retries only until the cluster is
+    /// bootstrapped.
+    fast_retries_left: u32,
+    /// The attempt number from which the exponential backoff counts.
+    ///
+    /// A bootstrapping server begins with fast retries, and those do not increase the backoff. This
+    /// field holds the attempt number of the last fast retry in the current round of lookups, or 0.
+    last_fast_retry: u32,
+    /// Whether the backoff is capped at a few seconds. See `Engine::polling`.
+    pub(super) polls: bool,
+    /// The number of periodic address lookups still to skip, because the last result is within its
+    /// TTL.
+    fresh: u32,
+    /// How many lookups were throttled since a leader was last found.
+    pub(super) throttled: usize,
+    /// Whether an attempt was put off, so that nobody should wait for its result.
+    was_put_off: bool,
+    token: Token,
+}
+
+impl Source {
+    pub(super) const fn new(id: SourceId, manner: Manner, fast_retries_left: u32) -> Self {
+        Self {
+            id,
+            kind: manner.kind,
+            cost: manner.cost,
+            activity: Activity::Idle,
+            last_failure: None,
+            listing: Listing::new(),
+            fast_retries_left,
+            last_fast_retry: 0,
+            polls: false,
+            fresh: 0,
+            throttled: 0,
+            was_put_off: false,
+            token: Token {
+                source: Some(id),
+                number: 0,
+            },
+        }
+    }
+
+    /// What the source is doing.
+    pub const fn activity(&self) -> Activity {
+        self.activity
+    }
+
+    /// Why the source's last attempt failed, if it did.
+    pub const fn last_failure(&self) -> Option<Reason> {
+        self.last_failure
+    }
+
+    /// Whether the last answer has led to this agent. `None` unless the source calls a provider's API:
+    /// a file or a name may rightly list only the other servers.
+    #[doc(hidden)]
+    pub fn provider_lists_self(&self) -> Option<bool> {
+        (self.cost == Cost::Call).then(|| self.listing.has_own())
+    }
+
+    /// Whether the source was queried, and its addresses were tried, at least once.
+    pub const fn was_tried(&self) -> bool {
+        match self.activity {
+            Activity::Resolving { attempt, .. } | Activity::Joining { attempt, .. } => attempt > 1,
+            Activity::Sleeping { .. } | Activity::Ended(_) => true,
+            Activity::Idle => {
+                let has_listed = self.listing.is_complete() || self.listing.has_own();
+                has_listed || self.last_failure.is_some() || self.was_put_off
+            }
+        }
+    }
+
+    /// Returns the token that identifies the latest attempt to join through this `retry_join`
+    /// entry.
+    pub(super) const fn token(&self) -> Token {
+        self.token
+    }
+
+    /// Starts a join attempt, and returns the action that looks up the addresses. The attempt gets
+    /// a new `Token`, so that late results from earlier attempts are ignored.
+    #[must_use]
+    pub(super) const fn resolve(&mut self, attempt: u32) -> Action {
+        self.token = self.token.next();
+        let token = self.token;
+        if attempt == 1 {
+            self.last_fast_retry = 0;
+        }
+        self.activity = Activity::Resolving { attempt, token };
+        Action::Resolve {
+            source: self.id,
+            token,
+        }
+    }
+
+    /// Puts off the attempt that follows `attempt`. The new `Token` ends any earlier sleep.
+    #[must_use]
+    pub(super) const fn put_off(&mut self, attempt: u32, window: Window) -> Action {
+        self.token = self.token.next();
+        let token = self.token;
+        self.was_put_off = true;
+        self.activity = Activity::Sleeping { attempt, token };
+        Action::Sleep { token, window }
+    }
+
+    /// Takes one fast retry from a limited budget, or returns `false` if none is left. A fast retry
+    /// shortens the delay after `attempt`, so that a new cluster bootstraps sooner.
+    pub(super) const fn take_fast_retry(&mut self, attempt: u32) -> bool {
+        let has_one = self.fast_retries_left > 0;
+        if has_one {
+            self.fast_retries_left = self.fast_retries_left.saturating_sub(1);
+            self.last_fast_retry = attempt;
+        }
+        has_one
+    }
+
+    /// Disables the fast retries and the polling of a new agent. Called once a leader is known.
+    pub(super) const fn stop_fast_retries(&mut self) {
+        self.fast_retries_left = 0;
+        self.polls = false;
+    }
+
+    /// Returns which step of the exponential backoff applies to `attempt`. A server uses fast
+    /// retries while it waits to bootstrap. Only the attempts after the last fast retry count as
+    /// steps.
+    pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
+        attempt.saturating_sub(self.last_fast_retry)
+    }
+
+    /// Skips the next `refreshes` periodic lookups of this source, because its latest result is
+    /// valid for that long.
+    pub(super) const fn keep_for(&mut self, refreshes: u32) {
+        self.fresh = refreshes;
+    }
+
+    /// Returns whether this source is due for its periodic lookup. If not, decrements the number of
+    /// lookups left to skip.
+    pub(super) const fn take_refresh(&mut self) -> bool {
+        let is_due = self.fresh == 0;
+        self.fresh = self.fresh.saturating_sub(1);
+        is_due
+    }
+
+    /// Whether this `retry_join` entry has a lookup or join running as a first attempt, rather than
+    /// as a retry.
+    pub(super) const fn is_on_first_attempt(&self) -> bool {
+        matches!(
+            self.activity,
+            Activity::Resolving { attempt: 1, .. } | Activity::Joining { attempt: 1, .. }
+        )
+    }
+
+    /// Whether a new lookup of this `retry_join` entry can start. False if an attempt is running or
+    /// the entry is misconfigured.
+    pub(super) const fn is_startable(&self) -> bool {
+        matches!(
+            self.activity,
+            Activity::Idle | Activity::Sleeping { .. } | Activity::Ended(Ended::Exhausted)
+        )
+    }
+
+    pub(super) const fn is_ended(&self) -> bool {
+        matches!(self.activity, Activity::Ended(_))
+    }
+}

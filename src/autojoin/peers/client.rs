@@ -1,0 +1,74 @@
+//! How a client agent chooses which server to send requests to, and which server's readiness status
+//! to report.
+
+use std::time::Duration;
+
+use quorate_base::types::{RaftId, Reason};
+
+use super::{Probe, Question, Table};
+use crate::why::Told;
+
+/// Servers are ranked by response time in steps of this size, so that similarly fast servers tie.
+/// One step exceeds the usual jitter of a busy server on an idle datacenter network.
+const LATENCY_STEP: Duration = Duration::from_millis(2);
+
+impl Table {
+    /// Lists the live servers, most preferred first. Each item is a probe that asks for that
+    /// server's readiness status ([`Question::Reason`]).
+    pub fn servers(&self) -> impl Iterator<Item = Probe> {
+        self.alive().map(|row| row.probe(Question::Reason))
+    }
+
+    /// Makes a server the least preferred, after a request to it has failed.
+    pub fn demote(&mut self, server: RaftId) {
+        self.rows.sort_by_key(|row| row.id == server);
+    }
+
+    /// Sorts the servers by preference. First come the servers that know of a leader, and last come
+    /// the unresponsive servers. Within each group, faster servers come first. `random` breaks
+    /// ties, so that clients spread over equally fast servers.
+    pub fn rank(&mut self, mut random: impl FnMut() -> u32) {
+        self.rows.sort_by_cached_key(|row| {
+            let history = &row.history;
+            let said = history
+                .reason
+                .as_ref()
+                .filter(|_| history.failure.is_none());
+            let is_led =
+                said.is_some_and(|said| matches!(said.reason, Reason::Ready | Reason::Formed));
+            let distance = history.took.as_millis() / LATENCY_STEP.as_millis();
+            (!is_led, said.is_none(), distance, random())
+        });
+    }
+
+    /// Compares the readiness statuses of the servers in `probed`, and returns the best status for
+    /// this client agent to report. Returns `None` if `probed` is empty.
+    ///
+    /// A status is preferred if its server knows of a leader, because a server that is
+    /// partitioned, joins or leaves cannot speak for the cluster. Servers that gave a worse status,
+    /// or no response, move to the end of the client's server list.
+    pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<Told, String>> {
+        let told = |table: &Self, probe: &Probe| {
+            let by = probe.addr.to_string();
+            table.reason(probe.to).map(|said| Told { by, said })
+        };
+        let badness = |told: &Result<Told, String>| {
+            let is = |test: fn(&Told) -> bool| told.as_ref().is_ok_and(test);
+            (
+                told.is_err(),
+                is(Told::is_in_transit),
+                is(Told::is_leaderless),
+            )
+        };
+        let best = probed
+            .iter()
+            .map(|probe| told(self, probe))
+            .min_by_key(badness)?;
+        for probe in probed {
+            if best.is_err() || badness(&told(self, probe)) > badness(&best) {
+                self.demote(probe.to);
+            }
+        }
+        Some(best)
+    }
+}

@@ -1,0 +1,170 @@
+//! Checks of a server that is in no cluster yet.
+
+use std::net::SocketAddr;
+
+use quorate_base::types::{Reason, short_list};
+
+use crate::why::finding::Outcome;
+use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
+
+/// The servers have met, but must restore a backup first, and cannot.
+pub(in crate::why) fn backup(facts: &Facts, observed: &Observations) -> Outcome {
+    const HELD_UP: [Reason; 4] = [
+        Reason::Joining,
+        Reason::WaitingForProposer,
+        Reason::WaitingUnknownPeers,
+        Reason::FoundingInProgress,
+    ];
+    let is_held_up = facts.bootstrap_in(&HELD_UP).is_some() || !facts.not_calling.is_empty();
+    let code = WarningCode::RestoreWaiting;
+    let warning = observed.warnings.get(&code).filter(|_| is_held_up);
+    warning
+        .map(|warning| Problem::of_warning(Reason::FoundingBlocked, code, warning))
+        .into()
+}
+
+/// Says what the bootstrap waits for. It never passes, because the server has no cluster.
+pub(in crate::why) fn progress(facts: &Facts, observed: &Observations) -> Outcome {
+    let Some(state) = facts.founding.clone() else {
+        return Outcome::Unknown(Said::plain(Reason::Looking));
+    };
+    Outcome::Failed(match state.reason {
+        Reason::WaitingForServers => too_few_servers(state, facts, observed),
+        Reason::WaitingUnknownPeers => match remedy_for_starting(&state, observed) {
+            Some(remedy) => Problem::with_remedy(state, remedy),
+            None => silent_peers(state, observed),
+        },
+        Reason::Joining => not_added(state, observed),
+        _ => Problem::new(state),
+    })
+}
+
+fn too_few_servers(state: Said, facts: &Facts, observed: &Observations) -> Problem {
+    if facts.sources.is_empty() && facts.is_alone {
+        let said = state.and("no join address is set");
+        return Problem::with_remedy(said, Reason::NoSources.advice());
+    }
+    let state = words::with_auto_queries(state, observed);
+    if observed.listed_clients.is_empty() {
+        return Problem {
+            remedy: remedy_for_starting(&state, observed),
+            ..Problem::new(state)
+        };
+    }
+    let names = short_list(&observed.listed_clients);
+    Problem::caused_by(
+        state.and(&format!(
+            "listed for joining, but running as a client: {names}"
+        )),
+        WarningCode::ListedClient,
+        format!(
+            "If {names} should be a server, set `server = true` (`-server`) there and restart it. \
+             Otherwise start the missing servers."
+        ),
+    )
+}
+
+/// What to do if the bootstrap waits for a machine that is still starting; `None` if it does not.
+pub(super) fn remedy_for_starting(state: &Said, observed: &Observations) -> Option<String> {
+    let mut machines = observed.lookups.values().flat_map(|notes| &notes.starting);
+    let (name, command) = machines.find(|(name, _)| state.missing.contains(name))?;
+    let mut remedy =
+        format!("Wait for {name}, or repair what keeps its agent from starting or answering.");
+    // Only Kubernetes has a command.
+    if command.is_some() {
+        remedy += " `kubectl describe pod` says why it waits. After you have corrected its settings, delete the pod, so that it gets them.";
+    }
+    // Too few servers could not go on without it anyway.
+    if state.reason == Reason::WaitingForServers {
+        return Some(remedy);
+    }
+    let way_out = match command {
+        Some(command) => format!("run `{command}`"),
+        None => "delete it, or take off the tag by which `retry_join` finds it".to_owned(),
+    };
+    Some(format!(
+        "{remedy} Going on without it creates a second cluster if its disk has one. If it has no \
+         data, or is lost for good, {way_out}."
+    ))
+}
+
+fn silent_peers(state: Said, observed: &Observations) -> Problem {
+    let known = |name: &String| observed.servers.get_key_value(name);
+    let servers: Vec<_> = state.missing.iter().filter_map(known).collect();
+    if let Some((first, server)) = servers.first() {
+        let error = server.error.as_ref().map(|error| format!(": {error}"));
+        let line = format!(
+            "{first} is alive in gossip, but its server port does not answer{}",
+            error.unwrap_or_default()
+        );
+        let ports = servers
+            .iter()
+            .map(|(name, server)| format!("{name} at {}", server.addr));
+        let remedy = format!(
+            "Allow TCP from {} to {} in every firewall on the way, or correct `advertise_addr` there.",
+            observed.name,
+            short_list(ports)
+        );
+        return Problem::caused_by(state.and(&line), WarningCode::ServerPortClosed, remedy);
+    }
+    let is_address = |text: &&String| text.parse::<SocketAddr>().is_ok();
+    let addresses = short_list(state.missing.iter().filter(is_address));
+    if addresses.is_empty() {
+        return Problem::new(state);
+    }
+    if let Some(warning) = &observed.unbound {
+        let code = WarningCode::AddressUnreachable;
+        return Problem::caused_by(state.and(&warning.line), code, &warning.advice);
+    }
+    let port = observed.rpc_addr.map_or(8300, |addr| addr.port());
+    let open = format!(
+        "open that gossip port for TCP and UDP, and port {port} for TCP, between all servers"
+    );
+    let has_timed_out = |text: &&String| {
+        text.parse::<SocketAddr>()
+            .is_ok_and(|addr| observed.timed_out.contains(&addr))
+    };
+    let timed_out = short_list(state.missing.iter().filter(has_timed_out));
+    let first = if timed_out.is_empty() {
+        format!("Start the agents of this cluster's other servers. If they run, {open}.")
+    } else {
+        format!(
+            "Connections to {timed_out} time out. If those machines run, a firewall or a route \
+             drops the packets: {open}."
+        )
+    };
+    let remedy = format!(
+        "{first} If {addresses} belong to another cluster, or are gone for good, make `retry_join` \
+         leave them out: give each cluster its own tag, add `network=` with this network to a cloud's \
+         query, or shorten the list; then restart. If an address is this server's own, such as a \
+         virtual one that it cannot reach from inside, remove that entry."
+    );
+    Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
+}
+
+fn not_added(mut state: Said, observed: &Observations) -> Problem {
+    let Some(lost) = &observed.lost_cluster else {
+        return Problem::new(state);
+    };
+    if !lost.clients.is_empty() {
+        state = state.and(&format!(
+            "clients that belong to it: {}",
+            short_list(&lost.clients)
+        ));
+    }
+    let replace = format!(
+        "Start a server that has the cluster's data. If all are lost for good, a new cluster starts \
+         without that data: run `quorate operator raft replace-cluster {}` on this server, with \
+         `-hold-clients` if you will restore a backup.",
+        lost.id
+    );
+    let remedy = match &observed.restores_from {
+        None => replace,
+        Some(url) if observed.is_store_empty => format!(
+            "This server has found no backup at {url}. If there should be one, mount the folder or \
+             correct backup.url, and do nothing else. {replace}"
+        ),
+        Some(url) => format!("Wait: this server is still looking for a backup at {url}."),
+    };
+    Problem::caused_by(state, WarningCode::ClusterGone, remedy)
+}

@@ -1,0 +1,60 @@
+//! Checks of this machine and its data directory.
+
+use std::slice;
+
+use quorate_base::types::{Reason, short_list};
+
+use crate::why::finding::Outcome;
+use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
+
+/// A removed server is also leaving, and the removal says more.
+pub(in crate::why) fn running(facts: &Facts, _: &Observations) -> Outcome {
+    let leaving = || facts.leaving.as_deref().map(words::leaving);
+    let said = facts.removed.clone().or_else(leaving);
+    said.map(Problem::new).into()
+}
+
+/// The agent may still reach the others, but the catalog and DNS send everyone to the old address.
+pub(in crate::why) fn own_address(_: &Facts, observed: &Observations) -> Outcome {
+    let code = WarningCode::AddressGone;
+    let Some(warning) = observed.warnings.get(&code) else {
+        return Outcome::Passed;
+    };
+    let problem = Problem::of_warning(Reason::PortUnreached, code, warning);
+    Outcome::Failed(problem.missing(slice::from_ref(&observed.name)))
+}
+
+/// A server that cannot write names itself as missing, and the others repeat its status.
+pub(in crate::why) fn disk(facts: &Facts, observed: &Observations) -> Outcome {
+    let own = observed.disk_error.as_ref().map(|error| Said {
+        reason: Reason::FoundingBlocked,
+        line: format!("{} cannot write to its disk: {error}", observed.name),
+        missing: vec![observed.name.clone()],
+    });
+    let needs_others = facts.bootstrap_in(&[Reason::Joining]).is_none();
+    let other = observed.reported.iter().find_map(|(name, said)| {
+        let names_itself = said.missing == slice::from_ref(name);
+        (needs_others && said.reason == Reason::FoundingBlocked && names_itself).then_some(said)
+    });
+    let Some(said) = own.or_else(|| other.cloned()) else {
+        return Outcome::Passed;
+    };
+    let remedy = format!(
+        "Free space on the disk of {}, or repair it. The bootstrap then continues without a restart.",
+        short_list(&said.missing)
+    );
+    Outcome::Failed(Problem::caused_by(
+        said,
+        WarningCode::DiskWriteFailed,
+        remedy,
+    ))
+}
+
+/// The other servers ignore a server whose data directory is a copy.
+pub(in crate::why) fn raft_id(_: &Facts, observed: &Observations) -> Outcome {
+    let code = WarningCode::RaftIdConflict;
+    let warning = observed.warnings.get(&code).filter(|_| observed.is_copy);
+    warning
+        .map(|warning| Problem::of_warning(Reason::NodeIdConflict, code, warning))
+        .into()
+}

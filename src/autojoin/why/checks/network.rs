@@ -1,0 +1,122 @@
+//! Checks of addresses and ports.
+
+use std::net::SocketAddr;
+use std::slice;
+
+use quorate_base::types::{Reason, short_list};
+
+use crate::why::finding::Outcome;
+use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
+
+/// An agent whose advertised address is wrong sees the others as the ones at fault.
+pub(in crate::why) fn advertised_address(facts: &Facts, observed: &Observations) -> Outcome {
+    for code in [WarningCode::SameAddress, WarningCode::AddressUnreachable] {
+        let Some(warning) = observed.warnings.get(&code) else {
+            continue;
+        };
+        // A client that has a server's address sends its requests to itself.
+        let silence = facts.silence().filter(|_| code == WarningCode::SameAddress);
+        let symptom = blocked_calls(facts)
+            .or_else(|| lack_of_peers(facts))
+            .or_else(|| silence.map(|error| words::servers_silent(&facts.servers, error)));
+        if let Some(symptom) = symptom {
+            let said = Said::new(
+                symptom.reason,
+                format!("{}; {}", warning.line, symptom.line),
+            );
+            let problem = Problem::caused_by(said, code, &warning.advice);
+            return Outcome::Failed(problem.missing(slice::from_ref(&observed.name)));
+        }
+    }
+    Outcome::Passed
+}
+
+/// The program at each join address speaks the gossip protocol.
+pub(in crate::why) fn join_port(facts: &Facts, observed: &Observations) -> Outcome {
+    let (Some(addr), Some(symptom)) = (observed.foreign.first(), lack_of_peers(facts)) else {
+        return Outcome::Passed;
+    };
+    let code = WarningCode::NotQuorate;
+    Outcome::Failed(if matches!(addr.port(), 8300 | 8500 | 8501 | 8600) {
+        let right = SocketAddr::new(addr.ip(), 8301);
+        Problem::caused_by(
+            symptom.and(&format!("{addr} is not a gossip port; join at {right}")),
+            code,
+            format!(
+                "Use port 8301 in `retry_join` of {}, and restart it.",
+                observed.name
+            ),
+        )
+    } else {
+        Problem::caused_by(
+            symptom.and(&format!(
+                "the program at {addr} is not a Quorate agent; it may be Consul"
+            )),
+            code,
+            "Quorate and Consul cannot be in one cluster. Correct `retry_join`, or move all agents \
+             at once, as the manual's page on migration describes.",
+        )
+    })
+}
+
+/// This server reaches the leader's server port, and the other servers reach its own.
+pub(in crate::why) fn server_port(facts: &Facts, observed: &Observations) -> Outcome {
+    let Some(mut said) = blocked_calls(facts) else {
+        return Outcome::Passed;
+    };
+    let Some(own) = observed.rpc_addr else {
+        return Outcome::Failed(Problem::new(said));
+    };
+    let name = &observed.name;
+    let others = short_list(&said.missing);
+    let remedy = if facts.is_led {
+        format!(
+            "Allow TCP from {name} to the server port of {others} in every firewall on the way, or \
+             correct `advertise_addr` of {others}."
+        )
+    } else if facts.cut_off.is_some() || facts.not_calling.len() >= facts.servers.len() {
+        said.line = format!("{name} is not reached at {own}: {}", said.line);
+        said.missing = vec![name.clone()];
+        format!(
+            "Allow TCP to {own} on {name} and in every firewall on the way, or correct \
+             `advertise_addr` of {name}."
+        )
+    } else {
+        format!("Other servers reach {name}, so allow TCP from {others} to {own}.")
+    };
+    Outcome::Failed(Problem::caused_by(
+        said,
+        WarningCode::ServerPortClosed,
+        remedy,
+    ))
+}
+
+/// Describes the calls between servers that are due, but do not arrive.
+fn blocked_calls(facts: &Facts) -> Option<Said> {
+    if facts.is_led {
+        return facts.leader_unreached.clone();
+    }
+    let waiting = facts.bootstrap_in(&[Reason::WaitingForProposer, Reason::WaitingForServers]);
+    let is_uncalled = facts.cluster.is_none() && waiting.is_some() && !facts.not_calling.is_empty();
+    let uncalled = || is_uncalled.then(|| words::port_unreached(&facts.not_calling));
+    facts.cut_off.clone().or_else(uncalled)
+}
+
+/// Describes whom a client or a new server is missing.
+fn lack_of_peers(facts: &Facts) -> Option<Said> {
+    const WAITING: [Reason; 3] = [
+        Reason::WaitingForServers,
+        Reason::WaitingUnknownPeers,
+        Reason::WaitingForProposer,
+    ];
+    let mut failures = facts.sources.iter().filter_map(|source| source.failure);
+    if facts.is_server && facts.cluster.is_some() {
+        None
+    } else if let Some(state) = facts.bootstrap_in(&WAITING) {
+        Some(state.clone())
+    } else if facts.is_alone && failures.any(|failure| failure == Reason::PeersUnreachable) {
+        Some(Said::plain(Reason::PeersUnreachable))
+    } else {
+        (!facts.is_server && facts.servers.is_empty()).then(|| words::no_servers(&facts.gone))
+    }
+}

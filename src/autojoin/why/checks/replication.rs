@@ -1,0 +1,116 @@
+//! Checks that writes reach the leader, are committed, and arrive here.
+
+use quorate_base::types::{Reason, short_list};
+
+use crate::why::finding::Outcome;
+use crate::why::{Awaited, Facts, Observations, Problem, Said, Warning, WarningCode, words};
+
+const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
+    the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
+    slow disk on an older server.";
+const VOTE_ADVICE: &str = "Wait, and stop no other server. A new server gets its vote once it has \
+    been healthy for autopilot's `server_stabilization_time`, 10 s by default. If it takes longer, \
+    `quorate operator autopilot state` shows whether the leader finds this server healthy.";
+const NO_COMMITS: &str = "the leader cannot commit its log entries";
+
+/// The leader commits entries, and they reach this server. Only the leader can tell, so a follower
+/// reads the status that this check has produced there.
+pub(in crate::why) fn commits(_: &Facts, observed: &Observations) -> Outcome {
+    if let Some(stall) = &observed.stall {
+        let problem = match observed.stall_warning() {
+            Some(warning) => stalled(warning.line).missing(&stall.behind),
+            None => slow_disks(NO_COMMITS, observed),
+        };
+        return stall.stops_writes.then_some(problem).into();
+    }
+    let Some((leader, status)) = observed.reported.first_key_value() else {
+        return Outcome::Passed;
+    };
+    let is_slow = |name: &String| observed.slow_disks.contains(name);
+    Outcome::Failed(match status.reason {
+        Reason::NoLeader if status.missing.iter().any(is_slow) => slow_disks(NO_COMMITS, observed),
+        Reason::PortUnreached => stalled(status.line.clone()).missing(&status.missing),
+        Reason::Ready if status.missing.contains(&observed.name) => {
+            stalled(not_reaching(leader, &observed.name))
+                .missing(std::slice::from_ref(&observed.name))
+        }
+        _ => return Outcome::Passed,
+    })
+}
+
+/// A large write that is lost on its way to the leader stalls no log, so only its sender can tell.
+pub(in crate::why) fn large_packets(facts: &Facts, observed: &Observations) -> Outcome {
+    let code = WarningCode::LargePacketsLost;
+    let loses_writes = observed.writes_keep_failing && facts.is_current;
+    let Some(warning) = observed.warnings.get(&code).filter(|_| loses_writes) else {
+        return Outcome::Passed;
+    };
+    let line = format!("writes keep timing out: {}", warning.line);
+    let said = Said::new(Reason::PortUnreached, line);
+    Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
+}
+
+/// No earlier node keeps this agent out of the catalog.
+pub(in crate::why) fn node_name(facts: &Facts, observed: &Observations) -> Outcome {
+    let code = WarningCode::NodeNameHeld;
+    let Some(warning) = observed.warnings.get(&code).filter(|_| !facts.is_current) else {
+        return Outcome::Passed;
+    };
+    let said = Said::new(Reason::Formed, warning.line.clone());
+    Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
+}
+
+/// The agent has applied what was committed, and its node is in the catalog. A server that is meant
+/// to vote also votes.
+pub(in crate::why) fn catch_up(facts: &Facts, observed: &Observations) -> Outcome {
+    let behind = facts
+        .cluster
+        .filter(|_| !facts.is_current || observed.awaited.is_some());
+    let describe = |cluster| match observed.awaited {
+        Some(Awaited::Vote) => Problem::with_remedy(words::awaiting_vote(cluster), VOTE_ADVICE),
+        _ => Problem::new(words::formed(cluster)),
+    };
+    behind.map(describe).into()
+}
+
+/// Names the slow disks as the cause of `effect`.
+pub(super) fn slow_disks(effect: &str, observed: &Observations) -> Problem {
+    let names = short_list(&observed.slow_disks);
+    let said = Said {
+        reason: Reason::NoLeader,
+        line: format!("{effect}; an fsync takes more than 1 s on the disk of {names}"),
+        missing: observed.slow_disks.clone(),
+    };
+    let remedy = format!(
+        "Repair or replace the disk of {names}, or take other load off it. The cluster goes on \
+         without a restart."
+    );
+    Problem::caused_by(said, WarningCode::DiskSlow, remedy)
+}
+
+fn stalled(line: String) -> Problem {
+    let said = Said::new(Reason::PortUnreached, line);
+    Problem::caused_by(said, WarningCode::ReplicationStalled, STALL_ADVICE)
+}
+
+fn not_reaching(leader: &str, behind: &str) -> String {
+    format!(
+        "heartbeats are answered, but log entries of the leader {leader} do not reach {behind}; \
+         is the MTU wrong?"
+    )
+}
+
+impl Observations {
+    /// Describes this leader's stall, unless slow disks explain it.
+    pub fn stall_warning(&self) -> Option<Warning> {
+        let stall = self.stall.as_ref()?;
+        let line = if !stall.behind.is_empty() {
+            not_reaching(&self.name, &short_list(&stall.behind))
+        } else if stall.stops_writes && self.slow_disks.is_empty() {
+            format!("the leader {} cannot commit its log entries", self.name)
+        } else {
+            return None;
+        };
+        Some(Warning::new(line, STALL_ADVICE))
+    }
+}

@@ -1,0 +1,110 @@
+//! What a check returns.
+
+use quorate_base::types::Reason;
+
+use super::{Said, Warning, WarningCode};
+
+/// The result of one check.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Passed,
+    Failed(Problem),
+    /// The observation that would decide has not arrived yet.
+    Unknown(Said),
+}
+
+impl From<Option<Problem>> for Outcome {
+    fn from(problem: Option<Problem>) -> Self {
+        problem.map_or(Self::Passed, Self::Failed)
+    }
+}
+
+/// What is wrong, and how to repair it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    pub said: Said,
+    /// Tells apart the mistakes that share a reason code.
+    pub cause: Option<WarningCode>,
+    /// The advice for exactly what was observed, with the real names.
+    pub remedy: Option<String>,
+    /// A warning that says the same, and need not be shown again.
+    pub repeats: Option<WarningCode>,
+}
+
+impl Problem {
+    /// A problem of which no more is known than its reason code says.
+    pub const fn new(said: Said) -> Self {
+        Self {
+            said,
+            cause: None,
+            remedy: None,
+            repeats: None,
+        }
+    }
+
+    pub(super) fn with_remedy(said: Said, remedy: impl Into<String>) -> Self {
+        Self {
+            remedy: Some(remedy.into()),
+            ..Self::new(said)
+        }
+    }
+
+    pub(super) fn caused_by(said: Said, cause: WarningCode, remedy: impl Into<String>) -> Self {
+        Self {
+            cause: Some(cause),
+            repeats: Some(cause),
+            ..Self::with_remedy(said, remedy)
+        }
+    }
+
+    /// A warning that keeps the agent from serving.
+    pub(super) fn of_warning(reason: Reason, code: WarningCode, warning: &Warning) -> Self {
+        Self::caused_by(Said::new(reason, &warning.line), code, &warning.advice)
+    }
+
+    pub(super) fn missing(mut self, names: &[String]) -> Self {
+        self.said.missing = names.to_vec();
+        self
+    }
+
+    /// The remedy, or else the general advice of the reason code.
+    pub fn advice(&self) -> String {
+        let reason = self.said.reason;
+        match &self.remedy {
+            Some(remedy) => remedy.clone(),
+            None if has_many_causes(reason) => format!(
+                "The exact cause is unknown, so this is general advice. {}",
+                reason.advice()
+            ),
+            None => reason.advice().to_owned(),
+        }
+    }
+}
+
+/// Whether the code describes a symptom. The other codes, such as `expect-mismatch`, name the cause.
+const fn has_many_causes(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::Credentials
+            | Reason::DiscoveryEmpty
+            | Reason::DiscoveryFailed
+            | Reason::DiscoveryGaps
+            | Reason::DiscoveryTimeout
+            | Reason::PeersUnreachable
+            | Reason::WaitingUnknownPeers
+            | Reason::PortUnreached
+            | Reason::NoLeader
+            | Reason::NoServers
+            | Reason::ServersSilent
+    )
+}
+
+/// A check that has not passed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    /// The name of the check.
+    pub check: &'static str,
+    /// Whether the check cannot tell yet. Otherwise it has failed.
+    pub is_unknown: bool,
+    pub problem: Problem,
+}

@@ -1,0 +1,319 @@
+//! Explains why this agent is not ready to serve requests. The explanation is a single reason code,
+//! plus a message that names what is missing.
+//!
+//! This module does no I/O. After every change, the agent collects its observations and runs one
+//! ordered table of named checks. Each check passes, fails, or cannot tell yet. The first that does
+//! not pass gives the reason, and the others are listed. An agent that passes all is ready.
+//!
+//! The order is: this machine, credentials, discovery, network, bootstrap, leader, catching up.
+//! [`decide()`] runs the same table on the [`Facts`] alone.
+
+mod checks;
+mod finding;
+mod loopback;
+mod observed;
+mod report;
+mod table;
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod warning;
+mod words;
+
+pub use finding::{Finding, Problem};
+pub use loopback::{loopback_warning, unbound_warning};
+pub use observed::{Awaited, LookupNotes, LostCluster, Observations, ProbedServer, Stall};
+pub use report::{Details, Report};
+pub use table::decide;
+pub use table::diagnose;
+pub use warning::WarningCode;
+pub use warning::{ListedWarning, Warning};
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use quorate_base::types::{ClusterId, NodeId, Reason};
+
+/// The remedy if a certificate is rejected for its dates.
+pub const CHECK_CLOCKS: &str = "Compare `date` on this machine and on the servers, and correct \
+    the wrong clock; the agent then recovers by itself. If the clocks are right, renew the certificate.";
+
+/// Explains why an agent is or is not ready, with a reason code and a message for the operator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Said {
+    /// The reason.
+    pub reason: Reason,
+    /// A one-line explanation for the operator. It does not include the reason code.
+    pub line: String,
+    /// What the agent is waiting for or is blocked by: node names, addresses or `retry_join`
+    /// entries.
+    pub missing: Vec<String>,
+}
+
+impl Said {
+    /// A reason with its default message.
+    pub fn plain(reason: Reason) -> Self {
+        Self::new(reason, reason.prose())
+    }
+
+    fn new(reason: Reason, line: impl Into<String>) -> Self {
+        Self {
+            reason,
+            line: line.into(),
+            missing: Vec::new(),
+        }
+    }
+
+    /// Appends a detail to the message.
+    fn and(mut self, detail: &str) -> Self {
+        self.line = format!("{}; {detail}", self.line);
+        self
+    }
+}
+
+/// A snapshot of the agent's state. `decide` uses it to work out why the agent is or is not ready.
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a fact of its own, and any of them may hold with any other"
+)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Facts {
+    /// Whether this agent is a server rather than a client.
+    pub is_server: bool,
+    /// This agent's progress in leaving the cluster, one line per step; `None` if the agent is not
+    /// leaving.
+    pub leaving: Option<Vec<String>>,
+    /// Set if this agent was permanently removed from its cluster.
+    pub removed: Option<Said>,
+    /// The cluster this agent is in.
+    pub cluster: Option<ClusterId>,
+    /// Whether this agent is the only live member in its gossip member list.
+    pub is_alone: bool,
+    /// Whether this agent is a server and knows of a leader.
+    pub is_led: bool,
+    /// Whether this agent has caught up with the cluster. Its node must be in the catalog. The
+    /// agent must also have applied all log entries that were already committed when it learned of
+    /// the leader.
+    pub is_current: bool,
+    /// Set if another agent has refused this agent. Holds the reason for the latest refusal.
+    pub refusal: Option<Said>,
+    /// Set if this agent has not joined a cluster yet, and has found two different clusters.
+    pub ambiguity: Option<Said>,
+    /// Describes the agents that this agent recently turned away because of their id, name or
+    /// datacenter. The list has no duplicates.
+    pub strangers: Vec<Said>,
+    /// How many more servers `bootstrap_expect` requires.
+    pub lacking: usize,
+    /// Whether this agent was recently contacted by agents that use a different gossip encryption
+    /// key, or no key.
+    pub is_called_with_another_key: bool,
+    /// Set if this agent could not connect to a server because their TLS settings do not match.
+    pub tls_called: Option<Said>,
+    /// A TLS mismatch on an incoming connection.
+    pub tls_caller: Option<Said>,
+    /// This server's progress in bootstrapping a cluster, such as "waiting for servers". It is
+    /// `None` on a client.
+    pub founding: Option<Said>,
+    /// The voters of this server's cluster.
+    pub voters: Vec<Voter>,
+    /// Other servers that should have connected to this server's RPC port, but have not. They are
+    /// alive according to gossip, so they probably cannot reach the port.
+    pub not_calling: Vec<String>,
+    /// Set if the leader cannot reach this server's RPC port. This is inferred when other servers
+    /// report a leader, and that leader's raft configuration includes this server, yet nothing
+    /// arrives from the leader.
+    pub cut_off: Option<Said>,
+    /// Set if this server hears from the leader but cannot reach the leader's RPC port.
+    pub leader_unreached: Option<Said>,
+    /// Names of the other servers that are alive in gossip.
+    pub servers: Vec<String>,
+    /// The known servers that gossip no longer considers alive. Each pair holds a server's name and
+    /// a text with its address and gossip status.
+    pub gone: Vec<(String, String)>,
+    /// The readiness status that this client last fetched from a server, or an error if no server
+    /// answered. This field is `None` until the first request finishes, and is unused on servers.
+    pub told: Option<Result<Told, String>>,
+    /// The status of each join source.
+    pub sources: Vec<Source>,
+}
+
+/// A voter of this server's cluster.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Voter {
+    /// The voter's name.
+    pub name: String,
+    /// The voter's IP address in the raft configuration.
+    pub ip: IpAddr,
+    /// The voter is alive in gossip.
+    pub is_alive: bool,
+}
+
+/// The readiness status that a server reported to a client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Told {
+    /// The server's address.
+    pub by: String,
+    /// The server's reason.
+    pub said: Said,
+}
+
+impl Told {
+    /// Whether the server is ready to serve requests.
+    pub fn is_ready(&self) -> bool {
+        self.said.reason == Reason::Ready
+    }
+
+    /// Whether the server passes requests on to a leader, as it does while it waits for its vote.
+    #[doc(hidden)]
+    pub const fn has_leader(&self) -> bool {
+        matches!(self.said.reason, Reason::Ready | Reason::Formed)
+    }
+
+    /// Whether the server is on its way into or out of the cluster. Its status then says nothing about
+    /// the other servers.
+    #[doc(hidden)]
+    pub const fn is_in_transit(&self) -> bool {
+        matches!(
+            self.said.reason,
+            Reason::Joining | Reason::Leaving | Reason::Removed
+        )
+    }
+
+    /// Returns whether the reporting server lacks a leader. Merely waiting to bootstrap does not
+    /// count.
+    pub fn is_leaderless(&self) -> bool {
+        matches!(
+            self.said.reason,
+            Reason::NoLeader | Reason::QuorumLost | Reason::PortUnreached
+        )
+    }
+}
+
+/// The status of a join source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Source {
+    /// The source as configured, with secrets masked.
+    pub name: String,
+    /// What the source is doing.
+    pub doing: Doing,
+    /// How many times this `retry_join` entry has been tried. The count restarts whenever the agent
+    /// begins a new search for peers.
+    pub attempt: u32,
+    /// How long the current attempt to join through this `retry_join` entry has been running. It is
+    /// `None` between attempts.
+    pub busy_for: Option<Duration>,
+    /// Why the last attempt to join through this `retry_join` entry failed, if it did.
+    pub failure: Option<Reason>,
+    /// The full text of the last error. Empty if there was no error, or if the text adds nothing to
+    /// `failure`.
+    pub error: String,
+    /// The agents that rejected this agent during its last attempt to join through this
+    /// `retry_join` entry.
+    pub refused: Vec<Refused>,
+    /// The time since the last failed attempt to join through this `retry_join` entry.
+    pub failed_ago: Option<Duration>,
+    /// The time until the next attempt.
+    pub next_in: Option<Duration>,
+}
+
+/// The addresses that a join source (a `retry_join` entry) returned in its last successful lookup.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Listing {
+    /// How many addresses the `retry_join` entry resolved to, including this agent's own address.
+    pub count: usize,
+    /// No part of the lookup failed.
+    pub is_complete: bool,
+    /// The parts of the lookup that failed.
+    pub gaps: Vec<Gap>,
+    /// The first few addresses in the result.
+    pub addresses: Vec<String>,
+    /// The time since the lookup.
+    pub ago: Duration,
+}
+
+/// A partial failure in looking up the addresses for a `retry_join` entry. For example, one page of
+/// a cloud API's results failed to load while the other pages succeeded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Gap {
+    /// The part, such as `page 3`.
+    pub part: String,
+    /// The kind of failure.
+    pub kind: String,
+    /// The full error message.
+    pub error: String,
+}
+
+/// How far the servers have got in bootstrapping a new cluster, as seen by this server.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Founding {
+    /// How many servers are needed; `None` if this server has no `bootstrap_expect`.
+    pub expect: Option<u32>,
+    /// Names of the servers that are ready to bootstrap, including this server.
+    pub here: Vec<String>,
+    /// The servers, addresses and `retry_join` entries that have not answered yet. The bootstrap
+    /// cannot continue until they do.
+    pub silent: Vec<String>,
+    /// The server that asks, or will soon ask, the other servers to form a new cluster.
+    pub proposer: Option<String>,
+    /// The id that the new cluster will have; `None` until a server has started the bootstrap.
+    pub cluster: Option<ClusterId>,
+}
+
+/// The result of asking one server for its readiness status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServerWord {
+    /// The server's name.
+    pub name: String,
+    /// The server's node id.
+    pub node_id: NodeId,
+    /// The address that was queried.
+    pub address: SocketAddr,
+    /// The server's readiness status, or the error from requesting it.
+    pub said: Result<Said, String>,
+}
+
+/// What a source is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Doing {
+    /// The source is being queried for addresses.
+    Resolving,
+    /// The source's addresses are being tried.
+    Joining,
+    /// The source waits for its next attempt.
+    Waiting,
+    /// This `retry_join` entry is idle. Either other agents have already been found through it, or
+    /// it is not needed at the moment.
+    Resting,
+    /// The agent has stopped trying this `retry_join` entry. The entry stays unused until the agent
+    /// restarts or joins through another entry.
+    Ended,
+}
+
+impl Doing {
+    /// Whether an attempt is in progress.
+    pub const fn is_busy(self) -> bool {
+        matches!(self, Self::Resolving | Self::Joining)
+    }
+
+    /// The name of this state, as shown to operators.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Resolving => "resolving",
+            Self::Joining => "joining",
+            Self::Waiting => "waiting",
+            Self::Resting => "resting",
+            Self::Ended => "ended",
+        }
+    }
+}
+
+/// An address whose agent was reachable but refused the join.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refused {
+    /// The address.
+    pub address: String,
+    /// The cause.
+    pub reason: Reason,
+    /// The full error message.
+    pub error: String,
+}

@@ -1,0 +1,114 @@
+//! Templated policies. Service and node identities are two of them.
+//!
+//! A template builds rules as data. So a name can hold any character, and never adds a rule.
+
+use super::Level::{Read, Write};
+use super::Resource::{Acl, Agent, Key, Mesh, Node, Query, Service};
+use super::{Level, Resource, Rule};
+
+/// The template of a service identity.
+pub const SERVICE: &str = "builtin/service";
+/// The template of a node identity.
+pub const NODE: &str = "builtin/node";
+
+/// A templated policy.
+#[derive(Debug)]
+pub struct Template {
+    pub name: &'static str,
+    /// The last digits of Consul's id for it.
+    number: u8,
+    pub description: &'static str,
+    /// Rules for all names.
+    common: &'static [(Resource, Level)],
+    /// Write access to the given name, followed by each of these suffixes.
+    named: &'static [(Resource, &'static str)],
+}
+
+pub const ALL: &[Template] = &[
+    Template {
+        name: SERVICE,
+        number: 3,
+        description: "Register a service, and discover all services and nodes",
+        common: &[(Service, Read), (Node, Read)],
+        named: &[(Service, ""), (Service, "-sidecar-proxy")],
+    },
+    Template {
+        name: NODE,
+        number: 4,
+        description: "Register a node and keep it in sync, as its agent does",
+        common: &[(Service, Read)],
+        named: &[(Node, "")],
+    },
+    Template {
+        name: "builtin/dns",
+        number: 5,
+        description: "Answer DNS queries for all services, nodes and prepared queries",
+        common: &[(Node, Read), (Service, Read), (Query, Read)],
+        named: &[],
+    },
+    Template {
+        name: "builtin/nomad-server",
+        number: 6,
+        description: "Run a Nomad server",
+        common: &[(Acl, Write), (Agent, Read), (Node, Read), (Service, Write)],
+        named: &[],
+    },
+    Template {
+        name: "builtin/api-gateway",
+        number: 8,
+        description: "Register an API gateway, and discover all services and nodes",
+        common: &[(Mesh, Read), (Node, Read), (Service, Read)],
+        named: &[(Service, "")],
+    },
+    Template {
+        name: "builtin/nomad-client",
+        number: 9,
+        description: "Run a Nomad client",
+        common: &[(Agent, Read), (Node, Read), (Service, Write), (Key, Read)],
+        named: &[],
+    },
+];
+
+pub fn find(name: &str) -> Option<&'static Template> {
+    ALL.iter().find(|template| template.name == name)
+}
+
+impl Template {
+    pub fn id(&self) -> String {
+        super::object::builtin_id(self.number)
+    }
+
+    /// Whether it needs the variable `Name`.
+    pub const fn takes_name(&self) -> bool {
+        !self.named.is_empty()
+    }
+
+    pub fn rules(&self, name: &str) -> Vec<Rule> {
+        let named = self.named.iter().map(|(resource, suffix)| Rule {
+            is_prefix: false,
+            ..Rule::new(*resource, &format!("{name}{suffix}"), Write)
+        });
+        let common = self.common.iter();
+        let common = common.map(|(resource, level)| Rule::new(*resource, "", *level));
+        named.chain(common).collect()
+    }
+
+    /// Checks the variable `Name`. Unlike in Consul, a node may have any name.
+    pub fn check_name(&self, name: &str) -> Result<(), &'static str> {
+        let is_edge = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+        let is_label = name.chars().all(|c| is_edge(c) || matches!(c, '-' | '_'))
+            && name.starts_with(is_edge)
+            && name.ends_with(is_edge);
+        if !self.takes_name() || (name.len() <= 256 && is_label) {
+            Ok(())
+        } else if name.is_empty() {
+            Err("is missing the name")
+        } else if self.name == NODE {
+            Ok(())
+        } else {
+            Err(
+                "has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed",
+            )
+        }
+    }
+}

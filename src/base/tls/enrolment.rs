@@ -1,0 +1,134 @@
+//! The TLS connection on which a client enrols: the server is authenticated, the client is not.
+
+use std::sync::Arc;
+
+use ring::digest::{SHA256, digest};
+use rustls::client::Resumption;
+use rustls::{ClientConfig, ConfigBuilder, ConnectionCommon, WantsVerifier, version};
+use tokio_rustls::TlsConnector;
+
+use super::verify::Verifier;
+use super::{Fault, Tls};
+use crate::host::Stream;
+
+/// The ALPN name that selects enrolment on the server port.
+pub(super) const PROTOCOL: &[u8] = b"quorate-enrol/1";
+/// The same with heartbeats, since version 0.5.
+const WITH_HEARTBEATS: &[u8] = b"quorate-enrol/2";
+
+/// The ALPN names that both ends offer, the preferred one first.
+pub(super) fn protocols() -> Vec<Vec<u8>> {
+    vec![WITH_HEARTBEATS.to_vec(), PROTOCOL.to_vec()]
+}
+
+pub(super) fn has_heartbeats<T>(session: &ConnectionCommon<T>) -> bool {
+    session.alpn_protocol() == Some(WITH_HEARTBEATS)
+}
+
+/// An encrypted connection for one enrolment.
+#[derive(Debug)]
+pub struct Channel {
+    pub stream: Stream,
+    /// A value that both ends derive from this connection, and that no other connection has.
+    pub challenge: [u8; 32],
+    /// Whether the server sends heartbeats until it responds.
+    pub has_heartbeats: bool,
+}
+
+/// The channel binding of RFC 9266.
+pub(super) fn challenge<T>(session: &ConnectionCommon<T>) -> Result<[u8; 32], Fault> {
+    let exported = session.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", Some(&[]));
+    exported.map_err(|error| Fault::Handshake(error.to_string()))
+}
+
+/// The SHA-256 digest, which is also how a CA's certificate is pinned.
+pub fn sha256(bytes: &[u8]) -> [u8; 32] {
+    let mut out = [0; 32];
+    out.copy_from_slice(digest(&SHA256, bytes).as_ref());
+    out
+}
+
+fn failed(reason: &str) -> Fault {
+    Fault::Handshake(reason.to_owned())
+}
+
+fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Fault> {
+    let ring = Arc::new(rustls::crypto::ring::default_provider());
+    ClientConfig::builder_with_provider(ring)
+        .with_protocol_versions(&[&version::TLS13])
+        .map_err(|error| failed(&error.to_string()))
+}
+
+impl Tls {
+    /// Starts TLS for an enrolment. The server needs a certificate for its role from a CA that this
+    /// agent trusts. Or it presents the CA that has signed it, and whose digest is in `pins`.
+    ///
+    /// # Errors
+    /// The server is not authenticated, or does not enrol nodes.
+    #[doc(hidden)]
+    pub async fn dial_enrolment(
+        &self,
+        stream: Stream,
+        pins: impl IntoIterator<Item = [u8; 32]>,
+    ) -> Result<Channel, Fault> {
+        let pins: Vec<_> = pins.into_iter().collect();
+        let material = self.material.load_full();
+        let builder = builder()?;
+        let builder = match (&material.roots, pins.is_empty()) {
+            (Some(roots), true) => builder.with_root_certificates(Arc::clone(roots)),
+            (roots, false) => builder
+                .dangerous()
+                .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pins, roots.clone()))),
+            (None, true) => return Err(failed("this agent has no ca_file")),
+        };
+        self.open_channel(builder.with_no_client_auth(), stream)
+            .await
+    }
+
+    /// Like [`Self::dial_enrolment`], but accepts any server. Nothing secret may be sent on it, and no
+    /// answer may be believed.
+    #[doc(hidden)]
+    pub async fn dial_unverified(&self, stream: Stream) -> Result<Channel, Fault> {
+        let verifier = Arc::new(Verifier::AnyCertificate);
+        let builder = builder()?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
+        self.open_channel(builder.with_no_client_auth(), stream)
+            .await
+    }
+
+    async fn open_channel(
+        &self,
+        mut config: ClientConfig,
+        stream: Stream,
+    ) -> Result<Channel, Fault> {
+        config.resumption = Resumption::disabled();
+        config.alpn_protocols = protocols();
+        let name = self.material.load().server_name.clone();
+        let name = name.ok_or_else(|| failed("the datacenter and domain make no host name"))?;
+        let stream = TlsConnector::from(Arc::new(config))
+            .connect(name, stream)
+            .await;
+        let stream = stream.map_err(|error| Fault::of_handshake(&error))?;
+        let (_, session) = stream.get_ref();
+        if session.alpn_protocol().is_none() {
+            return Err(failed(
+                "it enrols no nodes; configure auto_encrypt, auto_config or secure_join on all \
+                 servers",
+            ));
+        }
+        Ok(Channel {
+            challenge: challenge(session)?,
+            has_heartbeats: has_heartbeats(session),
+            stream: Box::new(stream),
+        })
+    }
+
+    /// The operator's CA certificates that a joiner gets, in DER. The first one has signed this
+    /// server's certificate.
+    #[doc(hidden)]
+    pub fn server_cas(&self) -> Vec<Vec<u8>> {
+        let material = self.material.load();
+        material.server_cas.iter().map(|ca| ca.to_vec()).collect()
+    }
+}

@@ -1,0 +1,619 @@
+//! The secret file: the one secret from which servers take all their credentials (ADR 41).
+//!
+//! No error and no `Debug` output shows any part of it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::Read;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use data_encoding::{BASE64, HEXLOWER};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
+use serde::{Deserialize, Serialize};
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use super::verify::verify_chain;
+use super::{Issued, NodeCertificate, TlsError, make, sha256};
+use crate::acl::Secret;
+use crate::types::NodeId;
+
+/// Maximum size of the file, in bytes: five times what it has at most.
+pub const SECRET_BYTES_MAX: u64 = 64 << 10;
+/// How long a server's certificate is valid, as for a client. It is backdated by as much, so that
+/// a server whose clock is hours off still takes part.
+const SERVER_TTL: Duration = Duration::from_hours(72);
+/// How many management tokens of earlier rotations the file remembers.
+const RETIRED_MAX: usize = 16;
+/// How many earlier CAs vouch for a new one. A verifier follows at most six certificates.
+const VOUCHING_MAX: usize = 4;
+/// Begins a line of [`Generation::ca`] that holds a certificate of the chain, in base64.
+const CHAIN: &str = "chain: ";
+/// Begins the line of [`Generation::ca`] that holds the checksum. Version 0.4 wrote none.
+const CHECKSUM: &str = "checksum: ";
+/// How many bytes of a CA's digest mark the join tokens that were created under it.
+const MARK_BYTES: usize = 8;
+const VERSION: u8 = 1;
+
+/// The content of the secret file.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ClusterSecret {
+    version: u8,
+    pub active: Generation,
+    /// Trusted, and about to become active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    next: Option<Generation>,
+    /// Still trusted, and about to be dropped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    previous: Option<Generation>,
+    /// Former management tokens. The leader deletes them, also after a restore has revived one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retired_tokens: Vec<Secret>,
+}
+
+/// One set of credentials. A rotation replaces all of them.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Generation {
+    /// The certificate of the CA that signs servers, in PEM. The checksum and the lines of its chain
+    /// follow, where version 0.4 skips them; it would refuse a further field.
+    ca: String,
+    ca_key: Secret,
+    /// In base64.
+    pub gossip_key: Secret,
+    pub management_token: Secret,
+    /// The token with which servers register themselves and answer DNS queries.
+    server_token: Secret,
+}
+
+/// Both in DER.
+type CertificateAndKey = (Vec<u8>, Vec<u8>);
+
+/// A step of a rotation. All servers must have one step before any gets the next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rotation {
+    Add,
+    Switch,
+    Finish,
+    /// Takes back `Switch`, or else `Add`.
+    Undo,
+}
+
+/// Where a file stands in a rotation. It is public.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stage {
+    /// The last step: `add`, `switch`, or `none` outside a rotation.
+    #[serde(rename = "Step")]
+    pub step: String,
+    /// The digests of the trusted CAs, starting with the one that signs.
+    #[serde(rename = "CAs")]
+    pub cas: Vec<String>,
+    /// Tells apart files that have the same CAs, but another token or gossip key.
+    #[serde(rename = "Checksum")]
+    pub(crate) checksum: String,
+}
+
+impl Stage {
+    /// Whether servers at these two stages accept each other's credentials.
+    pub fn works_with(&self, other: &Self) -> bool {
+        let trusts = |a: &Self, b: &Self| b.cas.first().is_some_and(|it| a.cas.contains(it));
+        trusts(self, other) && trusts(other, self)
+    }
+}
+
+impl Generation {
+    fn new() -> Result<Self, TlsError> {
+        let token = || Secret::from(NodeId::random(rand::random()).to_string().as_str());
+        let ca = make::Ca {
+            common_name: format!("Quorate server CA {:08x}", rand::random::<u32>()),
+            days: 3_650,
+            domains: Vec::new(),
+        };
+        let ca = ca.make()?;
+        let mut new = Self {
+            ca: ca.certificate,
+            ca_key: ca.key.as_str().into(),
+            gossip_key: BASE64.encode(&rand::random::<[u8; 32]>()).as_str().into(),
+            management_token: token(),
+            server_token: token(),
+        };
+        new.ca = format!("{}{CHECKSUM}{}\n", new.ca, new.checksum());
+        Ok(new)
+    }
+
+    /// Covers the parts that would still look valid with a changed character.
+    fn checksum(&self) -> String {
+        let mut bytes = self.ca_der();
+        for part in [&self.gossip_key, &self.management_token, &self.server_token] {
+            bytes.extend_from_slice(part.expose().as_bytes());
+        }
+        HEXLOWER.encode(&sha256(&bytes))
+    }
+
+    /// Empty if the PEM is damaged, which `check` rules out.
+    fn ca_der(&self) -> Vec<u8> {
+        let der = CertificateDer::from_pem_slice(self.ca.as_bytes());
+        der.map(|it| it.to_vec()).unwrap_or_default()
+    }
+
+    /// The CA's certificate alone.
+    pub(crate) fn ca_pem(&self) -> &str {
+        self.without_chain()
+            .split(CHECKSUM)
+            .next()
+            .unwrap_or_default()
+    }
+
+    fn without_chain(&self) -> &str {
+        self.ca.split(CHAIN).next().unwrap_or_default()
+    }
+
+    fn digest(&self) -> String {
+        format!("sha256:{}", HEXLOWER.encode(&sha256(&self.ca_der())))
+    }
+
+    /// What leads from this CA to earlier ones, in DER: for each rotation the cross-certificate, and
+    /// the CA that has signed it, which a client with only its digest needs.
+    fn chain(&self) -> impl Iterator<Item = Vec<u8>> {
+        let lines = self.ca.lines().filter_map(|it| it.strip_prefix(CHAIN));
+        lines.filter_map(|it| BASE64.decode(it.as_bytes()).ok())
+    }
+
+    /// Cross-signs the CA of `next`. Whoever trusts this CA then accepts the servers of that one, but
+    /// not the other way round.
+    fn vouch_for(&self, next: &mut Self) -> Option<()> {
+        let key = |it: &Self| KeyPair::from_pem(it.ca_key.expose()).ok();
+        let der = next.ca_der();
+        let (_, parsed) = X509Certificate::from_der(&der).ok()?;
+        let name = parsed.subject().iter_common_name().next()?.as_str().ok()?;
+        // By default it is valid at any time, as a trusted CA is.
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        let issuer = Issuer::from_ca_cert_pem(self.ca_pem(), key(self)?).ok()?;
+        let cross = params.signed_by(&key(next)?, &issuer).ok()?;
+        let chain = [cross.der().to_vec(), self.ca_der()].into_iter();
+        let chain = chain.chain(self.chain()).take(VOUCHING_MAX * 2);
+        let lines: Vec<_> = chain
+            .map(|it| [CHAIN, &BASE64.encode(&it)].concat())
+            .collect();
+        next.ca = format!(
+            "{}\n{}\n",
+            next.without_chain().trim_end(),
+            lines.join("\n")
+        );
+        Some(())
+    }
+
+    /// Ends the digest of a join token with a part of this CA's. A CA without a chain leaves it as it
+    /// is, because version 0.4 may have stored tokens under it.
+    fn mark(&self, mut digest: [u8; 32]) -> [u8; 32] {
+        if self.ca.contains(CHAIN) {
+            let pairs = digest.iter_mut().zip(sha256(&self.ca_der()));
+            for (byte, mark) in pairs.rev().take(MARK_BYTES) {
+                *byte = mark;
+            }
+        }
+        digest
+    }
+
+    pub fn gossip_key_bytes(&self) -> Vec<u8> {
+        let key = BASE64.decode(self.gossip_key.expose().as_bytes());
+        key.unwrap_or_default()
+    }
+
+    /// Returns a certificate for `name` and its new key. `None` if the CA or its key is damaged.
+    fn sign(&self, name: &str, now_ms: u64) -> Option<CertificateAndKey> {
+        let ca_key = PrivatePkcs8KeyDer::from_pem_slice(self.ca_key.expose().as_bytes()).ok()?;
+        let (ca, key) = (self.ca_der(), KeyPair::generate().ok()?);
+        let certificate = NodeCertificate {
+            name,
+            public_key: key.public_key_raw(),
+            dns_names: &[name.to_owned()],
+            addresses: &[],
+            now_ms: now_ms.saturating_sub(SERVER_TTL.as_secs() * 1_000),
+            lifetime: SERVER_TTL * 2,
+        };
+        let certificate = certificate.sign(&ca, ca_key.secret_pkcs8_der()).ok()?;
+        let mut roots = RootCertStore::empty();
+        roots.add(ca.into()).ok()?;
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
+        verify_chain(&certificate.as_slice().into(), &[], &roots, now).ok()?;
+        Some((certificate, key.serialize_der()))
+    }
+
+    fn check(&self) -> Result<(), &'static str> {
+        let is_token = |token: &Secret| token.expose().parse::<NodeId>().is_ok();
+        let stated = self.ca.lines().find_map(|it| it.strip_prefix(CHECKSUM));
+        if self.sign("check", 0).is_none() {
+            Err("has a damaged CA, or a key that is not that of its CA")
+        } else if ![16, 24, 32].contains(&self.gossip_key_bytes().len()) {
+            Err("has a gossip key that is not 16, 24 or 32 bytes in base64")
+        } else if !is_token(&self.management_token) || !is_token(&self.server_token) {
+            Err("has a token that is no UUID")
+        } else if stated.is_some_and(|it| it != self.checksum()) {
+            Err("does not match its checksum, so it was damaged or edited; copy the file again")
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl ClusterSecret {
+    pub fn new() -> Result<Self, TlsError> {
+        Ok(Self {
+            version: VERSION,
+            active: Generation::new()?,
+            next: None,
+            previous: None,
+            retired_tokens: Vec::new(),
+        })
+    }
+
+    /// Parses the file. The error continues a sentence that names its source.
+    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
+        if u64::try_from(bytes.len()).is_ok_and(|len| len > SECRET_BYTES_MAX) {
+            return Err("is larger than 64 KiB; check that it is the right file".to_owned());
+        }
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let parsed = serde_json::from_slice::<Self>(bytes).ok();
+        let secret = parsed.filter(|it| it.version == VERSION).ok_or_else(|| {
+            format!(
+                "{}; use the cluster's file as `quorate secure-join` wrote it (`init` is only for \
+                 a new cluster)",
+                why_unreadable(bytes)
+            )
+        })?;
+        secret.generations().try_for_each(Generation::check)?;
+        Ok(secret)
+    }
+
+    /// Like [`Self::parse`], and stops reading at the size limit.
+    pub fn read(from: impl Read) -> Result<Self, String> {
+        let mut bytes = Vec::new();
+        let read = from.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes);
+        read.map_err(|error| format!("cannot be read: {error}"))?;
+        Self::parse(&bytes)
+    }
+
+    /// Whether every user of this machine may read or change the file at `path`.
+    pub fn is_exposed(path: &Path) -> bool {
+        let metadata = path.metadata();
+        metadata.is_ok_and(|it| it.permissions().mode() & 0o006 != 0)
+    }
+
+    /// The text of the file.
+    pub fn reveal(&self) -> String {
+        serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
+    }
+
+    /// The trusted generations, the active one first.
+    fn generations(&self) -> impl Iterator<Item = &Generation> {
+        let others = self.next.iter().chain(&self.previous);
+        std::iter::once(&self.active).chain(others)
+    }
+
+    /// The tokens that servers accept from each other, their own first.
+    pub fn server_tokens(&self) -> Vec<Secret> {
+        let tokens = self.generations().map(|it| it.server_token.clone());
+        tokens.collect()
+    }
+
+    /// What the keys of backups are derived from, the newest first. The file remembers former
+    /// management tokens anyway, and whoever has one could have taken a snapshot.
+    ///
+    /// During a rotation the newest is the next one. A server that has not switched yet may have that
+    /// token in its state, which the old file must not open.
+    pub fn backup_secrets(&self) -> impl Iterator<Item = &Secret> {
+        let all = self.next.iter().chain([&self.active]).chain(&self.previous);
+        all.map(|it| &it.management_token)
+            .chain(&self.retired_tokens)
+    }
+
+    /// The value of `secure_join.ca_digest` for new clients. It is public.
+    pub fn ca_digest(&self) -> String {
+        let trusted = std::iter::once(&self.active).chain(&self.next);
+        let digests: Vec<_> = trusted.map(Generation::digest).collect();
+        digests.join(",")
+    }
+
+    /// The certificates of all CAs that servers may use at this step of a rotation.
+    pub fn cas_pem(&self) -> String {
+        self.generations().map(Generation::ca_pem).collect()
+    }
+
+    /// The checksum of each set of credentials, by the digest of its CA.
+    pub fn checksums(&self) -> BTreeMap<String, String> {
+        self.generations()
+            .map(|it| (it.digest(), it.checksum()))
+            .collect()
+    }
+
+    pub fn stage(&self) -> Stage {
+        let step = match (&self.next, &self.previous) {
+            (_, Some(_)) => "switch",
+            (Some(_), None) => "add",
+            (None, None) => "none",
+        };
+        let checksums: String = self.checksums().into_values().collect();
+        Stage {
+            step: step.to_owned(),
+            checksum: HEXLOWER.encode(&sha256(checksums.as_bytes())),
+            cas: self.generations().map(Generation::digest).collect(),
+        }
+    }
+
+    /// What a server shows after its own certificate, so that those who know only an earlier CA
+    /// accept it.
+    pub(super) fn chain(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.active.chain()
+    }
+
+    /// The keys under which a join token with this digest counts, starting with that for a new token.
+    /// So a token ends with the CA under which it was created.
+    pub fn token_keys(&self, digest: [u8; 32]) -> Vec<[u8; 32]> {
+        self.generations().map(|it| it.mark(digest)).collect()
+    }
+
+    /// Signs a certificate for `name`, with a key that is never stored.
+    pub fn sign_server(&self, name: &str, now_ms: u64) -> Result<Issued, TlsError> {
+        let signed = self.active.sign(name, now_ms);
+        let (certificate, key) =
+            signed.ok_or_else(|| TlsError::Make(format!("{name:?} is not a valid DNS name")))?;
+        Ok(Issued {
+            certificate,
+            key,
+            server_cas: self.generations().map(Generation::ca_der).collect(),
+        })
+    }
+
+    /// Takes a step of a rotation, if it is the one that is due.
+    pub fn rotate(&mut self, step: Rotation) -> Result<(), String> {
+        let (due, word) = match (&self.next, &self.previous) {
+            (_, Some(_)) => (Rotation::Finish, "finish"),
+            (Some(_), None) => (Rotation::Switch, "switch"),
+            (None, None) => (Rotation::Add, "add"),
+        };
+        if step == Rotation::Undo {
+            return self.undo();
+        } else if step != due {
+            return Err(format!("the next step for this file is `rotate {word}`"));
+        }
+        if let Some(previous) = self.previous.take() {
+            self.retire(previous);
+            return Ok(());
+        }
+        let next = self.next.take().map_or_else(Generation::new, Ok);
+        let mut next = next.map_err(|error| error.to_string())?;
+        // Also at `switch`, because version 0.4 may have done `add`.
+        let vouched = self.active.vouch_for(&mut next);
+        vouched.ok_or("the CA cannot sign the new one")?;
+        if step == Rotation::Add {
+            self.next = Some(next);
+        } else {
+            self.previous = Some(std::mem::replace(&mut self.active, next));
+        }
+        Ok(())
+    }
+
+    fn undo(&mut self) -> Result<(), String> {
+        if let Some(previous) = self.previous.take() {
+            self.next = Some(std::mem::replace(&mut self.active, previous));
+        } else {
+            let next = self.next.take();
+            // After a `switch` that was undone, the cluster has its management token.
+            self.retire(next.ok_or("no rotation is under way, and `finish` cannot be undone")?);
+        }
+        Ok(())
+    }
+
+    fn retire(&mut self, generation: Generation) {
+        self.retired_tokens.insert(0, generation.management_token);
+        self.retired_tokens.truncate(RETIRED_MAX);
+    }
+}
+
+/// Says what was found in place of a secret file. The parser's own error could quote the secret.
+fn why_unreadable(bytes: &[u8]) -> &'static str {
+    let text = String::from_utf8_lossy(bytes);
+    let packed: String = text.split_whitespace().collect();
+    let decoded = BASE64.decode(packed.as_bytes());
+    match serde_json::from_slice::<serde_json::Value>(bytes) {
+        _ if packed.is_empty() => "is empty",
+        _ if bytes.contains(&0) => "is in UTF-16 or binary, not in UTF-8",
+        _ if decoded.is_ok_and(|it| it.starts_with(b"{")) => "is in base64",
+        Err(error) if error.is_eof() => "is cut short",
+        Err(_) if text.contains("\"ca_key\"") => "has other text before, in or after the secret",
+        _ => "is not a secret file that this version can read",
+    }
+}
+
+impl fmt::Debug for ClusterSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ClusterSecret(hidden)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: u64 = 3_600_000;
+    const NOW_MS: u64 = 500_000 * HOUR_MS;
+
+    /// Whether a server with the file `verifier` accepts one with the file `signer`.
+    fn accepts(verifier: &ClusterSecret, signer: &ClusterSecret, at_ms: u64) -> bool {
+        let issue = |it: &ClusterSecret| it.sign_server("server.dc1.consul", NOW_MS).unwrap();
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(issue(verifier).server_cas.into_iter().map(Into::into));
+        let at = UnixTime::since_unix_epoch(Duration::from_millis(at_ms));
+        verify_chain(&issue(signer).certificate.into(), &[], &roots, at).is_ok()
+            && verifier
+                .server_tokens()
+                .contains(&signer.server_tokens()[0])
+    }
+
+    #[test]
+    fn servers_one_step_of_a_rotation_apart_accept_each_other() {
+        let mut files = vec![ClusterSecret::new().unwrap()];
+        let steps = [Rotation::Add, Rotation::Switch, Rotation::Finish];
+        for step in steps {
+            let (before, mut after) = (files.last().unwrap(), files.last().unwrap().clone());
+            for other in steps.into_iter().filter(|it| *it != step) {
+                after.rotate(other).unwrap_err();
+            }
+            after.rotate(step).unwrap();
+            assert!(accepts(before, &after, NOW_MS) && accepts(&after, before, NOW_MS));
+            files.push(ClusterSecret::parse(after.reveal().as_bytes()).unwrap());
+        }
+        assert!(!accepts(&files[3], &files[0], NOW_MS));
+        assert_eq!(files[3].retired_tokens[0], files[0].active.management_token);
+        let both = format!("{},{}", files[0].ca_digest(), files[3].ca_digest());
+        assert_eq!(files[1].ca_digest(), both);
+    }
+
+    /// The file after these steps, as a server reads it.
+    fn after(file: &ClusterSecret, steps: &[Rotation]) -> ClusterSecret {
+        let mut file = file.clone();
+        for step in steps {
+            file.rotate(*step).unwrap();
+        }
+        ClusterSecret::parse(file.reveal().as_bytes()).unwrap()
+    }
+
+    const ALL: [Rotation; 3] = [Rotation::Add, Rotation::Switch, Rotation::Finish];
+
+    #[test]
+    fn ca_vouches_for_the_next_four_and_for_no_earlier_one() {
+        let first = ClusterSecret::new().unwrap();
+        let files = std::iter::successors(Some(first), |it| Some(after(it, &ALL)));
+        let files: Vec<_> = files.take(7).collect();
+        for (signer, file) in files.iter().enumerate() {
+            let signed = file.sign_server("server.dc1.consul", NOW_MS).unwrap();
+            let chain: Vec<_> = file.chain().map(Into::into).collect();
+            for (trusted, other) in files.iter().enumerate() {
+                let mut roots = RootCertStore::empty();
+                roots.add(other.active.ca_der().into()).unwrap();
+                let at = UnixTime::since_unix_epoch(Duration::from_millis(NOW_MS));
+                let verdict = verify_chain(&signed.certificate[..].into(), &chain, &roots, at);
+                let wanted = (trusted..=trusted + 4).contains(&signer);
+                assert_eq!(verdict.is_ok(), wanted, "{trusted} and {signer}");
+            }
+            assert!(file.active.ca_pem().ends_with("END CERTIFICATE-----\n"));
+        }
+        let largest = after(&files[6], &ALL[..1]).reveal().len();
+        assert!(largest < 16 << 10, "{largest}");
+    }
+
+    #[test]
+    fn stages_work_together_exactly_if_their_servers_accept_each_other() {
+        let first = ClusterSecret::new().unwrap();
+        let mut files = vec![after(&first, &ALL[..1]), first];
+        for step in ALL {
+            files.push(after(files.last().unwrap(), &[step]));
+        }
+        for (a, b) in files.iter().flat_map(|a| files.iter().map(move |b| (a, b))) {
+            let wanted = accepts(a, b, NOW_MS) && accepts(b, a, NOW_MS);
+            assert_eq!(a.stage().works_with(&b.stage()), wanted);
+        }
+    }
+
+    #[test]
+    fn undo_goes_back_step_by_step_and_retires_the_new_management_token() {
+        let first = ClusterSecret::new().unwrap();
+        let added = after(&first, &[Rotation::Add]);
+        let switched = after(&added, &[Rotation::Switch]);
+        assert_eq!(after(&switched, &[Rotation::Undo]).stage(), added.stage());
+        let undone = after(&switched, &[Rotation::Undo; 2]);
+        assert!(undone.active == first.active && undone.stage() == first.stage());
+        assert_eq!(undone.retired_tokens[0], switched.active.management_token);
+        let mut finished = after(&switched, &[Rotation::Finish]);
+        finished.rotate(Rotation::Undo).unwrap_err();
+    }
+
+    #[test]
+    fn keys_of_join_tokens_are_pinned_and_end_with_their_ca() {
+        let (first, digest) = (ClusterSecret::new().unwrap(), [7; 32]);
+        assert_eq!(first.token_keys(digest), [digest]);
+        let switched = after(&first, &ALL[..2]);
+        let key = switched.token_keys(digest)[0];
+        let ca = sha256(&switched.active.ca_der());
+        assert_eq!(key.as_slice(), [&digest[..24], &ca[24..]].concat());
+        assert_eq!(switched.token_keys(digest), [key, digest]);
+        let finished = after(&switched, &[Rotation::Finish]);
+        assert_eq!(finished.token_keys(digest), [key]);
+        assert!(!after(&finished, &ALL).token_keys(digest).contains(&key));
+    }
+
+    #[test]
+    fn server_certificate_allows_for_clocks_that_are_72_hours_off() {
+        let it = ClusterSecret::new().unwrap();
+        for (hours, is_accepted) in [(71, true), (73, false)] {
+            assert_eq!(accepts(&it, &it, NOW_MS + hours * HOUR_MS), is_accepted);
+            assert_eq!(accepts(&it, &it, NOW_MS - hours * HOUR_MS), is_accepted);
+        }
+    }
+
+    #[test]
+    fn damaged_secret_file_is_refused() {
+        let [it, other] = [(); 2].map(|()| ClusterSecret::new().unwrap());
+        let file = serde_json::to_value(&it).unwrap();
+        for (field, value, wanted) in [
+            ("ca", other.active.ca.as_str(), "damaged CA"),
+            ("ca_key", "hunter2", "damaged CA"),
+            ("gossip_key", "AAAA", "gossip key"),
+            ("management_token", "", "UUID"),
+            ("server_token", "anonymous", "UUID"),
+            ("hunter2", "", "not a secret file"),
+        ] {
+            let mut file = file.clone();
+            file["active"][field] = value.into();
+            let error = ClusterSecret::parse(file.to_string().as_bytes()).unwrap_err();
+            assert!(error.contains(wanted), "{field}: {error}");
+        }
+        let endless = ClusterSecret::read(std::io::repeat(b' ')).unwrap_err();
+        assert!(endless.contains("64 KiB"), "{endless}");
+    }
+
+    #[test]
+    fn changed_part_is_refused_also_after_a_rotation_unless_the_file_has_no_checksum() {
+        let [first, other] = [(); 2].map(|()| ClusterSecret::new().unwrap());
+        let other = serde_json::to_value(other.active).unwrap();
+        let parse = |file: &serde_json::Value| ClusterSecret::parse(file.to_string().as_bytes());
+        for it in [after(&first, &ALL), first] {
+            for field in ["gossip_key", "management_token", "server_token"] {
+                let mut file = serde_json::to_value(&it).unwrap();
+                file["active"][field] = other[field].clone();
+                assert!(parse(&file).unwrap_err().contains("checksum"), "{field}");
+                file["active"]["ca"] = it.active.ca_pem().into();
+                parse(&file).unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn unreadable_secret_file_is_described_and_not_quoted() {
+        let secret = ClusterSecret::new().unwrap();
+        let file = secret.reveal();
+        let marked = format!("\u{feff}{file}");
+        assert_eq!(ClusterSecret::parse(marked.as_bytes()).unwrap(), secret);
+        let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for (bytes, wanted) in [
+            (b" \n".to_vec(), "is empty"),
+            (utf16, "UTF-16"),
+            (BASE64.encode(file.as_bytes()).into(), "is in base64"),
+            (file.as_bytes()[..file.len() / 2].into(), "is cut short"),
+            (format!("{file}done\n").into(), "has other text"),
+            (format!("logged in\n{file}").into(), "has other text"),
+        ] {
+            let error = ClusterSecret::parse(&bytes).unwrap_err();
+            assert!(error.contains(wanted) && error.len() < 160, "{error}");
+        }
+    }
+}

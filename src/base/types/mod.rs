@@ -1,0 +1,61 @@
+//! Types that all modules share: ids, names, addresses and member announcements.
+//!
+//! This module uses no I/O, clock or randomness. Callers supply the random bits for new ids.
+
+/// The Consul version whose API and configuration Quorate implements. Consul's clients check this
+/// version.
+pub const CONSUL_VERSION: &str = "1.21.4";
+
+mod address;
+mod autopilot;
+mod aws;
+mod backoff;
+pub mod bytes;
+mod catalog;
+mod coordinate;
+pub mod decode;
+pub mod duration;
+mod error_chain;
+mod error_kind;
+mod fleet;
+mod id;
+mod join_token;
+mod list;
+mod loose;
+mod member;
+mod name;
+mod reason;
+mod remedy;
+mod secrets;
+mod session;
+mod size;
+mod switch;
+pub mod testing;
+
+pub use address::{Address, AddressError};
+pub use autopilot::AutopilotConfig;
+pub use aws::aws_domain;
+pub use backoff::ExponentialBackoff;
+pub use catalog::{
+    ADDRESS_FAULT, CLOUD_NOTICE, ENDING, META_ON_CONSUL, NODE_MAINTENANCE, NOT_A_MEMBER,
+    SERVICE_MAINTENANCE, STANDBY,
+};
+pub use catalog::{Check, Health, HealthError, Locality, Service, ServiceAddress, Weights};
+pub use coordinate::{Coordinate, Real};
+pub use error_chain::chain;
+pub use error_kind::ErrorKind;
+pub use fleet::FleetInterval;
+pub use id::{ClusterId, EventId, IdError, NodeId, RaftId, SessionId};
+pub use join_token::JoinTokenText;
+pub use list::{join_with, short_list};
+pub use loose::{Loose, LooseError};
+pub use loose::{is_blank, is_same as is_same_field};
+pub use member::{Announcement, Member, MemberStatus, Role, ServerRole};
+pub use name::{Datacenter, NameError, NodeName};
+pub use reason::{Reason, ReasonError, Stage};
+pub use remedy::remedy;
+pub use secrets::{hide_secrets, holds_cluster_secret, is_secret};
+pub use session::SESSION_TTL_MAX;
+pub use session::{Session, SessionBehavior};
+pub use size::{encode_exact, encoded_len};
+pub use switch::parse_switch;

@@ -1,0 +1,389 @@
+//! Loads an agent's configuration. It parses defaults, files and flags, merges them with the
+//! `figment` crate, and validates the result to produce a [`Config`]. The [`SETTINGS`] table
+//! defines the name of every setting.
+//!
+//! Precedence, merge rules, names, defaults and messages follow Consul. Environment variables are
+//! not read. An unsupported Consul setting causes a warning, or an error if ignoring it would be
+//! unsafe.
+//!
+//! This module writes no files and opens no ports. It returns warnings instead of logging them.
+//!
+//! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
+
+mod acl;
+mod acl_rules;
+mod agent;
+mod backup;
+mod checked;
+mod command;
+mod decode;
+mod definition;
+mod dns;
+mod enrolment;
+mod error;
+mod explain;
+mod files;
+mod http;
+mod join_source;
+mod layer;
+mod limits;
+mod machine;
+mod macros;
+mod mask;
+mod merged;
+mod nearest;
+mod place;
+mod report;
+mod rule_forms;
+mod secret;
+mod services;
+pub mod settings;
+mod syntax;
+mod telemetry;
+mod template;
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod token_rule;
+
+pub use acl::{AclConfig, DownPolicy};
+pub use acl_rules::AclRules;
+pub use agent::AgentConfig;
+pub use agent::{CloudConfig, DnsCache};
+pub use backup::BackupConfig;
+pub(crate) use backup::Destinations;
+pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
+pub use command::command;
+pub use dns::{DnsConfig, RecursorStrategy, Soa};
+pub use enrolment::{
+    Authorization, CaDigests, EnrolmentConfig, JoinRule, Platform, PlatformRule, ProofKind,
+    SecureJoin,
+};
+pub use error::{ConfigError, ConfigErrors};
+pub use explain::{Explained, explain};
+pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYTES_MAX};
+pub use join_source::JoinSource;
+pub use limits::{RateConfig, RateMode};
+pub use machine::host_node_id;
+pub use nearest::nearest;
+pub use nearest::replacing_join;
+pub use quorate_base::types::duration::parse_unsigned as parse_duration;
+pub use quorate_base::types::parse_switch;
+pub use rule_forms::{AZURE_AUDIENCE, azure_application};
+pub use secret::GossipKey;
+pub use services::{Definitions, ScriptChecks, UiConfig};
+pub use settings::{Group, Kind, SETTINGS, Setting};
+pub use telemetry::TelemetryConfig;
+pub use tls::{TlsBlock, TlsBlocks, TlsExtras};
+pub use token_rule::TokenRule;
+
+use std::path::PathBuf;
+
+use clap::ArgMatches;
+
+use command::CommandLine;
+use layer::Layers;
+use machine::Machine;
+use merged::Merged;
+use place::Place;
+use report::Report;
+use syntax::{Format, Tree};
+
+/// A function that validates a `provider=...` string without contacting the provider. The error
+/// says what is wrong, and contains no credentials.
+pub type QueryCheck = fn(&str) -> Result<(), String>;
+
+/// A configuration and its warnings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loaded {
+    /// The configuration.
+    pub config: Config,
+    /// Warnings about the configuration. The caller should log them once logging is set up.
+    /// Warnings that also exist in Consul use Consul's wording.
+    pub warnings: Vec<String>,
+}
+
+/// Like [`Loaded`], with all settings.
+#[derive(Debug)]
+pub struct LoadedAgent {
+    pub config: AgentConfig,
+    pub warnings: Vec<String>,
+}
+
+/// Loads the configuration from the agent's flags and from the files named in those flags.
+/// `matches` is the result of parsing the arguments with [`command()`]. A setting for which
+/// [`Config`] has no field causes a warning; [`AgentConfig::load`] takes all settings.
+///
+/// # Errors
+/// Every error in the configuration.
+pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, ConfigErrors> {
+    let loaded = load_agent(matches, check_query)?;
+    if loaded.config.acl.default_policy() == Some(quorate_base::acl::DefaultPolicy::Deny) {
+        return Err(ConfigErrors::one(ConfigError::Conflict {
+            text: "acl.default_policy = \"deny\" is not supported here".to_owned(),
+            from: "a program that enforces ACLs uses `AgentConfig::load`".to_owned(),
+        }));
+    }
+    let kind = loaded.config.enrolment.proof_kind();
+    if kind.is_some_and(|kind| kind != ProofKind::AclToken) {
+        return Err(ConfigErrors::one(ConfigError::Conflict {
+            text: "auto_config and secure_join are not supported here".to_owned(),
+            from: "a program that enrols uses `AgentConfig::load`".to_owned(),
+        }));
+    }
+    let mut warnings = loaded.warnings;
+    let config = loaded.config.into_base(&mut warnings);
+    Ok(Loaded { config, warnings })
+}
+
+/// Like [`load`], with all settings.
+pub fn load_agent(
+    matches: &ArgMatches,
+    check_query: QueryCheck,
+) -> Result<LoadedAgent, ConfigErrors> {
+    Unchecked::from_matches(matches)?.check(check_query)
+}
+
+/// Validates configuration files and directories, and returns the warnings. `format` is
+/// the value of `-config-format`, if given.
+///
+/// # Errors
+/// Returns every error found. Validation does not depend on the local host name or addresses.
+pub fn load_files(
+    paths: &[PathBuf],
+    format: Option<&str>,
+    check_query: QueryCheck,
+) -> Result<Vec<String>, ConfigErrors> {
+    check_files(paths, format, check_query).map(|(_config, warnings)| warnings)
+}
+
+/// Like [`load_files`], but also returns the settings.
+pub fn check_files(
+    paths: &[PathBuf],
+    format: Option<&str>,
+    check_query: QueryCheck,
+) -> Result<(AgentConfig, Vec<String>), ConfigErrors> {
+    if paths.is_empty() {
+        return Err(ConfigErrors::one(ConfigError::NoFiles));
+    }
+    let given = CommandLine {
+        paths: paths.to_vec(),
+        format: format.map(ToOwned::to_owned),
+        ..CommandLine::default()
+    };
+    let (loaded, _merged) = load_given(given, check_query, &Machine::any())?;
+    let flaws = loaded.config.enrolment.secure_join.flaws().into_iter();
+    let flaws = flaws.map(|(text, from)| ConfigError::Conflict { text, from });
+    ConfigErrors::from_list(flaws.collect()).map_or(Ok((loaded.config, loaded.warnings)), Err)
+}
+
+/// Reads the service definitions from the given files and directories. The files need not form a
+/// complete agent configuration.
+///
+/// # Errors
+/// Every error in the files.
+pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, ConfigErrors> {
+    let given = CommandLine {
+        paths: paths.to_vec(),
+        // Loading fails without a `data_dir`, so supply a dummy path. Nothing is written there.
+        fragments: vec!["data_dir = \"/\"".to_owned()],
+        ..CommandLine::default()
+    };
+    let (loaded, _merged) = load_given(given, |_| Ok(()), &Machine::any())?;
+    Ok(loaded.config.base.definitions.services)
+}
+
+fn load_given(
+    given: CommandLine,
+    check_query: QueryCheck,
+    machine: &Machine,
+) -> Result<(LoadedAgent, Merged), ConfigErrors> {
+    Unchecked::read(given)?.check_on(machine, check_query)
+}
+
+/// The settings for the agent's own addresses.
+const OWN_ADDRESSES: [&str; 8] = [
+    "bind_addr",
+    "advertise_addr",
+    "advertise_addr_wan",
+    "serf_lan",
+    "client_addr",
+    "addresses.http",
+    "addresses.https",
+    "addresses.dns",
+];
+
+/// A setting whose template names an interface that has no address.
+pub struct MissingInterface {
+    pub description: String,
+    /// Whether the agent can start on the setting's other addresses, and restart when this one comes.
+    /// With `-dev` it cannot, because a restart would lose its data.
+    pub is_optional: bool,
+}
+
+/// The settings of all flags and files, before they are checked against a machine.
+pub struct Unchecked {
+    merged: Merged,
+    report: Report,
+    dev: bool,
+    pub paths: Vec<PathBuf>,
+}
+
+impl Unchecked {
+    pub fn from_matches(matches: &ArgMatches) -> Result<Self, ConfigErrors> {
+        Self::read(CommandLine::from_matches(matches))
+    }
+
+    fn read(given: CommandLine) -> Result<Self, ConfigErrors> {
+        // A stray positional argument stops flag parsing, so any flags after it were not read. Report
+        // the stray argument and stop. Validating without those flags could give misleading errors.
+        if let Some(error) = given.extra_error() {
+            return Err(ConfigErrors::one(error));
+        }
+        let mut report = Report::default();
+        let dev = is_dev(given.dev.as_deref(), &mut report);
+        let mut layers = Layers::new(&mut report);
+        add_defaults(dev, &mut layers);
+        let paths = given.paths.clone();
+        add_sources(given, &mut layers);
+        let (layers, _report) = layers.finish();
+        let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
+        files::warn_of_skipped(&merged, &mut report);
+        Ok(Self {
+            merged,
+            report,
+            dev,
+            paths,
+        })
+    }
+
+    /// A setting that names an interface which has no address now; a required one comes first.
+    /// Returns `None` if the files have errors, so that nobody waits to be told of those.
+    pub fn missing_interface(&self) -> Option<MissingInterface> {
+        if !self.report.errors.is_empty() {
+            return None;
+        }
+        let machine = Machine::here();
+        let missing = OWN_ADDRESSES.into_iter().filter_map(|key| {
+            let text = self.merged.find(key)?.as_str()?;
+            let other_addresses = machine.expand(text).ok()?;
+            template::lacks_named_interface(text, &machine.interfaces).then(|| MissingInterface {
+                description: format!("{key} = {text} {}", machine.no_match_reason()),
+                is_optional: !self.dev && !other_addresses.trim().is_empty(),
+            })
+        });
+        missing.min_by_key(|missing| missing.is_optional)
+    }
+
+    /// Whether a template for one of the agent's own addresses gives an IPv6 address now.
+    pub fn selects_ipv6(&self) -> bool {
+        let machine = Machine::here();
+        let is_ipv6 = |word: &str| word.parse::<std::net::Ipv6Addr>().is_ok();
+        OWN_ADDRESSES
+            .into_iter()
+            .filter_map(|key| self.merged.find(key)?.as_str())
+            .filter(|text| text.contains("{{"))
+            .filter_map(|text| machine.expand(text).ok())
+            .any(|expanded| expanded.split_whitespace().any(is_ipv6))
+    }
+
+    pub fn check(self, check_query: QueryCheck) -> Result<LoadedAgent, ConfigErrors> {
+        let lacks_interface = self.missing_interface().is_some_and(|it| it.is_optional);
+        let (mut loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
+        loaded.config.lacks_interface = lacks_interface;
+        Ok(loaded)
+    }
+
+    fn check_on(
+        self,
+        machine: &Machine,
+        check_query: QueryCheck,
+    ) -> Result<(LoadedAgent, Merged), ConfigErrors> {
+        let Self {
+            merged,
+            mut report,
+            dev,
+            paths,
+        } = self;
+        let found = report.errors.len();
+        let checked = settings::read(&merged, machine, check_query, dev, &mut report);
+        report.drop_consequences(found);
+        let Report {
+            errors, warnings, ..
+        } = report;
+        if let Some(errors) = ConfigErrors::from_list(errors) {
+            return Err(errors);
+        }
+        let defect = || ConfigErrors::one(ConfigError::Merge { key: String::new() });
+        let mut config = checked.ok_or_else(defect)?;
+        if config.auto_reload_config {
+            config.config_paths = paths;
+        }
+        Ok((LoadedAgent { config, warnings }, merged))
+    }
+}
+
+fn is_dev(text: Option<&str>, report: &mut Report) -> bool {
+    let Some(text) = text else {
+        return false;
+    };
+    let parsed = parse_switch(text);
+    if parsed.is_none() {
+        report.error(ConfigError::Shape {
+            place: "-dev".to_owned(),
+            key: "dev".to_owned(),
+            wanted: Kind::Switch.wanted(),
+            found: format!("{text:?}"),
+        });
+    }
+    parsed.unwrap_or_default()
+}
+
+fn add_defaults(dev: bool, layers: &mut Layers<'_>) {
+    for setting in SETTINGS {
+        if let Some(default) = setting.default {
+            layers.add_value(setting, Tree::Text(default.to_owned()), &Place::Default);
+        }
+        if let Some(default) = setting.dev.filter(|_| dev) {
+            layers.add_value(setting, Tree::Text(default.to_owned()), &Place::Flag("dev"));
+        }
+    }
+}
+
+/// Adds all sources of settings in merge order. Flags that append to a list, such as `-retry-join`,
+/// come first. Then come the files, the remaining flags, and finally the `-hcl` fragments.
+fn add_sources(given: CommandLine, layers: &mut Layers<'_>) {
+    let (lists, others): (Vec<_>, Vec<_>) = given
+        .flags
+        .into_iter()
+        .partition(|(setting, _)| setting.kind == Kind::List);
+    let add_flags = |flags: Vec<(&'static Setting, String)>, layers: &mut Layers<'_>| {
+        for (setting, text) in flags {
+            let place = Place::Flag(setting.flag.unwrap_or_default());
+            layers.add_value(setting, Tree::Text(text), &place);
+        }
+    };
+    add_flags(lists, layers);
+    let format = given.format.as_deref().map(|word| {
+        let found = word.to_owned();
+        Format::from_name(word).ok_or(ConfigError::Format { found })
+    });
+    match format.transpose() {
+        Err(error) => layers.report().error(error),
+        Ok(format) => {
+            for file in files::find(&given.paths, format, layers.report()) {
+                if let Err(error) = files::add(&file, layers) {
+                    layers.report().error(error);
+                }
+            }
+        }
+    }
+    add_flags(others, layers);
+    for (at, text) in given.fragments.iter().enumerate() {
+        let place = Place::start_of(format!("-hcl#{}", at + 1));
+        if let Err(error) = files::add_text(text, Format::Hcl, &place, layers) {
+            layers.report().error(error);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The Consul-compatible HTTP API: paths, parameters, headers, JSON and error messages.
+//!
+//! This module parses requests, enforces limits and formats responses. It reads through `api`, and
+//! asks the agent for everything else through the [`Node`] trait. The CLI's [`Client`] is here too, so that server and client
+//! share the JSON types.
+//!
+//! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
+
+pub mod archive;
+mod audit;
+mod client;
+mod json;
+mod listing;
+mod metrics;
+mod server;
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod ui;
+mod v1;
+
+pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
+pub use client::{Seen, noting_acls};
+pub use json::agent::{
+    KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,
+    SelfConfigJson, SelfJson, VersionJson,
+};
+pub use json::autopilot::{
+    AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
+};
+pub use json::operator::AbandonedJson;
+pub use json::why::{DetailedWhyJson, WarnedWhyJson};
+pub use json::why::{
+    FoundJson, FoundingJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
+};
+pub use metrics::Metrics;
+pub use quorate_api::node::{
+    Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
+    PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
+};
+pub use server::listener::Listener;
+pub use server::request::VALUE_BYTES_MAX;
+pub use server::{Api, serve};
+pub use v1::coordinate::NodeCoordinateJson;
+pub use v1::keyring::KeyringJson;

@@ -1,0 +1,301 @@
+//! Sets up `object_store` for a location, with the credentials that discovery would find.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::{BoxFuture, FutureExt as _};
+use object_store::aws::{AmazonS3Builder, AwsCredential, Checksum};
+use object_store::azure::{AzureCredential, MicrosoftAzureBuilder};
+use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{
+    BackoffConfig, CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider,
+};
+use quorate_autojoin::backup::{Location, Service};
+use quorate_base::host::propagate_panic;
+use quorate_base::types::aws_domain;
+use quorate_providers::{AwsSource, Io, Query, ResolveError, StorageAccess};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::error::{Action, StoreError, innermost, refuses_credentials};
+use super::transport::Transport;
+
+/// The clouds hand out credentials that last at least five minutes.
+const CREDENTIALS_TTL: Duration = Duration::from_mins(4);
+
+/// How long the machine's credentials are tried. Outside a cloud, no metadata service answers, and
+/// the store's refusal is the error to show.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(5);
+
+type Store = Arc<dyn ObjectStore>;
+type Credentials<T> = Arc<dyn CredentialProvider<Credential = T>>;
+
+/// The keys by which a provider string names credentials of its own.
+const CREDENTIAL_KEYS: [&str; 3] = ["access_key_id", "client_id", "credentials_file"];
+
+/// Like [`connect`], for an agent of `datacenter`.
+///
+/// The credentials in a provider string may be meant only for listing machines. If the store refuses
+/// them and accepts those of the machine, the machine's are used.
+pub(super) async fn connect_agent(
+    location: &Location,
+    datacenter: &str,
+    io: &Io,
+    queries: &[Query],
+) -> Result<(Store, Path), StoreError> {
+    let of_provider = connect(location, io, queries).await?;
+    if uses_credentials_of(queries, location)
+        && let Err(error) = try_to_list(&of_provider, datacenter).await
+        && refuses_credentials(&error)
+        && let Ok(of_machine) = Box::pin(connect(location, io, &[])).await
+        && let Ok(Ok(())) = timeout(FALLBACK_TIMEOUT, try_to_list(&of_machine, datacenter)).await
+    {
+        return Ok(of_machine);
+    }
+    Ok(of_provider)
+}
+
+fn uses_credentials_of(queries: &[Query], location: &Location) -> bool {
+    let provider = provider_of(location.service);
+    let query = queries
+        .iter()
+        .find(|query| Some(query.provider()) == provider);
+    let has_key = |key| query.is_some_and(|query| query.value(key).is_some());
+    location.credentials.is_none() && CREDENTIAL_KEYS.into_iter().any(has_key)
+}
+
+const fn provider_of(service: Service) -> Option<&'static str> {
+    match service {
+        Service::Folder => None,
+        Service::S3 => Some("aws"),
+        Service::Azure => Some("azure"),
+        Service::Google => Some("gce"),
+    }
+}
+
+/// Lists a folder that has no objects, so that the answer is short. It lies in the datacenter's folder,
+/// because a policy may allow nothing else.
+async fn try_to_list((store, root): &(Store, Path), datacenter: &str) -> object_store::Result<()> {
+    let folder = root.clone().join(datacenter).join("access-check");
+    store.list_with_delimiter(Some(&folder)).await.map(drop)
+}
+
+/// Returns the store, and the location's path in it.
+pub(super) async fn connect(
+    location: &Location,
+    io: &Io,
+    queries: &[Query],
+) -> Result<(Store, Path), StoreError> {
+    let Some(provider) = provider_of(location.service) else {
+        return Ok((folder(location).await?, Path::default()));
+    };
+    let access = StorageAccess::new(io, provider, queries)?;
+    let http = Transport {
+        io: io.clone(),
+        route: Arc::new(access.route().await?),
+    };
+    let store = match location.service {
+        Service::Azure => azure(location, http, access),
+        Service::Google => google(location, http, access),
+        _ => s3(location, http, access).await?,
+    };
+    let root = Path::parse(location.path.join("/")).map_err(|it| it.to_string())?;
+    Ok((store.map_err(|it| innermost(&it))?, root))
+}
+
+/// The folder has to exist, because a missing one may be a disk that is not mounted.
+async fn folder(location: &Location) -> Result<Store, StoreError> {
+    let place = location.clone();
+    let opening = tokio::task::spawn_blocking(move || {
+        let path = place.folder();
+        std::fs::read_dir(&path).map_err(|error| StoreError::new(&error, Action::List, &place))?;
+        LocalFileSystem::new_with_prefix(path).map_err(|error| StoreError::from(innermost(&error)))
+    });
+    let opened =
+        propagate_panic(opening.await).ok_or_else(|| "the agent is stopping".to_owned())?;
+    Ok(Arc::new(opened?.with_fsync(true)))
+}
+
+/// The retries take over a second, because Google and Cloudflare allow one change of an object a
+/// second. After that the callers try again by themselves, and show the error meanwhile.
+fn retries() -> RetryConfig {
+    RetryConfig {
+        max_retries: 2,
+        backoff: BackoffConfig {
+            init_backoff: Duration::from_millis(550),
+            ..BackoffConfig::default()
+        },
+        ..RetryConfig::default()
+    }
+}
+
+async fn s3(
+    location: &Location,
+    http: Transport,
+    access: StorageAccess,
+) -> Result<object_store::Result<Store>, StoreError> {
+    let (io, variable) = (http.io.clone(), |name| http.io.environment().value(name));
+    let endpoint = location.endpoint.clone();
+    let endpoint = endpoint
+        .or_else(|| variable("AWS_ENDPOINT_URL_S3"))
+        .or_else(|| variable("AWS_ENDPOINT_URL"));
+    let region = match location.region.clone().or_else(|| variable("AWS_REGION")) {
+        Some(region) => region,
+        // Other stores mostly ignore the region, and their machines have no metadata service.
+        None if endpoint.is_some() => "us-east-1".to_owned(),
+        None => {
+            let found = quorate_providers::aws_region(&io, AwsSource::Chain).await;
+            found.map_err(|it| format!("add ?region=NAME to the URL: {}", StoreError::from(it)))?
+        }
+    };
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(&location.bucket)
+        .with_region(&region)
+        .with_retry(retries())
+        .with_disable_bulk_delete(true)
+        // Each upload is read back, which shows more than a signed payload.
+        .with_unsigned_payload(true)
+        .with_http_connector(http);
+    let mut endpoint =
+        endpoint.unwrap_or_else(|| format!("https://s3.{region}.{}", aws_domain(&region)));
+    if location.addressing.as_deref() == Some("virtual") {
+        endpoint = endpoint.replacen("://", &format!("://{}.", location.bucket), 1);
+        builder = builder.with_virtual_hosted_style_request(true);
+    }
+    builder = builder.with_endpoint(endpoint);
+    // Amazon's Object Lock demands a checksum, which some other stores refuse.
+    let default = location.endpoint.is_none().then_some("sha256");
+    if location.checksum.as_deref().or(default) == Some("sha256") {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    if let Some(sse) = &location.sse {
+        let option = "aws_server_side_encryption".parse();
+        builder = builder.with_config(option.map_err(|error| innermost(&error))?, sse);
+    }
+    if let Some(key) = &location.kms_key {
+        builder = builder.with_sse_kms_encryption(key);
+    }
+    let credentials: Credentials<AwsCredential> = match &location.credentials {
+        Some(given) => Arc::new(StaticCredentialProvider::new(AwsCredential {
+            key_id: given.id.clone(),
+            secret_key: given.key.expose().to_owned(),
+            token: (given.session_token.as_ref()).map(|it| it.expose().to_owned()),
+        })),
+        None => renewed(move || aws_credential(access.clone(), region.clone()).boxed()),
+    };
+    Ok(builder.with_credentials(credentials).build().map(shared))
+}
+
+async fn aws_credential(
+    access: StorageAccess,
+    region: String,
+) -> Result<AwsCredential, ResolveError> {
+    let found = access.aws_credentials(&region).await?;
+    Ok(AwsCredential {
+        key_id: found.access_key_id,
+        secret_key: found.secret_access_key.reveal().to_owned(),
+        token: found.session_token.map(|it| it.reveal().to_owned()),
+    })
+}
+
+fn azure(
+    location: &Location,
+    http: Transport,
+    access: StorageAccess,
+) -> object_store::Result<Store> {
+    let io = http.io.clone();
+    let mut builder = MicrosoftAzureBuilder::new()
+        .with_account(location.account.clone().unwrap_or_default())
+        .with_container_name(&location.bucket)
+        .with_retry(retries())
+        .with_http_connector(http);
+    if let Some(endpoint) = &location.endpoint {
+        builder = builder.with_endpoint(endpoint.clone());
+    }
+    let given = location.credentials.as_ref();
+    let given = given.map(|it| it.key.expose().to_owned());
+    builder = match given.or_else(|| io.environment().value("AZURE_STORAGE_KEY")) {
+        Some(key) => builder.with_access_key(key),
+        None => builder.with_credentials(bearer(access, AzureCredential::BearerToken)),
+    };
+    builder.build().map(shared)
+}
+
+fn google(
+    location: &Location,
+    http: Transport,
+    access: StorageAccess,
+) -> object_store::Result<Store> {
+    let mut builder = GoogleCloudStorageBuilder::new()
+        .with_bucket_name(&location.bucket)
+        .with_credentials(bearer(access, |bearer| GcpCredential { bearer }))
+        .with_retry(retries())
+        .with_disable_bulk_delete(true)
+        .with_http_connector(http);
+    if let Some(endpoint) = &location.endpoint {
+        builder = builder.with_base_url(endpoint);
+    }
+    builder.build().map(shared)
+}
+
+fn shared(store: impl ObjectStore) -> Store {
+    Arc::new(store)
+}
+
+fn bearer<T: Send + Sync + 'static>(
+    access: StorageAccess,
+    wrap: fn(String) -> T,
+) -> Credentials<T> {
+    renewed(move || {
+        let access = access.clone();
+        Box::pin(async move {
+            let token = access.token().await?;
+            Ok(wrap(token.reveal().to_owned()))
+        })
+    })
+}
+
+type Dated<T> = (Arc<T>, Instant);
+type Fetched<T> = BoxFuture<'static, Result<T, ResolveError>>;
+
+/// Credentials that are fetched again during a long transfer.
+struct Renewed<T> {
+    fetch: Box<dyn Fn() -> Fetched<T> + Send + Sync>,
+    last: Mutex<Option<Dated<T>>>,
+}
+
+fn renewed<T: Send + Sync + 'static>(
+    fetch: impl Fn() -> Fetched<T> + Send + Sync + 'static,
+) -> Credentials<T> {
+    let (fetch, last) = (Box::new(fetch), Mutex::default());
+    Arc::new(Renewed { fetch, last })
+}
+
+#[async_trait]
+impl<T: Send + Sync> CredentialProvider for Renewed<T> {
+    type Credential = T;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<T>> {
+        let mut last = self.last.lock().await;
+        if let Some((fresh, _)) = last.as_ref().filter(|it| it.1.elapsed() < CREDENTIALS_TTL) {
+            return Ok(Arc::clone(fresh));
+        }
+        let failed = |error| object_store::Error::Generic {
+            store: "credentials",
+            source: Box::new(StoreError::from(error)),
+        };
+        let fetched = Arc::new((self.fetch)().await.map_err(failed)?);
+        *last = Some((Arc::clone(&fetched), Instant::now()));
+        Ok(fetched)
+    }
+}
+
+impl<T> fmt::Debug for Renewed<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Credentials(hidden)")
+    }
+}

@@ -1,0 +1,238 @@
+//! The format of a backup: a header, and a snapshot in encrypted segments.
+//!
+//! ```text
+//! QRBACKUP1\n  the header as one line of JSON\n  segments of 64 KiB, each with a tag of 16 bytes
+//! ```
+//!
+//! The segments are the STREAM construction with AES-256-GCM, which detects one that is changed,
+//! moved or missing. HKDF-SHA256 derives their key from the secret and the whole header. The header
+//! has a random salt, so no two backups share a key, and a changed header opens nothing.
+
+use std::fmt;
+use std::io::{self, Write};
+
+use aead_stream::{NewStream as _, Nonce, StreamBE32, StreamPrimitive as _};
+use aes_gcm::Aes256Gcm;
+use data_encoding::HEXLOWER;
+use quorate_autojoin::backup::Position;
+use quorate_base::tls::ClusterSecret;
+use ring::hkdf::{HKDF_SHA256, Salt};
+use serde::{Deserialize, Serialize};
+
+pub const MAGIC: &[u8] = b"QRBACKUP1\n";
+/// A header with the longest name of a datacenter has about half of this.
+pub(super) const HEADER_BYTES_MAX: u64 = 1_024;
+const SEGMENT_BYTES: usize = 64 << 10;
+const TAG_BYTES: usize = 16;
+
+type Cipher = StreamBE32<Aes256Gcm>;
+
+/// What a backup says about itself. It is readable without a key, and true once a segment has opened.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    /// The object's name, with its datacenter.
+    pub(crate) name: String,
+    /// By the clock of the machine that took it.
+    pub taken_ms: u64,
+    /// Equal for two backups of the same state under the same key. See [`Keys::fingerprint`].
+    pub fingerprint: String,
+    /// Versions before 0.7 record none.
+    pub(crate) position: Option<Position>,
+    /// See [`Backup::committed`](quorate_autojoin::backup::Backup).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub committed: Option<Position>,
+    key_id: String,
+    salt: String,
+}
+
+/// The fields of a [`Header`] that describe the state.
+#[derive(Debug, Clone, Default)]
+pub struct Label {
+    pub taken_ms: u64,
+    pub fingerprint: String,
+    pub position: Position,
+    pub committed: Option<Position>,
+}
+
+impl Header {
+    /// Reads the start of a backup. Returns the header and its length in bytes.
+    pub(super) fn parse(start: &[u8]) -> Option<(Self, usize)> {
+        let line = start.strip_prefix(MAGIC)?;
+        let line = line.get(..=memchr::memchr(b'\n', line)?)?;
+        Some((serde_json::from_slice(line).ok()?, MAGIC.len() + line.len()))
+    }
+}
+
+/// The secrets that open backups. The first one encrypts.
+#[derive(Clone)]
+pub struct Keys {
+    first: Vec<u8>,
+    others: Vec<Vec<u8>>,
+}
+
+impl Keys {
+    /// `None` if there is neither a key nor a secret file.
+    pub fn new<'a>(
+        key: Option<&'a [u8]>,
+        secret: Option<&'a ClusterSecret>,
+        old_keys: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Option<Self> {
+        let tokens = secret.into_iter().flat_map(ClusterSecret::backup_secrets);
+        let mut all = key
+            .into_iter()
+            .chain(tokens.map(|it| it.expose().as_bytes()));
+        Some(Self {
+            first: all.next()?.to_vec(),
+            others: all.chain(old_keys).map(<[u8]>::to_vec).collect(),
+        })
+    }
+
+    /// Hides the digest of a state, which could otherwise confirm a guess about its content.
+    pub(crate) fn fingerprint(&self, digest: &[u8]) -> String {
+        HEXLOWER.encode(&derive(&self.first, digest, "fingerprint"))
+    }
+
+    /// A header for a new backup.
+    pub(crate) fn header(&self, name: String, label: Label) -> Header {
+        Header {
+            name,
+            taken_ms: label.taken_ms,
+            fingerprint: label.fingerprint,
+            position: Some(label.position),
+            committed: label.committed,
+            key_id: key_id(&self.first),
+            salt: HEXLOWER.encode(&rand::random::<[u8; 32]>()),
+        }
+    }
+
+    /// Writes a backup of what `fill` writes.
+    pub(super) fn encrypt(
+        &self,
+        header: &Header,
+        to: &mut dyn Write,
+        fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let start = [MAGIC, &serde_json::to_vec(header)?, b"\n"].concat();
+        to.write_all(&start)?;
+        let segments = Segments::new(&self.first, &start);
+        let mut writer = Encrypting { segments, to };
+        fill(&mut writer)?;
+        writer.write_segment(true)
+    }
+
+    /// Begins to decrypt what follows `start`, the bytes of `header`. `None` if no key fits.
+    pub(super) fn decrypt(&self, header: &Header, start: &[u8]) -> Option<Decrypting> {
+        let mut all = std::iter::once(&self.first).chain(&self.others);
+        let secret = all.find(|it| key_id(it) == header.key_id)?;
+        Some(Decrypting(Segments::new(secret, start)))
+    }
+}
+
+impl fmt::Debug for Keys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Keys(hidden)")
+    }
+}
+
+fn key_id(secret: &[u8]) -> String {
+    let id = derive(secret, b"", "key id");
+    HEXLOWER.encode(id.first_chunk::<8>().unwrap_or(&[0; 8]))
+}
+
+#[expect(clippy::expect_used, reason = "HKDF fails only for other lengths")]
+fn derive(secret: &[u8], salt: &[u8], purpose: &str) -> [u8; 32] {
+    let (mut key, info) = ([0; 32], [b"quorate backup ", purpose.as_bytes()]);
+    let extracted = Salt::new(HKDF_SHA256, salt).extract(secret);
+    let expanded = extracted.expand(&info, HKDF_SHA256);
+    let filled = expanded.and_then(|it| it.fill(&mut key));
+    filled.expect("the key has the length of the hash");
+    key
+}
+
+/// The position in a backup, and the segment that is not complete yet.
+struct Segments {
+    cipher: Box<Cipher>,
+    position: u32,
+    buffer: Vec<u8>,
+}
+
+impl Segments {
+    fn new(secret: &[u8], start: &[u8]) -> Self {
+        // The key is used once, so the nonce needs no random part.
+        let (key, nonce) = (
+            derive(secret, start, "segments"),
+            Nonce::<Aes256Gcm, Cipher>::default(),
+        );
+        Self {
+            cipher: Box::new(Cipher::new(&key.into(), &nonce)),
+            position: 0,
+            buffer: Vec::new(),
+        }
+    }
+
+    fn advance(&mut self) -> Option<u32> {
+        let next = self.position.checked_add(1)?;
+        Some(std::mem::replace(&mut self.position, next))
+    }
+
+    /// Takes bytes until the buffer has `size`, and returns how many it took.
+    fn fill(&mut self, bytes: &[u8], size: usize) -> usize {
+        let taken = bytes.get(..size - self.buffer.len()).unwrap_or(bytes);
+        self.buffer.extend_from_slice(taken);
+        taken.len()
+    }
+}
+
+struct Encrypting<'a> {
+    segments: Segments,
+    to: &'a mut dyn Write,
+}
+
+impl Encrypting<'_> {
+    fn write_segment(&mut self, is_last: bool) -> io::Result<()> {
+        let (it, too_large) = (&mut self.segments, io::ErrorKind::FileTooLarge);
+        let position = it.advance().ok_or(too_large)?;
+        let encrypted = (it.cipher).encrypt_in_place(position, is_last, &[], &mut it.buffer);
+        encrypted.map_err(|_opaque| too_large)?;
+        self.to.write_all(&it.buffer)?;
+        it.buffer.clear();
+        Ok(())
+    }
+}
+
+impl Write for Encrypting<'_> {
+    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
+        if self.segments.buffer.len() == SEGMENT_BYTES && !buf.is_empty() {
+            self.write_segment(false)?;
+        }
+        Ok(self.segments.fill(buf, SEGMENT_BYTES))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Decrypts a backup as it arrives.
+pub(super) struct Decrypting(Segments);
+
+impl Decrypting {
+    /// Returns the plain text of the segments that `bytes` complete; `None` if one is not genuine.
+    pub(super) fn next(&mut self, mut bytes: &[u8], is_end: bool) -> Option<Vec<u8>> {
+        let mut plain = Vec::with_capacity(bytes.len());
+        loop {
+            bytes = bytes.get(self.0.fill(bytes, SEGMENT_BYTES + TAG_BYTES)..)?;
+            let (it, is_last) = (&mut self.0, bytes.is_empty());
+            if is_last && !is_end {
+                return Some(plain);
+            }
+            let position = it.advance()?;
+            let opened = (it.cipher).decrypt_in_place(position, is_last, &[], &mut it.buffer);
+            opened.ok()?;
+            plain.append(&mut it.buffer);
+            if is_last {
+                return Some(plain);
+            }
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! Reads and changes the head record, and the two records that servers before 0.7 rely on.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use quorate_autojoin::backup::{
+    Head, History, Name, Phase, Server, SuccessorRecord, UNKNOWN_SOURCE,
+};
+use quorate_base::log::debug;
+use quorate_base::types::ClusterId;
+use serde::{Deserialize, Serialize};
+
+use super::{Bucket, BucketError, Object, RECORD_TIMEOUT};
+
+const HEAD: &str = "head";
+const PROBE: &str = "probe";
+const SERVERS: &str = "servers.json";
+const SOURCES: &str = "sources.json";
+const SUCCESSOR: &str = "successor.json";
+
+/// How many records are kept. A stalled writer may create a deleted one again, which nobody reads.
+const KEPT: u64 = 10;
+/// How often a change is tried while other writers get ahead of it.
+const ATTEMPTS: usize = 5;
+
+/// The stored form of a head.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "format")]
+enum Record {
+    #[serde(rename = "1")]
+    First {
+        #[serde(flatten)]
+        head: Head,
+        /// The place for which the record was written. Version 0.7 records none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        place: Option<String>,
+    },
+}
+
+fn name(number: u64) -> String {
+    format!("{HEAD}/{number:020}.json")
+}
+
+impl Bucket {
+    /// The head of the datacenter at this place, or `None` if that is empty. Once a head is stored,
+    /// this reads no object of an earlier cluster.
+    pub async fn head(&self) -> Result<Option<Head>, BucketError> {
+        let found = match self.stored_head().await? {
+            Some(head) => Some(head),
+            None => self.import_head().await?,
+        };
+        let Some(mut head) = found else {
+            return Ok(None);
+        };
+        // Servers of all versions claim a succession in the same way, and the head follows the claim.
+        let mut seen = BTreeSet::new();
+        while seen.insert(head.cluster)
+            && let Some(claim) = self.successor(head.cluster).await?
+        {
+            head = head.succeeded_by(claim);
+        }
+        // A leader before 0.7 keeps this list instead of the head.
+        if head.leader.is_none() && !head.is_lost() {
+            match self.read(&format!("{}/{SERVERS}", head.cluster)).await {
+                Ok(Some(listed)) => {
+                    head.phase = Phase::Serving;
+                    head.servers.clear();
+                    head.add_servers(listed);
+                }
+                Ok(None) => {}
+                // Such a leader does not renew the list, so it may have been archived. New servers
+                // then wait for an operator.
+                Err(_) if head.phase == Phase::Serving => head.servers.clear(),
+                Err(BucketError::Damaged(_)) => head.servers.clear(),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Some(head))
+    }
+
+    /// The newest backup of the cluster that the head's has replaced.
+    pub async fn newest_of_predecessor(&self, head: &Head) -> Result<Option<Name>, BucketError> {
+        match head.predecessors.first() {
+            Some(old) => Ok(self.backups(old.cluster).await?.pop()),
+            None => Ok(None),
+        }
+    }
+
+    async fn stored_head(&self) -> Result<Option<Head>, BucketError> {
+        let objects = self.below(HEAD).objects_within(RECORD_TIMEOUT).await?;
+        let number = |object: &Object| object.path.strip_suffix(".json")?.parse::<u64>().ok();
+        let Some(number) = objects.iter().filter_map(number).max() else {
+            return Ok(None);
+        };
+        let name = name(number);
+        let unlisted = || BucketError::store(format!("{} is listed, but missing", self.url(&name)));
+        let read = self.read(&name).await.map_err(|error| match error {
+            BucketError::Damaged(why) => {
+                let folder = self.url(HEAD);
+                BucketError::curable(
+                    why,
+                    format!("Delete {folder}; the servers then rebuild it from the other objects."),
+                )
+            }
+            error => error,
+        });
+        let Record::First { mut head, place } = read?.ok_or_else(unlisted)?;
+        head.number = number;
+        if place.is_some_and(|place| place != self.location.place()) {
+            head.forget_verdicts();
+        }
+        Ok(Some(head))
+    }
+
+    async fn import_head(&self) -> Result<Option<Head>, BucketError> {
+        let history = self.history().await?;
+        let Some(mut head) = history.head() else {
+            return Ok(None);
+        };
+        // Since 0.7, whose backups have a term, only the lost head had the sources.
+        let source = history.source(head.cluster);
+        let newest = self.describe_last(source.as_slice()).await;
+        let had_head = newest.is_some_and(|newest| newest.position.term.is_some());
+        let sources = self.read(&format!("{}/{SOURCES}", head.cluster)).await;
+        head.sources = match sources {
+            Ok(Some(sources)) => sources,
+            Ok(None) if !had_head => Vec::new(),
+            Ok(None) | Err(_) => vec![UNKNOWN_SOURCE.to_owned()],
+        };
+        Ok(Some(head))
+    }
+
+    /// Lists all folders of the datacenter at this place, and reads the latest claims.
+    pub async fn history(&self) -> Result<History, BucketError> {
+        let mut objects = self.objects().await?;
+        objects.sort_by_key(|object| object.stored_ms);
+        let mut history = History::default();
+        for Object {
+            path, stored_ms, ..
+        } in objects
+        {
+            let (folder, file) = path.split_once('/').unwrap_or_default();
+            let Ok(cluster) = folder.parse() else {
+                continue;
+            };
+            if let Ok(name) = path.parse::<Name>() {
+                let newest = &mut history.0.entry(cluster).or_default().newest;
+                if newest.is_none_or(|(known, _)| known.index <= name.index) {
+                    *newest = Some((name, stored_ms));
+                }
+            } else if file == SUCCESSOR {
+                history.0.entry(cluster).or_default().replaced_ms = Some(stored_ms);
+            } else if file == SERVERS {
+                history.0.entry(cluster).or_default();
+            }
+        }
+        let replaced = history.recently_replaced();
+        let claims = join_all(replaced.iter().map(|old| self.successor(*old))).await;
+        for (old, claim) in replaced.into_iter().zip(claims) {
+            // An archived or damaged claim of an earlier cluster must not block a later one.
+            history.0.entry(old).or_default().claim = claim.ok().flatten();
+        }
+        Ok(history)
+    }
+
+    /// Whether the head with this number has been followed by another. This is cheaper than a list.
+    pub async fn has_head_after(&self, number: u64) -> Result<bool, BucketError> {
+        Ok(self.read::<Record>(&name(number + 1)).await?.is_some())
+    }
+
+    /// Tries to make `next` the head in place of `old`. Only the next read tells whether that worked:
+    /// a create that was retried can meet its own object.
+    pub async fn propose_head(&self, old: Option<&Head>, next: Head) -> Result<(), BucketError> {
+        // An operator has chosen a cluster that may have been replaced before.
+        if old.is_some_and(|old| old.cluster != next.cluster) {
+            self.delete_claim(next.cluster).await?;
+        }
+        let is_listed = old.is_some_and(|old| {
+            old.servers == next.servers && old.day == next.day && !old.is_lost()
+        });
+        let list = (next.leader.is_some() && next.phase == Phase::Serving && !is_listed)
+            .then(|| (next.cluster, next.servers.clone()));
+        let number = next.number + 1;
+        let record = Record::First {
+            head: next,
+            place: Some(self.location.place()),
+        };
+        if !self.create(&name(number), &record).await? {
+            return Ok(());
+        }
+        if let Some((cluster, servers)) = list {
+            self.list_servers(cluster, &servers).await;
+        }
+        if number > KEPT {
+            // The servers need not have the right to delete.
+            drop(self.delete_object(&name(number - KEPT)).await);
+        }
+        Ok(())
+    }
+
+    /// Applies `change` until the head shows it. An empty store begins with a head of `cluster`.
+    pub async fn change_head(
+        &self,
+        cluster: ClusterId,
+        change: impl Fn(&mut Head),
+    ) -> Result<(), BucketError> {
+        for _ in 0..ATTEMPTS {
+            let head = self.head().await?.unwrap_or_else(|| Head::new(cluster));
+            let mut next = head.clone();
+            change(&mut next);
+            if next == head {
+                return Ok(());
+            }
+            self.propose_head(Some(&head), next).await?;
+        }
+        Err(self.contended())
+    }
+
+    pub fn contended(&self) -> BucketError {
+        BucketError::store(format!(
+            "{} does not show what this server has written",
+            self.url(HEAD)
+        ))
+    }
+
+    /// Keeps the list for servers before 0.7 current, unless the store forbids overwrites.
+    async fn list_servers(&self, cluster: ClusterId, all: &[Server]) {
+        if let Err(error) = self.overwrite(&format!("{cluster}/{SERVERS}"), &all).await {
+            debug!(target: "agent.backup", %error, "cannot update the list of servers for earlier versions");
+        }
+    }
+
+    async fn successor(&self, cluster: ClusterId) -> Result<Option<SuccessorRecord>, BucketError> {
+        self.read(&format!("{cluster}/{SUCCESSOR}")).await
+    }
+
+    /// Stores the claim unless `old` has a successor already. Only the head tells who has won.
+    pub async fn claim(&self, old: ClusterId, claim: &SuccessorRecord) -> Result<(), BucketError> {
+        // A store that ignores the condition should at least not overwrite an earlier claim.
+        if self.successor(old).await?.is_none() {
+            self.create(&format!("{old}/{SUCCESSOR}"), claim).await?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::claim`], for a successor that may have outdated records of its own.
+    pub async fn claim_by_hand(
+        &self,
+        old: ClusterId,
+        claim: &SuccessorRecord,
+    ) -> Result<(), BucketError> {
+        self.list_servers(claim.successor, &claim.servers).await;
+        self.delete_claim(claim.successor).await?;
+        self.claim(old, claim).await
+    }
+
+    /// Lets a replaced cluster become the head's again.
+    async fn delete_claim(&self, cluster: ClusterId) -> Result<(), BucketError> {
+        if self.successor(cluster).await == Ok(None) {
+            return Ok(());
+        }
+        self.delete_object(&format!("{cluster}/{SUCCESSOR}")).await
+    }
+
+    /// Whether the store refuses to create an object that exists. Fails unless the store then lists
+    /// that object, because some other server may answer every request with success.
+    pub async fn refuses_second_create(&self) -> Result<bool, BucketError> {
+        let folder = self.below(HEAD);
+        let create = || folder.create(PROBE, &"This object may be deleted.");
+        let refuses = !create().await? || !create().await?;
+        let listed = folder.objects_within(RECORD_TIMEOUT).await?;
+        if listed.iter().any(|object| object.path == PROBE) {
+            return Ok(refuses);
+        }
+        let url = folder.url(PROBE);
+        Err(BucketError::store(format!(
+            "{url} was stored, but is not listed"
+        )))
+    }
+}

@@ -1,0 +1,405 @@
+//! Carries out what an operator asks about enrolment. The caller has checked the permission.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
+use futures_util::future::join_all;
+use quorate_api::NodeError;
+use quorate_api::enrolment::Operation;
+use quorate_base::acl::NodeRights;
+use quorate_base::telemetry::rfc3339;
+use quorate_base::tls::sha256;
+use quorate_base::types::{JoinTokenText, MemberStatus};
+use quorate_raft::Freshness;
+use quorate_state::Applied;
+use quorate_state::enrolment::{
+    Change, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement, SINCE_0_8,
+    Standing,
+};
+use serde_json::{Value, json};
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use super::duties::lacks_ca;
+use super::{Issuer, Server};
+
+/// The longest life of a join token, as in kubeadm by default.
+const TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
+/// How many records one request forgets. They are written together, and within its timeout.
+const FORGOTTEN_MAX: usize = 64;
+
+impl Issuer {
+    /// Returns the result as JSON.
+    ///
+    /// # Errors
+    /// `NoLeader` if nothing was done because this server is not the leader.
+    pub(crate) async fn operate(
+        &self,
+        server: &impl Server,
+        operation: &Operation,
+    ) -> Result<Value, NodeError> {
+        self.check_leadership(operation).await?;
+        let (state, now_ms) = (self.raft.shared_state(), self.clock.now_ms());
+        let counts = |key: &Digest| self.token_keys(*key).contains(key);
+        let tokens = || state.enrolment().tokens(now_ms).filter(|it| counts(it.0));
+        match operation {
+            Operation::Roots => self.roots(server).await,
+            Operation::RotateCa => self.rotate_ca(server).await,
+            Operation::Nodes => Ok(self.nodes()),
+            Operation::Status => Ok(json!(self.status())),
+            Operation::Stage => Ok(json!(self.stage())),
+            Operation::Digests => Ok(json!(self.digests())),
+            Operation::Verify { .. } => Ok(json!(self.verify_here(operation).await)),
+            Operation::Relay(relayed) => Box::pin(self.answer_relayed(server, relayed)).await,
+            Operation::ForgetGone => self.forget_gone(server).await,
+            Operation::GettingKeys(names) => Ok(self.getting_keys(names)),
+            Operation::HasOtherCas(name, cas) => {
+                Ok((server.has_version_0_4() && self.should_renew(name, cas)).into())
+            }
+            Operation::Tokens => {
+                let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
+                Ok(tokens().map(show).collect())
+            }
+            Operation::Revoke(name) => self.revoke(server, name).await,
+            Operation::RevokeName(name) => self.revoke_name(server, name).await,
+            Operation::FreeName(name) => self.free_name(server, name).await,
+            Operation::Forget(name) => self.forget(server, name).await,
+            Operation::DeleteToken(id) => {
+                let digest = tokens().map(|it| *it.0).find(|it| id_of(it) == *id);
+                let digest = digest.ok_or_else(|| invalid("no join token has this id"))?;
+                done(self.change(server, Change::DeleteToken(digest)).await?)
+            }
+            Operation::CreateToken {
+                ttl,
+                uses,
+                name,
+                is_prefix,
+            }
+            | Operation::CreateGrantingToken {
+                ttl,
+                uses,
+                name,
+                is_prefix,
+                ..
+            } => {
+                let token = join_token(now_ms, *ttl, *uses, name, *is_prefix)?;
+                self.create_token(server, token, operation.rights()).await
+            }
+        }
+    }
+
+    async fn check_leadership(&self, operation: &Operation) -> Result<(), NodeError> {
+        match operation {
+            // Any server can list the CAs, so that programs start without a leader.
+            Operation::Roots if !self.cas().is_empty() => Ok(()),
+            Operation::Stage | Operation::Digests | Operation::Verify { .. } => Ok(()),
+            _ => {
+                let barrier = self.raft.read_barrier(Freshness::Lease).await;
+                barrier.map(drop).map_err(|_no_leader| NodeError::NoLeader)
+            }
+        }
+    }
+
+    async fn rotate_ca(&self, server: &impl Server) -> Result<Value, NodeError> {
+        let rotated = done(self.add_ca(server, false).await?)?;
+        self.active_ca(server).await.map(|_linked| rotated)
+    }
+
+    fn should_renew(&self, name: &str, cas: &[Digest]) -> bool {
+        self.has_other_cas(name, cas) || self.is_rule_uncertain(name) || self.needs_contact(name)
+    }
+
+    /// The node's token goes with its record, so this waits as a revocation does. So does a repeat.
+    async fn forget(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        let applied = self.change(server, Change::Forget(name.to_owned())).await?;
+        server.reach_live_servers().await?;
+        done(applied)
+    }
+
+    async fn revoke(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        if self.raft.shared_state().enrolment().record(name).is_none() {
+            return Err(invalid(
+                "no node with this name is enrolled; if its record has expired, -force revokes the name, and \
+                 any disk that was enrolled with it",
+            ));
+        }
+        let revoked = done(self.change(server, Change::Revoke(name.to_owned())).await?)?;
+        self.deregister_revoked(server).await?;
+        server.reach_live_servers().await?;
+        Ok(revoked)
+    }
+
+    async fn revoke_name(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        if self.is_server(name) {
+            return Err(invalid("a server has this name, and servers do not enrol"));
+        }
+        if self.raft.shared_state().enrolment().record(name).is_none() {
+            let name = name
+                .parse()
+                .map_err(|_invalid| invalid("that is no valid node name"))?;
+            let revoking = Replacement::revoking(name, self.clock.now_ms());
+            done(
+                self.change(server, Change::Replace(Box::new(revoking)))
+                    .await?,
+            )?;
+        }
+        self.revoke(server, name).await
+    }
+
+    /// Whether a renewal would tell the leader where a node is, or tell the node what a review has changed.
+    fn needs_contact(&self, name: &str) -> bool {
+        let state = self.raft.shared_state();
+        let Some(record) = state.enrolment().record(name) else {
+            return false;
+        };
+        let Some(contact) = state.contact(name) else {
+            return state.recorded_version() >= Some(SINCE_0_8);
+        };
+        let has_moved = self
+            .running_address(name)
+            .is_some_and(|address| address != contact.advertised);
+        contact.standing == Standing::Changed || has_moved && record.method.group().is_some()
+    }
+
+    fn running_address(&self, name: &str) -> Option<IpAddr> {
+        let members = self.gossip.named(name);
+        let alive = members.iter().find(|it| it.status == MemberStatus::Alive)?;
+        Some(alive.says.gossip_addr.ip().to_canonical())
+    }
+
+    /// Returns the name that the revoked record has from now on.
+    async fn free_name(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        self.revoke(server, name).await?;
+        let state = self.raft.shared_state();
+        let freeing = state
+            .enrolment()
+            .record(name)
+            .and_then(Replacement::freeing);
+        let freeing = freeing.ok_or_else(|| invalid("the record was changed meanwhile"))?;
+        let renamed = json!(freeing.admission.record.name);
+        let change = Change::Replace(Box::new(freeing));
+        done(self.change(server, change).await?).map(|_| renamed)
+    }
+
+    fn nodes(&self) -> Value {
+        let (state, cas, policy) = (
+            self.raft.shared_state(),
+            self.server_cas(),
+            self.policy.load(),
+        );
+        let show = |(record, rights): (&Record, NodeRights)| {
+            let (name, contact) = (record.name.as_str(), state.contact(record.name.as_str()));
+            let address = self
+                .running_address(name)
+                .or_else(|| Some(contact?.advertised));
+            let (reviewed_ms, warning) = self.last_review(&record.name);
+            let checked_ms = reviewed_ms.max(contact.and_then(|contact| contact.checked_ms));
+            // The digest of a join token that is spent tells nothing.
+            let is_lasting = |digest: &Digest| {
+                record.method.group().is_some() || policy.group_of(digest).is_some()
+            };
+            let token = contact.and_then(|contact| contact.token).filter(is_lasting);
+            let machine = match GroupMember::of(record) {
+                Some(member) => member.machine.map(|machine| machine.id),
+                None => record
+                    .method
+                    .rule()
+                    .and_then(|_| Some(record.instance.rsplit_once(' ')?.1.to_owned())),
+            };
+            json!({
+                "Node": record.name,
+                "Method": record.method.describe(),
+                "Instance": record.instance,
+                "AccessorID": record.accessor.as_deref().unwrap_or_default(),
+                "RenewTime": rfc3339(record.renewed_ms),
+                "Running": self.is_running(&state, record),
+                "Services": rights.services,
+                "Policies": rights.policies,
+                "DNS": rights.dns,
+                "LacksCA": lacks_ca(&state, record, &cas),
+                "Revoked": record.is_revoked,
+                "Address": address,
+                "Machine": machine,
+                "CheckTime": checked_ms.map(rfc3339),
+                "TokenDigest": token.map(|digest| format!("sha256:{}", HEXLOWER.encode(&digest))),
+                "Problem": warning.map(|warning| warning.line),
+            })
+        };
+        self.grants(&state).into_iter().map(show).collect()
+    }
+
+    /// Forgets some of the nodes that do not run, and returns their names. Revocations stay.
+    async fn forget_gone(&self, server: &impl Server) -> Result<Value, NodeError> {
+        let state = self.raft.shared_state();
+        let records = state.enrolment().records();
+        let gone = records.filter(|it| !it.is_revoked && !self.is_running(&state, it));
+        let gone = gone.take(FORGOTTEN_MAX).map(|it| it.name.to_string());
+        let names: Vec<String> = gone.collect();
+        let mut writes = Vec::new();
+        for name in &names {
+            writes.push(self.change(server, Change::Forget(name.clone())));
+        }
+        // A refusal means that the record has expired meanwhile.
+        for written in join_all(writes).await {
+            written?;
+        }
+        server.reach_live_servers().await?;
+        Ok(names.into())
+    }
+
+    /// Whether the node has enrolled in a way that gives it the gossip keys. So has one that is
+    /// revoked: it must not hold up a rotation, and the server port refuses all its requests.
+    pub fn gives_keys_to(&self, name: &str) -> bool {
+        let state = self.raft.shared_state();
+        let record = state.enrolment().record(name);
+        record.is_some_and(|it| it.method != Method::AutoEncrypt)
+    }
+
+    fn getting_keys(&self, names: &[String]) -> Value {
+        let getting = names.iter().filter(|it| self.gives_keys_to(it));
+        getting.cloned().collect()
+    }
+
+    /// Compares this server's CAs with those that a node has, and with those recorded for it.
+    pub(super) fn has_other_cas(&self, name: &str, held: &[Digest]) -> bool {
+        let (state, own) = (self.raft.shared_state(), self.server_cas());
+        let is_own =
+            |cas: &[Digest]| cas.len() == own.len() && own.iter().all(|it| cas.contains(it));
+        !(is_own(held) && state.server_cas_of(name).is_some_and(is_own))
+    }
+
+    async fn create_token(
+        &self,
+        server: &impl Server,
+        token: JoinToken,
+        rights: Option<&NodeRights>,
+    ) -> Result<Value, NodeError> {
+        rights
+            .map_or(Ok(()), NodeRights::check)
+            .map_err(NodeError::Invalid)?;
+        if !self.policy.load().settings.secure_join.allow_tokens {
+            return Err(invalid("set secure_join.allow_tokens on the servers first"));
+        }
+        let ca = self.tls.server_cas().into_iter().next();
+        let ca =
+            ca.ok_or_else(|| invalid("the leader's ca_file has not signed its certificate"))?;
+        let text = JoinTokenText {
+            secret: JoinTokenText::mark(rand::random()),
+            pin: sha256(&ca),
+        };
+        let keys = self.token_keys(sha256(&text.secret));
+        let digest = keys.first().copied().unwrap_or_default();
+        let mut shown = show_token(&digest, &token, rights);
+        let change = match rights {
+            Some(rights) => Change::AddGrantingToken(digest, token, rights.clone()),
+            None => Change::AddToken(digest, token),
+        };
+        done(self.change(server, change).await?)?;
+        if let Some(fields) = shown.as_object_mut() {
+            fields.insert("Token".to_owned(), text.reveal().into());
+        }
+        Ok(shown)
+    }
+
+    /// The body of `/v1/agent/connect/ca/roots`.
+    async fn roots(&self, server: &impl Server) -> Result<Value, NodeError> {
+        if self.cas().is_empty() {
+            self.active_ca(server).await?;
+        }
+        let cas = self.cas().into_iter().enumerate();
+        let roots: Vec<Value> = cas.filter_map(|(at, ca)| show_root(&ca, at == 0)).collect();
+        let cluster = self.gossip.own().cluster.unwrap_or_default();
+        Ok(json!({
+            "ActiveRootID": roots.first().and_then(|root| root.get("ID")),
+            "TrustDomain": format!("{cluster}.consul"),
+            "Roots": roots,
+        }))
+    }
+}
+
+fn invalid(reason: &str) -> NodeError {
+    NodeError::Invalid(reason.to_owned())
+}
+
+fn done(applied: Applied) -> Result<Value, NodeError> {
+    match applied {
+        Applied::Refused(reason) => Err(NodeError::Invalid(reason)),
+        _ => Ok(Value::Bool(true)),
+    }
+}
+
+fn id_of(digest: &Digest) -> String {
+    HEXLOWER.encode(digest.get(..8).unwrap_or_default())
+}
+
+fn join_token(
+    now_ms: u64,
+    ttl: Duration,
+    uses: u32,
+    name: &str,
+    is_prefix: bool,
+) -> Result<JoinToken, NodeError> {
+    if ttl.is_zero() || ttl > TOKEN_TTL_MAX || uses == 0 || name.len() > 128 {
+        return Err(invalid(
+            "a join token needs a TTL of at most 24h, at least one use, and a name of at most 128 \
+             bytes",
+        ));
+    }
+    Ok(JoinToken {
+        expires_ms: now_ms + u64::try_from(ttl.as_millis()).unwrap_or_default(),
+        uses,
+        name: name.to_lowercase(),
+        is_prefix,
+    })
+}
+
+fn show_token(digest: &Digest, token: &JoinToken, rights: Option<&NodeRights>) -> Value {
+    let rights = rights.cloned().unwrap_or_default();
+    json!({
+        "ID": id_of(digest),
+        "ExpirationTime": rfc3339(token.expires_ms),
+        "Uses": token.uses,
+        "Node": if token.is_prefix { "" } else { &token.name },
+        "NodePrefix": if token.is_prefix { &token.name } else { "" },
+        "Services": rights.services,
+        "Policies": rights.policies,
+        "DNS": rights.dns,
+    })
+}
+
+fn show_root(ca: &NodeCa, is_active: bool) -> Option<Value> {
+    let (_, parsed) = X509Certificate::from_der(&ca.certificate).ok()?;
+    let pairs = |bytes: &[u8]| {
+        bytes
+            .chunks(1)
+            .take(20)
+            .map(|it| HEXLOWER.encode(it))
+            .collect::<Vec<_>>()
+            .join(":")
+    };
+    let time = |at: i64| rfc3339(at.unsigned_abs().saturating_mul(1_000));
+    let lines = ca
+        .certificate
+        .chunks(48)
+        .map(|line| STANDARD.encode(line) + "\n");
+    let lines: String = lines.collect();
+    Some(json!({
+        "ID": pairs(&sha256(&ca.certificate)),
+        "Name": "Quorate node CA",
+        "SerialNumber": u64::try_from(&parsed.serial).ok()?,
+        "SigningKeyID": pairs(&sha256(parsed.public_key().raw)),
+        "ExternalTrustDomain": "",
+        "NotBefore": time(parsed.validity().not_before.timestamp()),
+        "NotAfter": time(parsed.validity().not_after.timestamp()),
+        "RootCert": format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n"),
+        "IntermediateCerts": null,
+        "Active": is_active,
+        "PrivateKeyType": "ec",
+        "PrivateKeyBits": 256,
+        // The time serves as the index of blocking queries: it grows with each rotation.
+        "CreateIndex": ca.created_ms,
+        "ModifyIndex": ca.created_ms,
+    }))
+}

@@ -1,0 +1,410 @@
+//! Gathers the facts for the decision about one request, and writes the result.
+
+use std::collections::BTreeMap;
+
+use data_encoding::HEXLOWER;
+use quorate_api::enrolment::Operation;
+use quorate_base::acl::{self, ApiCaller, Body, Level, Object, Resource};
+use quorate_base::log::info;
+use quorate_base::tls::sha256;
+use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
+use quorate_state::enrolment::{
+    Admission, Basis, Change, Contact, Digest, Method, Replacement, SINCE_0_7, SINCE_0_8, Standing,
+    refusal,
+};
+use quorate_state::{Applied, SERF_HEALTH, State};
+
+use super::decide::{
+    Admitted, Candidate, Decision, Evidence, Grants, Holder, Lists, Refusal, Situation,
+};
+use super::inventory::{Reader, Turn};
+use super::issuer::{Caller, JOINING_MS, Policy, check_form};
+use super::message::{Proof, Request};
+use super::remedy::{self, not_enabled};
+use super::response::Reply;
+use super::room::make_room;
+use super::rules::{Denial, refused};
+use super::{Issuer, Server};
+
+impl Policy {
+    pub(super) fn situation<'a>(
+        &'a self,
+        state: &'a State,
+        lists: &'a Lists,
+        holder: &'a dyn Fn(&NodeName) -> Holder,
+    ) -> Situation<'a> {
+        let settings = &self.settings;
+        let join_token = settings
+            .secure_join
+            .allow_tokens
+            .then_some(Method::JoinToken);
+        let auto_config = settings
+            .auto_config
+            .authorization
+            .as_ref()
+            .map(|_| Method::AutoConfig);
+        Situation {
+            enrolment: state.enrolment(),
+            rules: settings.secure_join.token_rules().collect(),
+            methods: join_token.into_iter().chain(auto_config).collect(),
+            lists,
+            holder,
+        }
+    }
+
+    /// The group that has the lasting token with this digest.
+    pub(super) fn group_of(&self, digest: &Digest) -> Option<&str> {
+        let mut rules = self.settings.secure_join.token_rules();
+        Some(&rules.find(|rule| rule.digests.contains(digest))?.group)
+    }
+}
+
+impl Issuer {
+    pub(super) async fn enrol(
+        &self,
+        server: &impl Server,
+        request: &Request,
+        challenge: &[u8; 32],
+        caller: &Caller,
+    ) -> Result<Reply, Denial> {
+        check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
+        let mut decision = Box::pin(self.decide(server, request, challenge, caller)).await?;
+        if self.is_server(request.name.as_str()) {
+            let remedy = "Set another `node_name` on the client, and restart it.";
+            return Err(refused("a server has this name").with_remedy(remedy));
+        }
+        let state = self.raft.shared_state();
+        let is_new = !decision.replaced.is_empty()
+            || state.enrolment().record(request.name.as_str()).is_none();
+        if let Some(owner) = decision.superseded.take()
+            && let Some(kept) = owner.superseded()
+        {
+            decision.replaced.retain(|record| *record != owner);
+            let renaming = Replacement::without_node(kept, vec![owner]);
+            self.commit(server, Change::Replace(renaming.into()))
+                .await?;
+        }
+        let change = self.change_for(server, decision, request, caller)?;
+        let ca = self.active_ca(server).await?;
+        self.commit(server, change).await?;
+        if is_new {
+            info!(target: "agent.server", member = %request.name, "node enrolled");
+        }
+        self.grant(request, &ca)
+    }
+
+    async fn commit(&self, server: &impl Server, change: Change) -> Result<(), Denial> {
+        match self.change(server, change).await? {
+            Applied::Refused(reason) => Err(refused(reason)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Verifies the proof, and reads the lists that the decision asks for.
+    async fn decide(
+        &self,
+        server: &impl Server,
+        request: &Request,
+        challenge: &[u8; 32],
+        caller: &Caller,
+    ) -> Result<Decision, Denial> {
+        let policy = self.policy.load_full();
+        let candidate = Candidate {
+            name: &request.name,
+            key: &request.public_key,
+            address: caller.addr.ip().to_canonical(),
+            former_key: caller.former_key.as_deref(),
+            former_name: caller.former_name.as_ref(),
+            is_renamed: self.is_renamed(caller),
+            origin: self.origin(request, &self.gossip.own()),
+            now_ms: self.clock.now_ms(),
+        };
+        let holder = |name: &NodeName| self.holder(name, request, caller);
+        let refuse = |refusal: &Refusal| remedy::refuse(refusal, request, caller, &policy);
+        let (mut lists, mut turns) = (Lists::new(), BTreeMap::<String, Turn>::new());
+        let is_renewal = {
+            let state = self.raft.shared_state();
+            let situation = policy.situation(&state, &lists, &holder);
+            // Before the proof, because a rule would offer a new name once its platform calls it otherwise.
+            situation.check_keys(&candidate).map_err(|it| refuse(&it))?;
+            situation.renewable(&candidate).is_some()
+        };
+        let evidence = self.verify(server, request, challenge, is_renewal).await?;
+        loop {
+            let state = self.raft.shared_state();
+            let decided = policy
+                .situation(&state, &lists, &holder)
+                .admit(&candidate, evidence.clone());
+            let refusal = match decided {
+                Ok(decision) => return Ok(decision),
+                Err(refusal) => refusal,
+            };
+            let Refusal::NoList(group) = &refusal else {
+                let retry_after = turns.values().map(|turn| turn.next_in).max();
+                let retry_after = retry_after.filter(|_| {
+                    matches!(refusal, Refusal::Unmet { .. } | Refusal::OwnerRuns { .. })
+                });
+                return Err(Denial {
+                    retry_after,
+                    ..refuse(&refusal)
+                });
+            };
+            if let Some(turn) = turns.get(group) {
+                return Err(remedy::no_list(group, turn));
+            }
+            let inventory = policy
+                .rules
+                .token_group(group)
+                .ok_or_else(|| refuse(&refusal))?;
+            let turn = inventory
+                .ask(Reader::Joiner(candidate.address, request.node_id), &self.io)
+                .await;
+            lists.insert(group.clone(), turn.listing.clone().unwrap_or_default().list);
+            turns.insert(group.clone(), turn);
+        }
+    }
+
+    async fn verify(
+        &self,
+        server: &impl Server,
+        request: &Request,
+        challenge: &[u8; 32],
+        is_renewal: bool,
+    ) -> Result<Evidence, Denial> {
+        let (name, policy) = (request.name.as_str(), self.policy.load_full());
+        let admitted = match &request.proof {
+            Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
+                let rights = server.authorize(&ApiCaller::with_token(token))?;
+                let verdict = rights.require(Resource::Node, Level::Write, name);
+                let remedy = format!("Give {name} an agent token that may write its node.");
+                verdict.map_err(|denial| refused(denial.to_string()).with_remedy(remedy))?;
+                Admitted::new(Method::AutoEncrypt, String::new())
+            }
+            Proof::AclToken(_) => return Err(not_enabled("auto_encrypt.allow_tls")),
+            Proof::Platform {
+                name: platform,
+                bearer,
+            } => {
+                let proof = Operation::Verify {
+                    platform: platform.clone(),
+                    bearer: bearer.as_str().into(),
+                    challenge: HEXLOWER.encode(challenge),
+                    name: name.to_owned(),
+                };
+                self.verify_anywhere(server, proof).await?
+            }
+            Proof::IntroToken(jwt) if !is_renewal => policy.rules.check_intro(jwt, name).await?,
+            Proof::IntroToken(_) | Proof::Key => return Ok(Evidence::Nothing(Refusal::NoToken)),
+            Proof::JoinToken(secret) => return Ok(self.verify_token(secret, name, &policy)),
+        };
+        Ok(Evidence::Verified(admitted))
+    }
+
+    fn verify_token(&self, secret: &[u8; 32], name: &str, policy: &Policy) -> Evidence {
+        let (digest, state) = (sha256(secret), self.raft.shared_state());
+        if let Some(group) = policy.group_of(&digest) {
+            return Evidence::Group(group.to_owned());
+        }
+        let mut keys = self.token_keys(digest).into_iter();
+        let refusal = match keys.find(|key| state.enrolment().has_token(key)) {
+            None if !JoinTokenText::is_marked(secret) => Refusal::UnknownToken(digest),
+            _ if !policy.settings.secure_join.allow_tokens => Refusal::Stored(refusal::TOKENS_OFF),
+            None => Refusal::Stored(refusal::TOKEN_UNKNOWN),
+            Some(key)
+                if let Err(reason) =
+                    state
+                        .enrolment()
+                        .check_token(&key, name, self.clock.now_ms()) =>
+            {
+                Refusal::Stored(reason)
+            }
+            Some(key) => {
+                let record = state.enrolment().record(name);
+                let granted = record.and_then(|record| state.granted(record, Basis::Record));
+                let has_other_grants = state.recorded_version() >= Some(SINCE_0_7)
+                    && state.granted_by(&key) != granted;
+                let grants = if has_other_grants {
+                    Grants::Other
+                } else {
+                    Grants::Same
+                };
+                return Evidence::JoinToken(key, grants);
+            }
+        };
+        Evidence::Nothing(refusal)
+    }
+
+    /// The keys under which a join token with this digest counts, starting with that for a new token.
+    pub(super) fn token_keys(&self, digest: Digest) -> Vec<Digest> {
+        let secret = self.tls.secret();
+        secret.map_or_else(|| vec![digest], |secret| secret.token_keys(digest))
+    }
+
+    /// The change that carries a decision out, in the latest form that all servers can apply.
+    fn change_for(
+        &self,
+        server: &impl Server,
+        decision: Decision,
+        request: &Request,
+        caller: &Caller,
+    ) -> Result<Change, Denial> {
+        let Decision {
+            mut record,
+            basis,
+            mut replaced,
+            ..
+        } = decision;
+        let (state, now_ms) = (self.raft.shared_state(), record.renewed_ms);
+        let holder = |name: &NodeName| self.holder(name, request, caller);
+        let has_token = record.method != Method::AutoEncrypt
+            && server.authorize(&ApiCaller::default())?.is_enforced();
+        let token = has_token.then(|| node_token(request, self.links_for(&record, basis), now_ms));
+        if !server.has_version_0_4() {
+            record.method.drop_rule_id();
+            replaced.clear();
+        } else if replaced.is_empty() && state.enrolment().record(request.name.as_str()).is_none() {
+            replaced = make_room(state.enrolment(), &record, holder);
+        }
+        let is_name_in_use = holder(&request.name) == Holder::Other;
+        let admission = Admission {
+            record,
+            basis,
+            token,
+            is_name_in_use,
+        };
+        // A stranger must not be able to fill the log with refusals.
+        let checked = state.enrolment().without(&replaced).check(&admission);
+        checked.map_err(|reason| {
+            remedy::refuse(
+                &Refusal::Stored(reason),
+                request,
+                caller,
+                &self.policy.load(),
+            )
+        })?;
+        if !server.has_version_0_4() {
+            return Ok(Change::Admit(admission));
+        }
+        let server_cas = self.server_cas();
+        let replacement = Box::new(Replacement {
+            admission,
+            replaced,
+            server_cas,
+        });
+        Ok(if state.recorded_version() >= Some(SINCE_0_8) {
+            let earlier = state.contact(request.name.as_str());
+            let contact = contact(
+                request,
+                caller,
+                earlier,
+                (basis != Basis::Record).then_some(now_ms),
+            );
+            Change::ReplaceWithContact(replacement, request.node_id, contact)
+        } else if server.has_version_0_5() {
+            Change::ReplaceWithId(replacement, request.node_id)
+        } else {
+            Change::Replace(replacement)
+        })
+    }
+
+    /// See [`Candidate::is_renamed`].
+    fn is_renamed(&self, caller: &Caller) -> bool {
+        let state = self.raft.shared_state();
+        let former = caller
+            .former_name
+            .as_ref()
+            .and_then(|name| state.contact(name.as_str()));
+        former.is_some_and(|former| former.advertised == caller.advertised())
+    }
+
+    /// The name under which a renamed machine can go on, because its join token is spent. A copy of a
+    /// running machine gets none.
+    pub(super) fn former_name(&self, request: &Request, caller: &Caller) -> Option<NodeName> {
+        let state = self.raft.shared_state();
+        let former = state
+            .enrolment()
+            .of_key(caller.former_key.as_ref()?)
+            .next()?;
+        let is_free = self.holder(&former.name, request, caller) == Holder::Nobody;
+        let is_valid = former.method == Method::JoinToken
+            && !former.is_revoked
+            && self.policy.load().settings.secure_join.allow_tokens;
+        (is_free && is_valid).then(|| former.name.clone())
+    }
+
+    fn holder(&self, name: &NodeName, request: &Request, caller: &Caller) -> Holder {
+        let (named, state) = (self.gossip.named(name.as_str()), self.raft.shared_state());
+        let record = state.enrolment().record(name.as_str());
+        // With `auto_encrypt` the joiner has the gossip key, and needs no enrolment to be a member.
+        let is_weak = matches!(request.proof, Proof::AclToken(_))
+            && record.is_none_or(|it| it.method == Method::AutoEncrypt);
+        // The catalog shows the node id to many, while the generation is that of one process.
+        let is_joiner = |says: &Announcement| {
+            let is_there = says.gossip_addr.ip() == caller.addr.ip();
+            let is_process = caller
+                .generation
+                .map_or(is_there, |it| it == says.generation);
+            says.node_id == request.node_id && says.server().is_none() && (is_process || is_weak)
+        };
+        let alive = || named.iter().filter(|it| it.status == MemberStatus::Alive);
+        // An external node has no agent, and gossip may not know a new or a healthy node yet.
+        let is_unlisted = named.iter().all(|it| state.has_lost_name(&it.says)) && !is_weak && {
+            let now_ms = self.clock.now_ms();
+            let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
+            let id = state.node_id(name.as_str()).filter(|_| !has_failed);
+            id.is_some_and(|id| id != request.node_id)
+                || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
+        };
+        let is_other = |says| !is_joiner(says) && !state.has_lost_name(says);
+        if is_unlisted || alive().any(|it| is_other(&it.says)) {
+            Holder::Other
+        } else if alive().any(|it| is_joiner(&it.says)) {
+            Holder::Joiner
+        } else {
+            Holder::Nobody
+        }
+    }
+}
+
+/// What a request shows of its node. `checked_ms` is `None` for a renewal by the key alone.
+fn contact(
+    request: &Request,
+    caller: &Caller,
+    earlier: Option<&Contact>,
+    checked_ms: Option<u64>,
+) -> Contact {
+    let address = caller.addr.ip().to_canonical();
+    let token = match &request.proof {
+        Proof::JoinToken(secret) => Some(sha256(secret)),
+        _ => None,
+    };
+    let is_unchanged = earlier.is_some_and(|earlier| {
+        (earlier.address, earlier.token) == (address, token)
+            && earlier.standing != Standing::Unchecked
+            && !caller.wants_review
+    });
+    Contact {
+        address,
+        advertised: caller.advertised(),
+        token,
+        standing: if checked_ms.is_some() || is_unchanged {
+            Standing::Checked
+        } else {
+            Standing::Unchecked
+        },
+        checked_ms: checked_ms.or_else(|| earlier?.checked_ms),
+    }
+}
+
+fn node_token(request: &Request, links: acl::Links, now_ms: u64) -> Object {
+    let uuid = || NodeId::random(rand::random()).to_string();
+    let token = acl::Token {
+        secret: uuid().as_str().into(),
+        links,
+        is_local: true,
+        created: now_ms.saturating_mul(1_000_000),
+        ..acl::Token::default()
+    };
+    let description = format!("Agent token of the enrolled node {}", request.name);
+    Object::new(&uuid(), &description, Body::Token(token))
+}

@@ -1,0 +1,58 @@
+//! Enrolment: a client proves who it is, and gets a certificate, the gossip keys and a token
+//! (ADR 30).
+//!
+//! ```text
+//!  Joiner --TLS, verifies the server--> Issuer on the leader --> rules --> login::Verifier
+//!    | proof from the platform             | one raft command: record and token
+//!    +<------------- Grant ----------------+
+//! ```
+//!
+//! `decide` holds the rules. `admission` applies them to a request, and `review` to the nodes that are
+//! enrolled.
+//!
+//! A proof or a key never appears in a log or an error.
+
+mod admin;
+mod admission;
+mod backoff;
+mod decide;
+mod duties;
+mod exchange;
+mod inventory;
+mod issuer;
+mod joiner;
+mod listing;
+mod machine_list;
+mod majority;
+mod message;
+mod node_ca;
+mod platform;
+pub mod proof;
+mod proving;
+mod refusals;
+mod rehearsal;
+mod relay;
+mod remedy;
+mod response;
+mod review;
+mod rights;
+mod room;
+mod rules;
+mod status;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+pub use backoff::Backoff;
+pub use exchange::{AgentToken, Client, JoinFailure};
+pub use issuer::{Issuer, Policy, Server};
+pub use joiner::Joiner;
+pub use listing::read_list;
+pub use machine_list::MachineList;
+pub use majority::Digests;
+pub use rehearsal::NoToken;
+pub use rules::Rules;
+pub use status::Status;
+pub use stored::{
+    StoredCredentials, former_name, has_enrolled, has_same_sources, unused_enrolment,
+};

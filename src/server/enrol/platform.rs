@@ -1,0 +1,79 @@
+//! Verifies the proof of a platform: at the leader, or at another server if the leader cannot reach
+//! the platform. Otherwise one server without a route to the cloud would stop all enrolments and
+//! renewals for as long as it leads.
+
+use quorate_api::enrolment::Operation;
+use quorate_api::login::Failure;
+use quorate_base::host::lock;
+use quorate_base::log::warn;
+use quorate_config::Platform;
+use tokio::time::Instant;
+
+use super::decide::Admitted;
+use super::rules::{Denial, refused};
+use super::{Issuer, Server};
+
+type Verdict = Result<Admitted, Denial>;
+
+impl Issuer {
+    /// Carries out `Operation::Verify`.
+    pub(super) async fn verify_here(&self, operation: &Operation) -> Verdict {
+        let Operation::Verify {
+            platform,
+            bearer,
+            challenge,
+            name,
+        } = operation
+        else {
+            return Err(refused("the request holds no proof"));
+        };
+        let proof = (Platform::parse(platform).map_err(refused)?, bearer.expose());
+        let policy = self.policy.load_full();
+        policy.rules.check_platform(proof, challenge, name).await
+    }
+
+    /// Asks one other server at most, so an outage of the platform no more than doubles the calls.
+    pub(super) async fn verify_anywhere(
+        &self,
+        server: &impl Server,
+        operation: Operation,
+    ) -> Verdict {
+        let is_unavailable = |it: &Verdict| {
+            matches!(
+                it,
+                Err(Denial {
+                    failure: Failure::Unavailable(_),
+                    ..
+                })
+            )
+        };
+        let own = self.verify_here(&operation).await;
+        if !is_unavailable(&own) {
+            return own;
+        }
+        let json = server.ask_another(operation).await;
+        let theirs = json.and_then(|it| serde_json::from_str::<Verdict>(it.expose()).ok());
+        let Some(theirs) = theirs.filter(|it| !is_unavailable(it) && self.has_rule_of(it)) else {
+            return own;
+        };
+        let error = own
+            .err()
+            .map(|it| it.failure.to_string())
+            .unwrap_or_default();
+        if lock(&self.refusals)
+            .allow(error.clone(), Instant::now())
+            .is_some()
+        {
+            warn!(target: "agent.server", error, "cannot reach the platform, so another server verifies proofs");
+        }
+        theirs
+    }
+
+    /// A server with other rules must admit nobody whom this one would refuse.
+    fn has_rule_of(&self, verdict: &Verdict) -> bool {
+        let Ok(admitted) = verdict else { return true };
+        let id = admitted.method.rule().and_then(|(_claims, id)| id);
+        let rules = &self.policy.load().settings.secure_join.rules;
+        rules.iter().any(|it| Some(it.id().as_str()) == id)
+    }
+}

@@ -1,0 +1,377 @@
+//! The remedy for each refusal. The joiner receives it too, so it must not reveal the servers' rules.
+
+use std::net::IpAddr;
+
+use data_encoding::HEXLOWER;
+use quorate_api::login::Failure;
+use quorate_autojoin::why::Warning;
+use quorate_base::types::{JoinTokenText, NodeName};
+use quorate_config::Platform;
+use quorate_state::enrolment::{Method, NO_RECORD, refusal};
+
+use super::decide::{Condition, Refusal};
+use super::inventory::Turn;
+use super::issuer::{Caller, Policy};
+use super::message::{Proof, Request, TokenFault};
+use super::rules::{Denial, refused};
+
+const RELOAD: &str = "and run `quorate reload` on each. The client keeps trying.";
+const NEW_JOIN_TOKEN: &str = "a new join token from `quorate secure-join token create`";
+
+/// Refuses a request, with the remedy for the way in which that client enrols.
+pub(super) fn refuse(
+    refusal: &Refusal,
+    request: &Request,
+    caller: &Caller,
+    policy: &Policy,
+) -> Denial {
+    let name = &request.name;
+    let Warning {
+        mut line,
+        mut advice,
+    } = explain(refusal, name, caller.addr.ip().to_canonical());
+    let mut other_name = None;
+    match refusal {
+        Refusal::NoToken => {
+            let has_groups = policy.settings.secure_join.token_rules().next().is_some();
+            let token = if has_groups {
+                "the lasting token of its group"
+            } else {
+                NEW_JOIN_TOKEN
+            };
+            advice = format!(
+                "Put {token} into the `secure_join.token_file` of {name}. It keeps trying."
+            );
+            match caller.token_fault {
+                Some(TokenFault::Missing) => line += "; its `token_file` does not exist",
+                Some(TokenFault::OtherContent) => {
+                    line += "; its `token_file` holds something else, such as an ACL token";
+                }
+                Some(TokenFault::Unreadable) => {
+                    line += "; it cannot read its `token_file`";
+                    advice = format!(
+                        "On {name}, let the agent's user read that file. The agent keeps trying."
+                    );
+                }
+                None => {}
+            }
+        }
+        Refusal::Revoked(_) if matches!(request.proof, Proof::JoinToken(secret) if JoinTokenText::is_marked(&secret)) =>
+        {
+            advice = format!("{advice} Then give {name} {NEW_JOIN_TOKEN}.");
+        }
+        Refusal::Unmet {
+            condition: Condition::Name(given),
+            ..
+        } => other_name = given.parse().ok(),
+        Refusal::Unmet { .. } => advice += " If you do not know the machine, replace the token.",
+        _ => {}
+    }
+    let remedy = Some(advice).filter(|advice| !advice.is_empty());
+    Denial {
+        other_name,
+        remedy,
+        ..refused(line)
+    }
+}
+
+/// Why the node `name` at `address` is refused or does not meet a rule, and what heals that.
+pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Warning {
+    match refusal {
+        Refusal::NoToken => Warning::new(NO_RECORD, ""),
+        Refusal::NoList(group) => Warning::new(format!("the group {group} has no list"), ""),
+        Refusal::Stored(reason) => Warning::new(*reason, for_stored(reason, name)),
+        Refusal::Unmet { group, condition } => unmet(group, condition, name, address),
+        Refusal::UnknownToken(digest) => Warning::new(
+            format!(
+                "its lasting token is unknown: no rule has its digest sha256:{:.8}",
+                HEXLOWER.encode(digest)
+            ),
+            format!(
+                "If the token is new, give all servers its rule, and run `quorate reload` on each. If it \
+                 was replaced, give {name} the current token of its group."
+            ),
+        ),
+        Refusal::Revoked(record) => Warning::new(
+            format!("{}, by the record {record}", refusal::REVOKED),
+            if record == name {
+                format!(
+                    "If this is a new machine, `quorate secure-join revoke -free-name {name}` lets it have \
+                     the name. Only if you trust the revoked one again, run `quorate secure-join forget {name}`."
+                )
+            } else {
+                format!(
+                    "{name} has the disk or the machine of {record}. Only if you trust that again, or a new \
+                     machine has its address, run `quorate secure-join forget {record}`."
+                )
+            },
+        ),
+        Refusal::EnrolledAs(other) => Warning::new(
+            format!("{}, {other}", refusal::OTHER_NAME),
+            format!(
+                "Each agent needs its own identity. If the data directory of {name} is a copy, move it \
+                 aside and restart the agent. If the machine was renamed, stop its earlier agent {other}; \
+                 once that has stopped, `quorate secure-join forget {other}` frees the machine."
+            ),
+        ),
+        Refusal::OwnerRuns { group, machine } => Warning::new(
+            format!(
+                "{}: the group {group} still lists its machine {machine} as running",
+                refusal::NAME_IN_USE
+            ),
+            format!(
+                "If both machines should run, set another `node_name` on the one at {address}, and restart \
+                 it. If that one replaces the machine {machine}, it gets in by itself once the list no longer \
+                 shows that running, or after `quorate secure-join forget {name}`."
+            ),
+        ),
+        Refusal::ClientsHeld => Warning::new(
+            "the clients of the replaced cluster are still held back",
+            format!(
+                "Nothing is needed on {name}: the new servers let it in once they have restored their \
+                 backup. `quorate info -why` on a server says what they wait for."
+            ),
+        ),
+        Refusal::OtherCluster => Warning::new(
+            "the node is a member of another cluster, which this one does not replace",
+            format!(
+                "{name} needs no new credentials for this. If it should stay in its cluster, correct its \
+                 `retry_join`. If these servers replace that cluster, it follows within a minute of \
+                 `quorate operator raft replace-cluster`; `quorate info -why` on the leader has the id."
+            ),
+        ),
+    }
+}
+
+fn unmet(group: &str, condition: &Condition, name: &NodeName, address: IpAddr) -> Warning {
+    let belongs = |what: &str| {
+        format!(
+            "If {name} belongs to the group {group}, {what} If it belongs to another group, give it that group's token."
+        )
+    };
+    match condition {
+        Condition::Networks => Warning::new(
+            format!("{address} is outside the networks of the group {group}"),
+            belongs(
+                "add its range to that rule's `networks` on all servers, and run `quorate reload` on each.",
+            ),
+        ),
+        Condition::Listed(without_address) if !without_address.is_empty() => Warning::new(
+            format!(
+                "no running machine of the group {group} has {address}, but the list has no address for {}",
+                without_address.join(", ")
+            ),
+            format!(
+                "If {name} is one of those, let the provider learn its address; a hypervisor needs a running \
+                 guest agent for that. Otherwise give it the tag or entry that the rule's `machines` asks for."
+            ),
+        ),
+        Condition::Listed(_) => Warning::new(
+            format!("no running machine of the group {group} has {address}"),
+            belongs(
+                "give it the tag or entry that the rule's `machines` asks for; `quorate discover -explain` \
+                 with that string shows what is listed. It must call from a listed address, without NAT.",
+            ),
+        ),
+        Condition::OwnAddress(one, other) => Warning::new(
+            format!("the machines {one} and {other} of the group {group} share {address}"),
+            "Give each machine an address of its own, or correct the provider's list.",
+        ),
+        Condition::Name(given) => Warning::new(
+            format!("the group {group} does not allow the name {name}"),
+            rename(name.as_str(), given),
+        ),
+    }
+}
+
+/// The remedy for one of the reasons that the state gives; empty if none is known.
+fn for_stored(reason: &str, name: &NodeName) -> String {
+    match reason {
+        refusal::TOKEN_UNKNOWN | refusal::TOKEN_EXPIRED => format!(
+            "Give {name} {NEW_JOIN_TOKEN}, with the grants that it needs. A token for several machines needs \
+             `-uses`. Nothing has to be deleted."
+        ),
+        refusal::TOKENS_OFF => switch_on("secure_join.allow_tokens"),
+        refusal::TOKEN_FOR_OTHER_NAME => format!(
+            "Give {name} a token from `quorate secure-join token create -node={name}`, or correct its \
+             `node_name`."
+        ),
+        refusal::NAME_IN_USE => format!(
+            "If both machines should run, set another `node_name` on one of them, and restart it. \
+             Otherwise the agent gets in by itself soon after the other {name} has stopped, and no list \
+             shows it running. If that one is \
+             an external node, or comes from Consul's snapshot, remove it with `PUT /v1/catalog/deregister`. \
+             A client of Consul can also keep its `data_dir` instead."
+        ),
+        refusal::OTHER_METHOD => format!(
+            "Set another `node_name`. Or, if the earlier {name} is gone for good, run `quorate \
+             secure-join forget {name}`."
+        ),
+        refusal::PROOF_USED => format!(
+            "Give {name} a new token, as by recreating its pod, and keep its data directory across \
+             restarts."
+        ),
+        refusal::TOO_MANY => "Run `quorate secure-join forget -gone`. Stopped nodes that came by a join token then need a new one.".to_owned(),
+        _ => String::new(),
+    }
+}
+
+/// For a renamed machine whose join token is spent.
+pub(super) fn keep_name(name: &NodeName, former: &NodeName) -> String {
+    format!(
+        "{name} has enrolled as {former}. Set its `node_name` back to that, or give it {NEW_JOIN_TOKEN}."
+    )
+}
+
+/// Tells a joiner why the list that decides about it is missing.
+pub(super) fn no_list(group: &str, turn: &Turn) -> Denial {
+    let trouble = turn
+        .listing
+        .as_ref()
+        .and_then(|listing| listing.trouble.as_ref());
+    let Warning { line, advice } = trouble.map_or_else(
+        || Warning::new(
+            format!("the leader waits for its next list of the group {group}"),
+            "Nothing is needed. The leader pauses between two lookups to spare the provider's quota, and \
+             this agent asks again.",
+        ),
+        |trouble| unlisted(group, trouble),
+    );
+    Denial {
+        is_waiting: trouble.is_none(),
+        retry_after: Some(turn.next_in),
+        ..Denial::from(Failure::Unavailable(line)).with_remedy(advice)
+    }
+}
+
+pub(super) fn unlisted(group: &str, trouble: &Warning) -> Warning {
+    let line = format!(
+        "the leader cannot list the machines of the group {group}: {}",
+        trouble.line
+    );
+    Warning::new(line, &trouble.advice)
+}
+
+/// See [`super::Joiner::grant_advice`]. A leader of version 0.7 does not say what the `method` is.
+pub(super) fn add_grant(
+    name: &NodeName,
+    method: Option<&Method>,
+    field: &str,
+    flag: &str,
+) -> Option<String> {
+    let to_rule = |rule: &str| {
+        format!(
+            "Add `{field}` to {rule} in `secure_join.rules` on all servers, and run `quorate reload` on each."
+        )
+    };
+    let to_token = format!(
+        "Put a token from `quorate secure-join token create` with `{flag}` into the `token_file` of {name}. Repeat \
+         its other grants, which `quorate secure-join list` shows; it marks a policy that does not exist."
+    );
+    Some(match method {
+        Some(Method::AutoConfig | Method::AutoEncrypt) => return None,
+        Some(Method::JoinToken) => to_token,
+        Some(method) if let Some(group) = method.group() => {
+            to_rule(&format!("the rule of the group {group}"))
+        }
+        Some(method) => to_rule(&format!("the rule for `{}`", method.describe())),
+        None => format!(
+            "{} If it came by a join token instead: {to_token}",
+            to_rule("its rule")
+        ),
+    })
+}
+
+fn switch_on(setting: &str) -> String {
+    format!("To admit such clients, set `{setting} = true` on all servers, {RELOAD}")
+}
+
+/// Refuses a method of enrolment that is switched off.
+pub(super) fn not_enabled(setting: &str) -> Denial {
+    refused(format!("{setting} is not set")).with_remedy(switch_on(setting))
+}
+
+/// Advises the rule that admits an identity. `value_of` returns what its proof has shown for a
+/// field, or else an empty text.
+pub(super) fn add_rule(platform: Platform, value_of: impl Fn(&str) -> String) -> String {
+    let mut fields = vec![format!("platform = {:?}", platform.as_str())];
+    for &field in platform.claims().iter().chain(&["audience", "partition"]) {
+        let value = match (platform, field, value_of(field).as_str()) {
+            (_, "partition", "" | "aws") | (Platform::Aws | Platform::Gce, "audience", "") => {
+                continue;
+            }
+            (Platform::Azure, "audience", "") => "api://APPLICATION_ID".to_owned(),
+            (_, _, "") => field.to_uppercase(),
+            (_, _, value) => value.to_owned(),
+        };
+        fields.push(format!("{field} = {value:?}"));
+    }
+    format!(
+        "If every machine with this identity may join, give all servers the rule `secure_join {{ rules \
+         {{ {}, services = [], dns = true }} }}`, {RELOAD} List the services that it registers, and \
+         keep `dns` if its programs look up others. Copy any URL or file from the platform's other rules. \
+         If the machine has the wrong role, change that instead.",
+        fields.join(", ")
+    )
+}
+
+/// Advises the name under which a rule admits the joiner.
+pub(super) fn rename(name: &str, admitted: &str) -> String {
+    format!(
+        "Remove `node_name` from the settings of {name}, or set it to {admitted}, and restart it."
+    )
+}
+
+/// Refuses an identity because its platform does not answer.
+pub(super) fn unverified(platform: Platform, failure: Failure) -> Denial {
+    let verifier = match platform {
+        Platform::Aws => "AWS STS",
+        Platform::Azure => "Microsoft Entra ID",
+        Platform::Gce => "Google's token issuer",
+        Platform::Kubernetes => {
+            "the TokenReview API of Kubernetes, where their account needs `create` on `tokenreviews`"
+        }
+    };
+    Denial::from(failure).with_remedy(format!(
+        "The servers get no usable answer from {verifier}. Let them reach it, or correct its address \
+         in `secure_join.rules`. Nothing is needed on the client."
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_config::check_files;
+    use quorate_config::testing::smallest_rule;
+
+    use super::*;
+
+    #[test]
+    fn advised_rule_is_valid_and_has_all_that_the_proof_has_shown() {
+        for (name, extra) in [
+            ("aws", None),
+            ("aws", Some(("partition", "aws-cn"))),
+            ("azure", None),
+            ("gce", None),
+            ("gce", Some(("audience", "prod"))),
+            ("k8s", None),
+        ] {
+            let mut shown = smallest_rule(name);
+            shown.remove("platform");
+            shown.extend(extra);
+            let advice = add_rule(Platform::parse(name).unwrap(), |field| {
+                shown.get(field).copied().unwrap_or_default().to_owned()
+            });
+            let rule = advice.split('`').nth(1).unwrap();
+            let server =
+                r#"server = true data_dir = "/none" secure_join { secret_file = "/none" }"#;
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join("a.hcl"), server).unwrap();
+            std::fs::write(dir.path().join("b.hcl"), rule).unwrap();
+            let (config, _) = check_files(&[dir.path().to_owned()], None, |_| Ok(())).expect(rule);
+            let parsed = config.enrolment.secure_join.rules[0].of_platform().unwrap();
+            for (field, value) in shown {
+                assert_eq!(parsed.get(field), Some(value), "{rule}");
+            }
+        }
+    }
+}

@@ -1,0 +1,444 @@
+//! Keeps the ACL token of each enrolled node in line with what its rule or join token grants.
+//!
+//! While it is uncertain which rule admits a node, the node gains no right, and is asked to renew.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_api::NodeError;
+use quorate_autojoin::why::Warning;
+use quorate_base::acl::{Kind, Links, NodeRights, Object};
+use quorate_base::log::info;
+use quorate_base::types::{MemberStatus, short_list};
+use quorate_config::{JoinRule, PlatformRule};
+use quorate_state::State;
+use quorate_state::acl::{Acls, Change};
+use quorate_state::enrolment::{Basis, Enrolment, Record};
+
+use super::{Issuer, Server};
+
+/// How many tokens are changed in one round, because each change wakes all blocking queries.
+const CHANGES_MAX: usize = 100;
+
+/// The rules with their ids, which take too long to compute for each record.
+struct Index<'a>(Vec<(String, &'a JoinRule)>);
+
+impl<'a> Index<'a> {
+    fn new(rules: &'a [JoinRule]) -> Self {
+        Self(rules.iter().map(|it| (it.id(), it)).collect())
+    }
+
+    /// The rights of a node; `None` if its rule was changed or removed, or its record has no id.
+    fn rights_of(&self, state: &State, record: &Record, basis: Basis) -> Option<NodeRights> {
+        let Some((_, id)) = record.method.rule() else {
+            return Some(state.granted(record, basis).cloned().unwrap_or_default());
+        };
+        let (_, rule) = self.0.iter().find(|(own, _)| Some(own.as_str()) == id)?;
+        Some(rule.rights().clone())
+    }
+
+    /// The rules that may admit a node at its next renewal. Only a proof can tell which one does.
+    fn candidates(&self, record: &Record) -> impl Iterator<Item = &'a PlatformRule> {
+        let claims = record.method.rule().map(|(claims, _)| claims);
+        let rules = self.0.iter().filter_map(|&(_, rule)| rule.of_platform());
+        rules.filter(move |it| {
+            Some(it.describe().as_str()) == claims && it.may_name(record.name.as_str())
+        })
+    }
+
+    /// Whether a rule has admitted the node, and none can do so again.
+    fn lacks_rule(&self, record: &Record) -> bool {
+        record.method.rule().is_some_and(|(_, id)| {
+            self.0.iter().all(|(own, _)| Some(own.as_str()) != id)
+                && self.candidates(record).next().is_none()
+        })
+    }
+
+    /// The most that a node is granted.
+    fn most_rights(&self, state: &State, record: &Record) -> NodeRights {
+        let known = self.rights_of(state, record, Basis::Record);
+        known.unwrap_or_else(|| self.common_rights(record))
+    }
+
+    /// What all candidates grant.
+    fn common_rights(&self, record: &Record) -> NodeRights {
+        let all = self.candidates(record).map(|it| it.rights.clone());
+        let common = all.reduce(|mut common, other| {
+            common.services.retain(|it| other.services.contains(it));
+            common.policies.retain(|it| other.policies.contains(it));
+            common.dns &= other.dns;
+            common
+        });
+        common.unwrap_or_default()
+    }
+}
+
+fn policy_id(state: &State, name: &str) -> Option<String> {
+    Some(state.acls().by_name(Kind::Policy, name)?.id.clone())
+}
+
+fn links(state: &State, rights: &NodeRights, record: &Record, datacenter: &str) -> Links {
+    rights.links(record.name.as_str(), datacenter, |it| policy_id(state, it))
+}
+
+/// What the leader has compared so far, so that it looks only at the nodes that a change concerns.
+#[derive(Debug, Default)]
+pub(super) struct Alignment {
+    rules: Vec<JoinRule>,
+    acls: Acls,
+    enrolment: Enrolment,
+    /// The names of the policies that nodes are granted, and the ids that they had.
+    policies: BTreeMap<String, Option<String>>,
+    /// The nodes whose tokens may be outdated, by name in lower case.
+    due: BTreeSet<String>,
+}
+
+impl Alignment {
+    /// Notes the nodes that the changes since the last call concern.
+    fn follow(&mut self, state: &State, rules: &[JoinRule]) {
+        let mut granted = self.policies.iter();
+        if self.rules != rules || granted.any(|(name, id)| policy_id(state, name) != *id) {
+            *self = Self::default();
+            self.rules = rules.to_vec();
+        }
+        let (acls, enrolment) = (state.acls(), state.enrolment());
+        // A renewal keeps the token, but may be admitted by another rule.
+        let renewed = enrolment.changed_since(&self.enrolment);
+        self.due.extend(renewed.cloned());
+        let edited = acls.changed_since(&self.acls);
+        let edited = edited.filter_map(|(_, id)| enrolment.of_token(id));
+        let edited = edited.map(|it| it.name.as_str().to_lowercase());
+        self.due.extend(edited);
+        (self.acls, self.enrolment) = (acls.clone(), enrolment.clone());
+    }
+
+    /// The next tokens to write, with the names of their nodes. Those nodes stay due, in case a
+    /// write fails.
+    fn outdated_tokens(
+        &mut self,
+        state: &State,
+        rules: &[JoinRule],
+        datacenter: &str,
+    ) -> Vec<(String, Object)> {
+        self.follow(state, rules);
+        let (rules, mut outdated) = (Index::new(rules), Vec::new());
+        while outdated.len() < CHANGES_MAX
+            && let Some(name) = self.due.pop_first()
+        {
+            let token = self.updated(state, &rules, &name, datacenter);
+            outdated.extend(token.map(|token| (name, token)));
+        }
+        self.due.extend(outdated.iter().map(|it| it.0.clone()));
+        outdated
+    }
+
+    /// The token that a node should have, if it has another.
+    fn updated(
+        &mut self,
+        state: &State,
+        rules: &Index<'_>,
+        name: &str,
+        datacenter: &str,
+    ) -> Option<Object> {
+        let record = state.enrolment().record(name)?;
+        let token = state.acls().get(Kind::Token, record.accessor.as_ref()?)?;
+        let (now, known) = (
+            token.links()?,
+            rules.rights_of(state, record, Basis::Record),
+        );
+        if known.as_ref().is_none_or(NodeRights::is_empty) && !NodeRights::were_granted(now) {
+            return None;
+        }
+        let is_uncertain = known.is_none();
+        let rights = known.unwrap_or_else(|| rules.common_rights(record));
+        for name in &rights.policies {
+            self.policies.insert(name.clone(), policy_id(state, name));
+        }
+        let mut wanted = Links {
+            roles: now.roles.clone(),
+            ..links(state, &rights, record, datacenter)
+        };
+        if is_uncertain {
+            wanted.services.retain(|it| now.services.contains(it));
+            wanted.templates.retain(|it| now.templates.contains(it));
+            wanted.policies.retain(|it| now.policies.contains(it));
+        }
+        let mut token = (*now != wanted).then(|| token.clone())?;
+        *token.links_mut()? = wanted;
+        Some(token)
+    }
+}
+
+impl Issuer {
+    /// The links of the token for a node that is being admitted.
+    pub(super) fn links_for(&self, record: &Record, basis: Basis) -> Links {
+        let (state, policy) = (self.raft.shared_state(), self.policy.load());
+        let rules = Index::new(&policy.settings.secure_join.rules);
+        let rights = rules.rights_of(&state, record, basis);
+        let datacenter = self.gossip.own().datacenter.to_string();
+        links(&state, &rights.unwrap_or_default(), record, &datacenter)
+    }
+
+    /// Each record, with the most that its node is granted.
+    pub(super) fn grants<'a>(&self, state: &'a State) -> Vec<(&'a Record, NodeRights)> {
+        let policy = self.policy.load();
+        let rules = Index::new(&policy.settings.secure_join.rules);
+        let records = state.enrolment().records();
+        records
+            .map(|record| (record, rules.most_rights(state, record)))
+            .collect()
+    }
+
+    /// The records of the running nodes for which `is_wanted` holds, by name.
+    fn running<'a>(
+        &self,
+        state: &'a State,
+        is_wanted: impl Fn(&Record) -> bool,
+    ) -> Vec<&'a Record> {
+        let mut records: Vec<_> = state
+            .enrolment()
+            .records()
+            .filter(|record| !record.is_revoked && is_wanted(record))
+            .collect();
+        if !records.is_empty() {
+            let roster = self.gossip.roster();
+            let alive = roster
+                .iter()
+                .filter(|member| member.status == MemberStatus::Alive);
+            let names: BTreeSet<_> = alive.map(|member| &member.says.name).collect();
+            records.retain(|record| names.contains(&record.name));
+        }
+        records
+    }
+
+    /// How many running nodes would have fewer rights under the rules `next`.
+    pub(super) fn count_reduced(&self, next: &[JoinRule]) -> usize {
+        let state = self.raft.shared_state();
+        let policy = self.policy.load();
+        let now = Index::new(&policy.settings.secure_join.rules);
+        let next = Index::new(next);
+        let reduced = self.running(&state, |record| {
+            let before = now.most_rights(&state, record);
+            let after = next.most_rights(&state, record);
+            (next.lacks_rule(record) && !now.lacks_rule(record))
+                || (before.dns && !after.dns)
+                || before
+                    .services
+                    .iter()
+                    .any(|name| !after.services.contains(name))
+                || before
+                    .policies
+                    .iter()
+                    .any(|name| !after.policies.contains(name))
+        });
+        reduced.len()
+    }
+
+    /// The leader's warning about running nodes that no rule admits any more.
+    pub fn missing_rule_warning(&self) -> Option<Warning> {
+        if !self.raft.view().borrow().is_leader {
+            return None;
+        }
+        let state = self.raft.shared_state();
+        let policy = self.policy.load();
+        let rules = Index::new(&policy.settings.secure_join.rules);
+        let records = self.running(&state, |record| rules.lacks_rule(record));
+        let first = records.first()?;
+        let (claims, _) = first.method.rule()?;
+        let names = short_list(records.iter().map(|record| &record.name));
+        Some(Warning::new(
+            format!(
+                "running nodes match no rule, so they lose their services and DNS: {names}; {} has enrolled by `{claims}`",
+                first.name
+            ),
+            "Put their rule back into `secure_join.rules` on all servers, beside any new one, and run \
+             `quorate reload` on each. Remove it only once those machines are gone.",
+        ))
+    }
+
+    /// Whether a new proof may show which rule admits the node.
+    pub(super) fn is_rule_uncertain(&self, name: &str) -> bool {
+        let (state, policy) = (self.raft.shared_state(), self.policy.load());
+        let rules = Index::new(&policy.settings.secure_join.rules);
+        state.enrolment().record(name).is_some_and(|it| {
+            rules.rights_of(&state, it, Basis::Record).is_none()
+                && (rules.candidates(it).next().is_some() || it.method.group().is_some())
+        })
+    }
+
+    /// Updates the tokens that a changed rule, or a new policy, concerns.
+    pub(super) async fn align_tokens(
+        &self,
+        server: &impl Server,
+        alignment: &mut Alignment,
+    ) -> Result<(), NodeError> {
+        let outdated = alignment.outdated_tokens(
+            &self.raft.shared_state(),
+            &self.policy.load().settings.secure_join.rules,
+            self.gossip.own().datacenter.as_str(),
+        );
+        for (member, token) in outdated {
+            server.commit(Change::Update(token).into()).await?;
+            info!(target: "agent.server", member, "updated the rights of an enrolled node");
+            self.tell_nodes();
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_base::acl::{Body, Policy, Token};
+    use quorate_state::enrolment::{self, Admission, Method, Replacement};
+    use quorate_state::{Applied, Command, EnrolmentCommand};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn rule(host: &str, more: &Value) -> JoinRule {
+        let mut rule = json!({
+            "platform": "k8s", "namespace": "shop", "service_account": "pay", "audience": "ours",
+            "host": host,
+        });
+        rule.as_object_mut()
+            .unwrap()
+            .extend(more.as_object().unwrap().clone());
+        JoinRule::parse(rule).unwrap()
+    }
+
+    fn record(method: Method) -> Record {
+        Record {
+            name: "pay-1".parse().unwrap(),
+            public_key: Vec::new(),
+            method,
+            instance: String::new(),
+            proofs: Vec::new(),
+            accessor: None,
+            renewed_ms: 0,
+            is_revoked: false,
+        }
+    }
+
+    fn run(state: &mut State, command: impl Into<Command>) {
+        let applied = state.apply(state.last_index() + 1, &command.into());
+        assert_eq!(applied, Applied::Done);
+    }
+
+    /// Enrols the node `nN` with the token `tN`, which has no links yet.
+    fn enrol(state: &mut State, rule: &JoinRule, n: usize) {
+        let token = Token {
+            secret: format!("s{n}").as_str().into(),
+            is_local: true,
+            ..Token::default()
+        };
+        let admission = Admission {
+            record: Record {
+                name: format!("n{n}").parse().unwrap(),
+                public_key: n.to_le_bytes().to_vec(),
+                ..record(Method::of_rule(&rule.describe(), &rule.id()))
+            },
+            basis: Basis::Verified,
+            token: Some(Object::new(&format!("t{n}"), "", Body::Token(token))),
+            is_name_in_use: false,
+        };
+        let change = Box::new(enrolment::Change::Replace(Box::new(Replacement {
+            admission,
+            replaced: Vec::new(),
+            server_cas: Vec::new(),
+        })));
+        run(
+            state,
+            Command::Enrolment(EnrolmentCommand { now_ms: 0, change }),
+        );
+    }
+
+    fn create_policy(state: &mut State, name: &str) {
+        let policy = Policy {
+            name: name.to_owned(),
+            ..Policy::default()
+        };
+        run(
+            state,
+            Change::Create(Object::new(name, "", Body::Policy(policy))),
+        );
+    }
+
+    #[test]
+    fn leader_looks_only_at_the_nodes_that_a_change_concerns() {
+        let rules = [rule("a", &json!({"policies": ["granted"]}))];
+        let (mut state, mut alignment) = (State::default(), Alignment::default());
+        // Returns how many nodes were due, and how many tokens were written.
+        let mut settle = |state: &mut State, rules: &[JoinRule]| {
+            alignment.follow(state, rules);
+            let (due, mut written) = (alignment.due.len(), 0);
+            while !alignment.due.is_empty() {
+                for (_, token) in alignment.outdated_tokens(state, rules, "dc1") {
+                    run(state, Change::Update(token));
+                    written += 1;
+                }
+            }
+            (due, written)
+        };
+        for n in 0..150 {
+            enrol(&mut state, &rules[0], n);
+        }
+        assert_eq!(settle(&mut state, &rules), (150, 150));
+        create_policy(&mut state, "other");
+        assert_eq!(settle(&mut state, &rules), (0, 0));
+        enrol(&mut state, &rules[0], 150);
+        let mut edited = state.acls().get(Kind::Token, "t7").unwrap().clone();
+        *edited.links_mut().unwrap() = Links::default();
+        run(&mut state, Change::Update(edited));
+        assert_eq!(settle(&mut state, &rules), (2, 2));
+        create_policy(&mut state, "granted");
+        assert_eq!(settle(&mut state, &rules), (151, 151));
+        assert_eq!(settle(&mut state, &[]), (151, 151));
+    }
+
+    #[test]
+    fn stored_rule_id_is_pinned_and_depends_on_all_but_the_grants() {
+        let plain = rule("a", &json!({}));
+        let mut method = Method::of_rule(&plain.describe(), &plain.id());
+        let claims = "k8s namespace=shop service_account=pay";
+        let id = "9fb15fc4adbc094712ee129170acdfcc801280cbc70e8228dfde3fc045e77a5d";
+        assert_eq!(method, Method::Platform(format!("{claims} rule-id={id}")));
+        method.drop_rule_id();
+        assert_eq!(method, Method::Platform(claims.to_owned()));
+        assert_eq!(rule("a", &json!({"dns": true})).id(), id);
+        for field in [
+            "namespace",
+            "service_account",
+            "audience",
+            "host",
+            "ca_file",
+            "token_file",
+            "name",
+            "name_prefix",
+        ] {
+            assert_ne!(rule("a", &json!({field: "b"})).id(), id, "{field}");
+        }
+    }
+
+    #[test]
+    fn record_without_a_rule_id_gets_only_what_all_candidates_grant() {
+        let rules = [
+            rule(
+                "a",
+                &json!({"services": ["pay", "log"], "policies": ["root"], "dns": true}),
+            ),
+            rule("b", &json!({"services": ["staging", "log"]})),
+            rule("c", &json!({"name_prefix": "web-"})),
+        ];
+        let old = record(Method::Platform(rules[0].describe()));
+        let index = Index::new(&rules);
+        assert_eq!(
+            index.rights_of(&State::default(), &old, Basis::Record),
+            None
+        );
+        let common = NodeRights {
+            services: vec!["log".to_owned()],
+            ..NodeRights::default()
+        };
+        assert_eq!(index.common_rights(&old), common);
+        assert!(Index::new(&rules[2..]).common_rights(&old).is_empty());
+    }
+}

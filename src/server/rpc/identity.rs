@@ -1,0 +1,299 @@
+//! Identifies this agent to its RPC peers, and rejects peers from other clusters.
+//!
+//! If two agents have different cluster ids, they refuse to talk. Each of them counts the conflict,
+//! and reports it with the names and ids involved. An agent that has no cluster id yet may talk to
+//! any agent.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use quorate_base::host::{LogLimiter, Refusal, lock};
+use quorate_base::tls::Tls;
+use quorate_base::types::{ClusterId, Datacenter, NodeId, NodeName, Reason};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The identity that an agent sends in the handshake of an RPC connection.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Party {
+    /// The agent's node id.
+    pub node_id: NodeId,
+    /// The agent's name.
+    pub name: NodeName,
+    /// The agent's datacenter.
+    pub datacenter: Datacenter,
+    /// The agent's cluster, if it has joined one.
+    pub cluster: Option<ClusterId>,
+    /// The start time of the agent's process, in milliseconds since the Unix epoch, or 0 if
+    /// unknown. This distinguishes a restarted agent from its earlier run.
+    pub generation: u64,
+}
+
+impl fmt::Display for Party {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}) of ", self.name, self.node_id)?;
+        match self.cluster {
+            Some(cluster) => write!(f, "cluster {cluster}"),
+            None => f.write_str("no cluster"),
+        }
+    }
+}
+
+/// The agent at the other end of a connection, as of the handshake.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Remote {
+    /// The identity that the peer sent in the handshake.
+    pub party: Party,
+    /// The peer's socket address. For an inbound connection, this is its source address.
+    pub addr: SocketAddr,
+}
+
+/// The sender of a request.
+#[derive(Debug, Clone)]
+pub struct Caller {
+    /// The agent at the other end.
+    pub remote: Arc<Remote>,
+    /// The cluster id sent with this request. It can differ from the id in the handshake, because
+    /// the sender may have joined a cluster since then.
+    pub cluster: Option<ClusterId>,
+    /// Whether the caller may act as a server. This is true if the caller presented a server
+    /// certificate, or if this agent does not require such a certificate.
+    pub may_be_server: bool,
+}
+
+/// A connection or request between agents that have different cluster ids.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Conflict {
+    /// This agent's identity when the cluster ids were found to differ.
+    pub own: Party,
+    /// The other agent's identity when the cluster ids were found to differ.
+    pub other: Party,
+    /// The other agent's address.
+    pub addr: SocketAddr,
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { own, other, addr } = self;
+        write!(f, "cluster-conflict: {own} met {other} at {addr}")
+    }
+}
+
+/// Counts the connections and requests that failed because the peer is in a different cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Conflicts {
+    /// The number of connections and requests rejected for a cluster conflict since startup.
+    pub count: u64,
+    /// The most recent conflict.
+    pub last: Option<Arc<Conflict>>,
+}
+
+/// This agent's identity on RPC connections. Clones share the count of cluster id conflicts.
+#[derive(Debug, Clone)]
+pub struct Identity {
+    node_id: NodeId,
+    name: NodeName,
+    datacenter: Datacenter,
+    generation: u64,
+    cluster: watch::Receiver<Option<ClusterId>>,
+    conflicts: Arc<watch::Sender<Conflicts>>,
+    log: Arc<Mutex<LogLimiter<NodeId>>>,
+    tls: Tls,
+    pub(super) peers: Peers,
+}
+
+/// Whose server certificates an agent accepts when it connects.
+#[derive(Debug, Clone)]
+pub(super) enum Peers {
+    Own,
+    /// Those of this datacenter, or of any.
+    Datacenter(Option<Datacenter>),
+}
+
+impl Identity {
+    /// Creates an identity. The cluster id is read from the `cluster` channel for every frame, so
+    /// even open connections pick up a new id.
+    pub fn new(
+        node_id: NodeId,
+        name: NodeName,
+        datacenter: Datacenter,
+        cluster: watch::Receiver<Option<ClusterId>>,
+    ) -> Self {
+        Self {
+            node_id,
+            name,
+            datacenter,
+            generation: 0,
+            cluster,
+            conflicts: Arc::new(watch::Sender::new(Conflicts::default())),
+            log: Arc::default(),
+            tls: Tls::default(),
+            peers: Peers::Own,
+        }
+    }
+
+    /// Sets the generation: the start time of the process, in milliseconds since 1970.
+    #[must_use]
+    pub fn in_life(mut self, generation: u64) -> Self {
+        self.generation = generation;
+        self
+    }
+
+    /// Sets the TLS certificates. Without them, connections are plaintext.
+    #[must_use]
+    pub fn proven_by(mut self, tls: Tls) -> Self {
+        self.tls = tls;
+        self
+    }
+
+    /// The same agent with the same certificates, but in no cluster.
+    pub(super) fn without_cluster(&self) -> Self {
+        Self {
+            cluster: watch::channel(None).1,
+            ..self.clone()
+        }
+    }
+
+    /// The current TLS configuration.
+    pub(super) const fn tls(&self) -> &Tls {
+        &self.tls
+    }
+
+    /// Returns a receiver that is notified whenever a connection or request fails because the peer
+    /// is in a different cluster.
+    pub fn conflicts(&self) -> watch::Receiver<Conflicts> {
+        self.conflicts.subscribe()
+    }
+
+    /// The current cluster id.
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        *self.cluster.borrow()
+    }
+
+    /// The identity to send in a handshake, with the current cluster id.
+    pub(super) fn party(&self) -> Party {
+        Party {
+            node_id: self.node_id,
+            name: self.name.clone(),
+            datacenter: self.datacenter.clone(),
+            cluster: self.cluster(),
+            generation: self.generation,
+        }
+    }
+
+    /// Refuses the other agent if both sides have a cluster id and the ids differ.
+    ///
+    /// # Errors
+    ///
+    /// The conflict, which has already been counted and logged.
+    pub(super) fn admit(
+        &self,
+        remote: &Remote,
+        theirs: Option<ClusterId>,
+    ) -> Result<(), Arc<Conflict>> {
+        let ours = self.cluster();
+        match (ours, theirs) {
+            (Some(own), Some(other)) if own != other => Err(self.conflict(remote, ours, theirs)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Counts and reports a conflict with a peer in a different cluster. This is called both when
+    /// this agent refuses the peer and when the peer refuses this agent.
+    pub(super) fn conflict(
+        &self,
+        remote: &Remote,
+        ours: Option<ClusterId>,
+        theirs: Option<ClusterId>,
+    ) -> Arc<Conflict> {
+        let conflict = Arc::new(Conflict {
+            own: Party {
+                cluster: ours,
+                ..self.party()
+            },
+            other: Party {
+                cluster: theirs,
+                ..remote.party.clone()
+            },
+            addr: remote.addr,
+        });
+        self.conflicts.send_modify(|conflicts| {
+            conflicts.count = conflicts.count.saturating_add(1);
+            conflicts.last = Some(Arc::clone(&conflict));
+        });
+        let refusal = Refusal {
+            what: "refused an agent of another cluster",
+            node: Some(remote.party.name.as_str()),
+            addr: remote.addr,
+            reason: Reason::ClusterConflict.code(),
+            error: &conflict,
+        };
+        let mut log = lock(&self.log);
+        refusal.log(&mut log, remote.party.node_id, Instant::now());
+        conflict
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn identity(cluster: Option<u128>) -> Identity {
+        let (_sender, cluster) = watch::channel(cluster.map(ClusterId::new));
+        Identity::new(
+            NodeId::new(1),
+            "s1".parse().unwrap(),
+            "dc1".parse().unwrap(),
+            cluster,
+        )
+    }
+
+    fn remote() -> Remote {
+        Remote {
+            party: Party {
+                node_id: NodeId::new(2),
+                name: "s2".parse().unwrap(),
+                datacenter: "dc1".parse().unwrap(),
+                cluster: None,
+                generation: 1,
+            },
+            addr: SocketAddr::from(([127, 0, 0, 1], 1)),
+        }
+    }
+
+    #[test]
+    fn only_two_different_clusters_conflict() {
+        let rows = [
+            (None, None, true),
+            (None, Some(8), true),
+            (Some(7), None, true),
+            (Some(7), Some(7), true),
+            (Some(7), Some(8), false),
+        ];
+        for (own, other, admitted) in rows {
+            let got = identity(own).admit(&remote(), other.map(ClusterId::new));
+            assert_eq!(got.is_ok(), admitted, "{own:?} {other:?}");
+        }
+    }
+
+    #[test]
+    fn every_conflict_is_counted_and_names_both_sides() {
+        let identity = identity(Some(7));
+        let seen = identity.conflicts();
+        for _ in 0..2 {
+            assert!(identity.admit(&remote(), Some(ClusterId::new(8))).is_err());
+        }
+        let seen = seen.borrow();
+        assert_eq!(seen.count, 2);
+        assert_eq!(
+            seen.last.as_ref().unwrap().to_string(),
+            "cluster-conflict: \
+             s1 (00000000-0000-0000-0000-000000000001) of \
+             cluster 00000000-0000-0000-0000-000000000007 met \
+             s2 (00000000-0000-0000-0000-000000000002) of \
+             cluster 00000000-0000-0000-0000-000000000008 at 127.0.0.1:1"
+        );
+    }
+}

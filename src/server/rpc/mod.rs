@@ -1,0 +1,140 @@
+//! RPC between agents on the server port (8300). Requests are multiplexed as frames over TCP, and
+//! every frame carries a cluster id so that agents of other clusters are rejected.
+//!
+//! This module treats payloads as opaque bytes. It never retries a request that may already have
+//! run. Instead, each error tells the caller whether the request may have run.
+//!
+//! This is not Consul's wire protocol. A Consul connection starts with a byte from 0 to 9 and ours
+//! starts with a letter, so a mix-up is detected at the first byte.
+//!
+//! ```text
+//!  caller                                                                        listener
+//!  Pool::call --> outbound (one task per address) --- hello, frames ---> inbound (one per
+//!      ^              | waiting: id -> caller                              | connection)
+//!      +--------------+                                                    +--> Service::call
+//!
+//!  hello   "qrte" | version u16 | length u16 | the sender's `Party`, in postcard | features u8
+//!  frame   length u32 | kind u8 | request id u64 | cluster id u128, 0 if none yet | payload
+//! ```
+//!
+//! Numbers are big-endian; `length` counts what follows it. Both sides send a hello, the caller
+//! first. Only the listener's hello has features, and earlier releases send none. See [`Limits`] for the limits.
+
+mod error;
+mod frame;
+mod hello;
+mod identity;
+mod inbound;
+mod limits;
+mod link;
+mod listener;
+mod outbound;
+mod outbox;
+mod pool;
+mod slots;
+#[cfg(test)]
+mod tests;
+
+pub use error::{Outcome, RpcError};
+pub use hello::HelloError;
+pub use identity::{Caller, Conflict, Conflicts, Identity, Party, Remote};
+pub use limits::Limits;
+pub use listener::Enrolments;
+pub use listener::Listener;
+pub use pool::Pool;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tokio::runtime::Handle;
+
+/// A request handler's error, sent to the caller as plain text. If the caller needs to match on an
+/// error, the handler should encode that error in a normal response instead.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct Refusal {
+    /// Describes what failed and why. Truncated to 4 KiB on the wire.
+    pub reason: String,
+}
+
+impl Refusal {
+    /// Creates a refusal with the given reason.
+    pub fn new(reason: impl Into<String>) -> Self {
+        Self {
+            reason: reason.into(),
+        }
+    }
+}
+
+/// Handles the requests that a [`Listener`] receives.
+///
+/// Calls run concurrently, even those of one caller. A call runs to completion even if the caller
+/// disconnects, unless the listener stops. So a service need not be cancel-safe, but it needs its
+/// own time limit. A panic ends [`Listener::serve`] with the same panic.
+pub trait Service: Send + Sync + 'static {
+    /// Handles one request. The listener has checked that both agents have the same cluster id, or
+    /// that at least one of them has not joined a cluster yet.
+    ///
+    /// # Errors
+    ///
+    /// A [`Refusal`] reaches the caller as [`RpcError::Refused`].
+    fn call(&self, caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>>;
+}
+
+/// The encoded response to a request.
+pub type Reply = BoxFuture<'static, Result<Bytes, Refusal>>;
+
+/// The work for a request.
+pub struct Work {
+    pub reply: Reply,
+    /// Where it runs as a task of its own. Otherwise the connection's task runs it.
+    pub runtime: Option<Handle>,
+    /// Whether it is dropped when its caller gives up or disconnects. It must then change nothing.
+    pub is_cancellable: bool,
+}
+
+impl From<Reply> for Work {
+    /// Work that runs to completion on the connection's task.
+    fn from(reply: Reply) -> Self {
+        Self {
+            reply,
+            runtime: None,
+            is_cancellable: false,
+        }
+    }
+}
+
+/// What a caller's certificate proves. [`Caller`] is released, so it cannot gain this as a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Certified {
+    /// A server of the datacenter that the caller names, which may be another one.
+    Server,
+    /// The enrolled node whose name the caller gives.
+    Node,
+    Nothing,
+}
+
+/// Like [`Service`], but chooses how each request runs.
+pub trait Dispatch: Send + Sync + 'static {
+    /// Returns the work for a request. The connection waits meanwhile, so this should do little
+    /// more than decode the request.
+    fn dispatch(self: Arc<Self>, caller: Caller, certified: Certified, payload: Bytes) -> Work;
+
+    /// The names and addresses of the servers, for which the port keeps room. Asked only when a
+    /// limit is reached.
+    fn servers(&self) -> Vec<(String, IpAddr)> {
+        Vec::new()
+    }
+}
+
+impl<S: Service> Dispatch for S {
+    fn dispatch(self: Arc<Self>, caller: Caller, _certified: Certified, payload: Bytes) -> Work {
+        let reply: Reply = Box::pin(async move { self.call(caller, payload).await });
+        Work {
+            runtime: Some(Handle::current()),
+            ..reply.into()
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The leader's scheduled backups (ADR 62). They run beside its other work, so a slow or dead store
+//! delays nothing else.
+
+mod follower;
+mod prune;
+mod schedule;
+mod status;
+pub mod successions;
+pub mod upload;
+
+pub use status::BackupStatus;
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::backup::Location;
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_base::host::Clock;
+use quorate_base::types::ClusterId;
+use quorate_config::{AgentConfig, BackupConfig, GossipKey};
+use quorate_gossip::Gossip;
+use quorate_providers::{Io, Query};
+use quorate_raft::Raft;
+use quorate_raft::view::RaftView;
+use tokio::sync::watch;
+
+use crate::bucket::{Bucket, BucketError, Keys};
+use crate::rpc::Pool;
+
+/// A server's places for backups, and their keys.
+#[derive(Debug, Clone)]
+pub struct Stores {
+    pub config: BackupConfig,
+    pub keys: Keys,
+    pub io: Io,
+    /// The provider strings of `retry_join`.
+    pub queries: Vec<Query>,
+    /// Its other entries.
+    pub addresses: Vec<String>,
+    datacenter: String,
+}
+
+impl Stores {
+    /// `None` if the agent takes no backups.
+    pub fn new(config: &AgentConfig, io: &Io, queries: &[Query]) -> Option<Self> {
+        let (backup, secret) = (&config.backup, config.secret.content.as_ref());
+        backup.locations().next()?;
+        let key = backup.key.as_ref().map(GossipKey::as_bytes);
+        Some(Self {
+            keys: Keys::new(key, secret, backup.old_keys.iter().map(GossipKey::as_bytes))?,
+            config: backup.clone(),
+            io: io.clone(),
+            queries: queries.to_vec(),
+            addresses: Vec::new(),
+            datacenter: config.datacenter.to_string(),
+        })
+    }
+
+    pub fn with_addresses(self, addresses: Vec<String>) -> Self {
+        Self { addresses, ..self }
+    }
+
+    /// Fails unless this server can write and list at the first place right now.
+    pub async fn check(&self) -> Result<(), BucketError> {
+        self.first().await?.refuses_second_create().await.map(drop)
+    }
+
+    /// The provider strings without their secrets.
+    pub fn sources(&self) -> Vec<String> {
+        self.queries.iter().map(Query::to_string).collect()
+    }
+
+    pub async fn open(&self, location: &Location) -> Result<Bucket, BucketError> {
+        Bucket::open_datacenter(location, &self.datacenter, &self.io, &self.queries).await
+    }
+
+    /// This datacenter's part of the first place, which has the head record.
+    pub async fn first(&self) -> Result<Bucket, BucketError> {
+        let none = || BucketError::store("backup.url is not set");
+        self.open(self.config.locations().next().ok_or_else(none)?)
+            .await
+    }
+}
+
+/// What the leader needs for its backups.
+#[derive(Debug)]
+pub struct Backups {
+    pub stores: Stores,
+    pub status: Arc<BackupStatus>,
+    pub raft: Raft,
+    pub raft_view: watch::Receiver<RaftView>,
+    pub cluster: watch::Receiver<Option<ClusterId>>,
+    pub predecessors: watch::Receiver<Predecessors>,
+    pub gossip: Gossip,
+    pub pool: Pool,
+    pub clock: Arc<Clock>,
+    pub warnings: Warnings,
+}
+
+impl Backups {
+    /// Runs until the agent stops.
+    pub async fn run(self) {
+        let locations = self.stores.config.locations().enumerate();
+        let schedules = locations.map(|(at, location)| schedule::run(&self, at, location));
+        let schedules = join_all(schedules.collect::<Vec<_>>());
+        tokio::join!(
+            schedules,
+            follower::watch_leader(&self),
+            Box::pin(successions::show_restore(&self))
+        );
+    }
+
+    fn is_leader(&self) -> bool {
+        self.raft_view.borrow().is_leader
+    }
+
+    /// Waits until this server leads, and returns its cluster.
+    async fn leading(&self) -> Option<ClusterId> {
+        let (mut view, mut cluster) = (self.raft_view.clone(), self.cluster.clone());
+        let cluster = *cluster.wait_for(Option::is_some).await.ok()?;
+        view.wait_for(|it| it.is_leader).await.ok()?;
+        cluster
+    }
+}

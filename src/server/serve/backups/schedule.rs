@@ -1,0 +1,310 @@
+//! Decides when the leader takes a backup for one destination, and takes it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_api::backups::Verified;
+use quorate_autojoin::backup::{Backup, Fork, Head, Location, Name, Position};
+use quorate_base::host::lock;
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, ExponentialBackoff, RaftId};
+use quorate_raft::Freshness;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Backups;
+use super::prune::Pruner;
+use super::upload::{Upload, note_revert, position};
+use crate::bucket::{Bucket, BucketError};
+use crate::serve::stopping::{draining_servers, is_ending};
+
+/// The pause after a failure. It doubles, up to the interval.
+const RETRY_MIN: Duration = Duration::from_secs(2);
+const RETRY_MAX: Duration = Duration::from_mins(1);
+/// How often the leader looks whether a backup is needed before its time.
+const TICK: Duration = Duration::from_millis(500);
+/// How often the leader looks whether its backup is still there. That takes one small request.
+const PRESENCE_INTERVAL: Duration = Duration::from_secs(30);
+/// An unchanged state is stored again after this time, because a bucket's rules may expire objects.
+const RENEWAL: Duration = Duration::from_hours(24);
+/// A cluster is young while it has fewer backups than this, and than it may keep.
+const YOUNG_BELOW: usize = 10;
+/// The least time between two backups of a young cluster, or of a leader in its last seconds.
+const SHORT_PAUSE: Duration = Duration::from_secs(5);
+
+/// One destination on one server.
+struct Schedule<'a> {
+    backups: &'a Backups,
+    /// The position among the destinations.
+    at: usize,
+    location: &'a Location,
+    pruner: Pruner,
+    /// The index up to which the verified backup has the state.
+    saved_index: u64,
+    /// The servers that had a notice when the state was last saved.
+    draining: BTreeSet<RaftId>,
+    is_young: bool,
+    /// The position at which this server has begun to lead.
+    elected: Option<Position>,
+}
+
+/// A backup that was just read back.
+struct Saved {
+    name: Name,
+    bytes: u64,
+    /// How long ago it was taken, if the state has changed since.
+    age: Option<Duration>,
+}
+
+/// Runs until the agent stops. A backup that has begun goes on if the leader changes.
+pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
+    let mut schedule = Schedule {
+        backups,
+        at,
+        location,
+        pruner: Pruner::default(),
+        saved_index: 0,
+        draining: BTreeSet::new(),
+        is_young: false,
+        elected: None,
+    };
+    while let Some(cluster) = backups.leading().await {
+        schedule.lead(cluster).await;
+        schedule.elected = None;
+        backups.status.note(&backups.warnings, Some(at), None);
+        backups.status.set_verified(at, None);
+        schedule.pruner.warn(&backups.warnings, None);
+    }
+}
+
+impl Schedule<'_> {
+    async fn lead(&mut self, cluster: ClusterId) {
+        let backups = self.backups;
+        let interval = backups.stores.config.interval;
+        let mut view = backups.raft_view.clone();
+        let mut predecessors = backups.predecessors.clone();
+        let mut is_due = false;
+        let mut retries = ExponentialBackoff::new(RETRY_MIN, RETRY_MAX);
+        while backups.is_leader() {
+            if self.elected.is_none() && backups.raft.read_barrier(Freshness::Quorum).await.is_ok()
+            {
+                self.elected = Some(position(&backups.raft.shared_state(), &backups.raft));
+            }
+            let may_back_up = backups.status.may_back_up(
+                &backups.raft.shared_state(),
+                &predecessors.borrow_and_update(),
+            );
+            if !may_back_up || backups.raft.contact().leader.is_none() {
+                sleep(TICK / 5).await;
+                continue;
+            }
+            let done = Box::pin(self.round(cluster, is_due)).await;
+            backups
+                .status
+                .note(&backups.warnings, Some(self.at), done.as_ref().err());
+            let saved = done.ok().flatten();
+            is_due = saved.is_some();
+            let pause = if let Some(saved) = &saved {
+                retries.reset();
+                interval.saturating_sub(saved.age.unwrap_or_default())
+            } else {
+                retries.next_pause().min(interval)
+            };
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = self.needed_early(), if is_due => {}
+                Some(()) = Box::pin(self.has_vanished(saved)) => {}
+                Ok(()) = predecessors.changed() => {}
+                _ = view.wait_for(|view| !view.is_leader) => break,
+            }
+        }
+    }
+
+    /// Returns after a restore, after a notice for any server, and soon while new writes are at risk.
+    async fn needed_early(&self) {
+        let began = Instant::now();
+        loop {
+            sleep(TICK).await;
+            let state = self.backups.raft.shared_state();
+            let has_writes = state.keys_and_acls_index() > self.saved_index;
+            // A leader that has found no successor may lose its machine without a signal.
+            let is_at_risk = self.is_young && has_writes || is_ending(&self.backups.raft);
+            let fork = lock(&self.backups.status.head)
+                .as_ref()
+                .and_then(|head| head.fork);
+            if state.restore_index() > self.saved_index
+                || !draining_servers(&self.backups.raft).is_subset(&self.draining)
+                || (is_at_risk || fork == Some(Fork::Confirmed)) && began.elapsed() >= SHORT_PAUSE
+            {
+                return;
+            }
+        }
+    }
+
+    /// Returns once the store no longer has the backup, as after somebody has emptied the bucket.
+    async fn has_vanished(&self, saved: Option<Saved>) -> Option<()> {
+        let name = saved?.name;
+        loop {
+            let head_created = self.backups.status.head_created.notified();
+            let _created_or_due = timeout(PRESENCE_INTERVAL, head_created).await;
+            if let Ok(bucket) = self.backups.stores.open(self.location).await
+                && bucket.has(name).await == Ok(false)
+            {
+                let url = bucket.location.below(&name.to_string()).to_string();
+                warn!(target: "agent.backup", url, "the newest backup has vanished from the store; taking another");
+                self.backups.status.set_verified(self.at, None);
+                return Some(());
+            }
+        }
+    }
+
+    /// Returns the verified backup; `None` without a quorum, which is no fault of the store.
+    async fn round(
+        &mut self,
+        cluster: ClusterId,
+        is_due: bool,
+    ) -> Result<Option<Saved>, BucketError> {
+        let Backups {
+            raft,
+            stores,
+            status,
+            clock,
+            warnings,
+            ..
+        } = self.backups;
+        let bucket = stores.open(self.location).await?;
+        // The list comes before the state, so that no listed backup is newer than that.
+        let mut backups = bucket.backups(cluster).await?;
+        let newest = bucket.describe_last(&backups).await;
+        let draining = draining_servers(raft);
+        if raft.read_barrier(Freshness::Quorum).await.is_err() {
+            return Ok(None);
+        }
+        let upload = Upload::new(raft.state(), raft, clock.now_ms(), &stores.keys).await?;
+
+        let is_confirmed = lock(&status.head)
+            .as_ref()
+            .is_some_and(|head| head.fork == Some(Fork::Confirmed));
+        let is_reverted = self.note_revert(&bucket, newest, upload.position).await?;
+        let usable = backups.last().copied().filter(|_| !is_reverted);
+        let kept = self
+            .keep(&bucket, usable, &upload, is_due || is_confirmed)
+            .await;
+        let kept = kept.unwrap_or_else(|error| {
+            warn!(target: "agent.backup", %error, "the newest backup cannot be used; taking another");
+            None
+        });
+        let Saved { name, bytes, age } = if let Some(kept) = kept {
+            kept
+        } else {
+            let name = Name::after(newest, cluster, upload.position.index, rand::random());
+            self.pruner.unverified.push(name);
+            let bytes = upload.store(&bucket, name).await?;
+            backups.push(name);
+            Saved {
+                name,
+                bytes,
+                age: None,
+            }
+        };
+        if age.is_some() {
+            self.saved_index = newest.map_or(0, |newest| newest.position.index);
+        } else {
+            self.saved_index = upload.position.index;
+            self.draining = draining;
+        }
+        let verified = Verified {
+            url: bucket.location.below(&name.to_string()).to_string(),
+            bytes,
+            age_seconds: age.unwrap_or_default().as_secs(),
+        };
+        status.note(warnings, Some(self.at), None);
+        status.set_verified(self.at, Some((name, verified)));
+        let count = backups.len();
+        let retain = stores.config.retain;
+        self.is_young = count < YOUNG_BELOW && (retain == 0 || count < retain);
+
+        let pruned = async {
+            let head = self.own_head(&bucket, cluster, is_confirmed).await?;
+            self.pruner
+                .prune(&bucket, head.as_ref(), backups, name, stores)
+                .await
+        };
+        let pruned = pruned.await;
+        self.pruner.warn(warnings, pruned.err().as_ref());
+        Ok(Some(Saved { name, bytes, age }))
+    }
+
+    /// Returns whether the cluster's data has gone back behind `newest`. The head says so before an
+    /// upload displaces that backup.
+    async fn note_revert(
+        &self,
+        bucket: &Bucket,
+        newest: Option<Backup>,
+        own: Position,
+    ) -> Result<bool, BucketError> {
+        let is_ahead =
+            |newest: &Backup| own.is_behind(newest.committed(), self.elected.unwrap_or(own));
+        let Some(Backup { name, .. }) = newest.filter(is_ahead) else {
+            return Ok(false);
+        };
+        note_revert(bucket, name, self.at == 0).await.map(|()| true)
+    }
+
+    /// The head, if this destination has one that names `cluster`. A fork that an operator had confirmed
+    /// before the backup ends here.
+    async fn own_head(
+        &self,
+        bucket: &Bucket,
+        cluster: ClusterId,
+        is_confirmed: bool,
+    ) -> Result<Option<Head>, BucketError> {
+        if self.at > 0 {
+            return Ok(None);
+        }
+        if is_confirmed {
+            let end_fork = |head: &mut Head| {
+                head.fork
+                    .take_if(|fork| *fork == Fork::Confirmed && head.cluster == cluster);
+            };
+            bucket.change_head(cluster, end_fork).await?;
+        }
+        let Some(head) = bucket.head().await?.filter(|head| head.cluster == cluster) else {
+            return Ok(None);
+        };
+        // New servers would notice this conflict too, and then wait.
+        let newest = bucket.newest_of_predecessor(&head).await?;
+        let mut next = head.clone();
+        next.note_backup_of_predecessor(newest);
+        if next != head {
+            bucket.propose_head(Some(&head), next).await?;
+        }
+        Ok(Some(head))
+    }
+
+    /// Verifies the newest backup, unless a new one is needed. A new leader and a retry keep one that
+    /// is not due yet. Otherwise a series of elections or of failures would push the older ones out.
+    async fn keep(
+        &self,
+        bucket: &Bucket,
+        newest: Option<Name>,
+        upload: &Upload<'_>,
+        is_due: bool,
+    ) -> Result<Option<Saved>, BucketError> {
+        let Some(name) = newest else { return Ok(None) };
+        let stores = &self.backups.stores;
+        let (header, ..) = bucket.header(&name.to_string()).await?;
+        let age = upload
+            .now_ms
+            .checked_sub(header.taken_ms)
+            .map(Duration::from_millis);
+        let is_current =
+            header.fingerprint == upload.fingerprint && age.is_none_or(|age| age < RENEWAL);
+        let can_wait = !is_due && age.is_some_and(|age| age < stores.config.interval);
+        if !is_current && !can_wait {
+            return Ok(None);
+        }
+        let bytes = bucket.verify(name, &stores.keys).await?;
+        let age = age.filter(|_| !is_current);
+        Ok(Some(Saved { name, bytes, age }))
+    }
+}

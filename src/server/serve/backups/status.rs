@@ -1,0 +1,220 @@
+//! What a server's tasks for backups share with the handlers of its requests.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quorate_api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::backup::{Head, Machine, Name};
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::types::RaftId;
+use quorate_config::BackupConfig;
+use quorate_raft::Raft;
+use quorate_state::State;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::bucket::BucketError;
+
+/// The state of a server's backups.
+#[derive(Debug)]
+pub struct BackupStatus {
+    /// Whether this server's cluster may have begun as the successor that restores a backup.
+    is_successor: AtomicBool,
+    /// Whether this server's disk may have last served on another machine.
+    has_moved: AtomicBool,
+    /// Whether the store has shown that this server's cluster was replaced.
+    is_fenced: AtomicBool,
+    /// The head as this member has last read it.
+    pub head: Mutex<Option<Head>>,
+    /// The errors by destination. That of the head has none.
+    errors: Mutex<BTreeMap<Option<usize>, Warning>>,
+    /// The old cluster's machines that still existed when the cloud was last asked.
+    pub existing_machines: Mutex<Vec<String>>,
+    /// Tells that the store had no head, and so may have lost its backups too.
+    pub head_created: Notify,
+    /// What would block a restore, according to the cloud's last answers to this leader.
+    pub forecast: Mutex<Option<Warning>>,
+    /// This server's machine, once its cloud has named it.
+    pub machine: Mutex<Option<Machine>>,
+    pub restores: bool,
+    pub finding: Mutex<BackupAvailability>,
+    /// The verified backup of the first destination.
+    verified: Mutex<Option<Name>>,
+    interval_seconds: u64,
+    destinations: Mutex<Vec<Tracked>>,
+}
+
+#[derive(Debug, Clone)]
+struct Tracked {
+    destination: Destination,
+    /// When the age of the verified backup was measured.
+    since: Instant,
+}
+
+impl BackupStatus {
+    pub fn new(config: &BackupConfig) -> Self {
+        let destinations = config.locations().map(|location| Destination {
+            url: location.to_string(),
+            ..Destination::default()
+        });
+        Self {
+            is_successor: AtomicBool::new(false),
+            has_moved: AtomicBool::new(false),
+            is_fenced: AtomicBool::new(false),
+            head: Mutex::default(),
+            errors: Mutex::default(),
+            existing_machines: Mutex::default(),
+            head_created: Notify::new(),
+            forecast: Mutex::default(),
+            machine: Mutex::default(),
+            finding: Mutex::default(),
+            verified: Mutex::default(),
+            restores: config.restores,
+            interval_seconds: config.interval.as_secs(),
+            destinations: Mutex::new(
+                destinations
+                    .map(|destination| Tracked {
+                        destination,
+                        since: Instant::now(),
+                    })
+                    .collect(),
+            ),
+        }
+    }
+
+    pub fn first_url(&self) -> Option<String> {
+        Some(lock(&self.destinations).first()?.destination.url.clone())
+    }
+
+    pub fn is_successor(&self) -> bool {
+        self.is_successor.load(Ordering::Relaxed)
+    }
+
+    pub fn set_successor(&self, is_successor: bool) {
+        self.is_successor.store(is_successor, Ordering::Relaxed);
+    }
+
+    /// Whether this server must neither serve nor store backups.
+    pub fn may_be_replaced(&self) -> bool {
+        self.has_moved() || self.is_fenced()
+    }
+
+    pub fn has_moved(&self) -> bool {
+        self.has_moved.load(Ordering::Relaxed)
+    }
+
+    pub fn set_moved(&self, has_moved: bool) {
+        self.has_moved.store(has_moved, Ordering::Relaxed);
+    }
+
+    pub fn is_fenced(&self) -> bool {
+        self.is_fenced.load(Ordering::Relaxed)
+    }
+
+    pub fn set_fenced(&self, is_fenced: bool) {
+        self.is_fenced.store(is_fenced, Ordering::Relaxed);
+    }
+
+    /// Whether the state is still the empty one that a backup is about to replace.
+    pub fn awaits_restore(&self, raft: &Raft) -> bool {
+        self.is_successor() && raft.shared_state().restore_index() == 0
+    }
+
+    /// Whether this server may store `state`. The empty state of a successor that waits for its restore
+    /// must not become the newest.
+    pub fn may_back_up(&self, state: &State, predecessors: &Predecessors) -> bool {
+        let is_successor = self.is_successor() || predecessors.held().is_some();
+        !self.may_be_replaced() && (!is_successor || state.restore_index() > 0)
+    }
+
+    /// Whether this leader's last attempt at the first destination has failed.
+    pub fn has_failed(&self) -> bool {
+        let errors = lock(&self.errors);
+        errors.contains_key(&None) || errors.contains_key(&Some(0))
+    }
+
+    pub fn verified(&self) -> Option<Name> {
+        *lock(&self.verified)
+    }
+
+    /// Notes a verified backup at a destination; `None` when this server stops leading.
+    pub(crate) fn set_verified(&self, at: usize, verified: Option<(Name, Verified)>) {
+        let (name, verified) = verified.unzip();
+        if at == 0 {
+            *lock(&self.verified) = name;
+        }
+        if let Some(Tracked { destination, since }) = lock(&self.destinations).get_mut(at) {
+            (destination.verified, *since) = (verified, Instant::now());
+        }
+    }
+
+    /// Notes the leader's outcome at a destination, or with `None` that of the head.
+    pub fn note(
+        &self,
+        warnings: &Warnings,
+        destination: Option<usize>,
+        error: Option<&BucketError>,
+    ) {
+        let mut errors = lock(&self.errors);
+        let before = match error {
+            Some(error) => errors.insert(destination, failure(error)),
+            None => errors.remove(&destination),
+        };
+        // Followers read the head too, and raise the same warning for reasons of their own.
+        if destination.is_none() && error.is_none() && before.is_none() {
+            return;
+        }
+        // The head is stored at the first destination.
+        let at = destination.unwrap_or(0);
+        let of_head = errors.get(&None).filter(|_| at == 0);
+        let shown = errors.get(&Some(at)).or(of_head);
+        if let Some(Tracked { destination, .. }) = lock(&self.destinations).get_mut(at) {
+            destination.error = shown.map(|warning| warning.line.clone());
+        }
+        warnings.set(
+            WarningCode::BackupFailed,
+            errors.values().next_back().cloned(),
+        );
+    }
+
+    pub fn view(&self, raft_id: RaftId) -> BackupView {
+        BackupView {
+            raft_id,
+            machine: lock(&self.machine).clone(),
+            backup_url: self.first_url(),
+            restores: self.restores,
+            finding: *lock(&self.finding),
+            verified: self.verified().map(|name| name.to_string()),
+        }
+    }
+
+    pub fn report(&self) -> Report {
+        let mut all = lock(&self.destinations).clone();
+        for Tracked { destination, since } in &mut all {
+            if let Some(verified) = &mut destination.verified {
+                verified.age_seconds += since.elapsed().as_secs();
+            }
+        }
+        Report {
+            interval_seconds: self.interval_seconds,
+            destinations: all.into_iter().map(|entry| entry.destination).collect(),
+        }
+    }
+}
+
+fn failure(error: &BucketError) -> Warning {
+    let remedy = error.remedy().unwrap_or(
+        "The cause is unknown. Check that the bucket or folder exists and has room, and that the \
+         servers may list, read, write and delete there.",
+    );
+    Warning::new(
+        error.to_string(),
+        format!(
+            "{remedy} The leader keeps trying, and hands over if only other servers reach the store."
+        ),
+    )
+}

@@ -1,0 +1,159 @@
+//! Turns a state into a backup.
+
+use std::io;
+
+use quorate_api::archive::Archive;
+use quorate_autojoin::backup::stop::{LastBackup, last_backup};
+use quorate_autojoin::backup::{Backup, Name, Position};
+use quorate_base::host::{Hashed, propagate_panic};
+use quorate_base::log::{info, warn};
+use quorate_base::types::ClusterId;
+use quorate_raft::Raft;
+use quorate_state::State;
+use tokio::task::spawn_blocking;
+
+use crate::bucket::{Bucket, BucketError, Keys, Label};
+
+/// A state that is ready to be compared with a backup, or to become one.
+pub struct Upload<'a> {
+    state: State,
+    pub position: Position,
+    /// See [`Backup::committed`].
+    pub committed: Option<Position>,
+    keys: &'a Keys,
+    pub(super) now_ms: u64,
+    pub(super) fingerprint: String,
+}
+
+impl<'a> Upload<'a> {
+    pub async fn new(
+        state: State,
+        raft: &Raft,
+        now_ms: u64,
+        keys: &'a Keys,
+    ) -> Result<Self, BucketError> {
+        let position = position(&state, raft);
+        let fingerprint = keys.fingerprint(&digest(state.clone()).await?);
+        Ok(Self {
+            state,
+            position,
+            committed: None,
+            keys,
+            now_ms,
+            fingerprint,
+        })
+    }
+
+    /// Stores and verifies the backup, and returns its size.
+    pub async fn store(&self, bucket: &Bucket, name: Name) -> Result<u64, BucketError> {
+        let &Self {
+            position, now_ms, ..
+        } = self;
+        let term = position.term.unwrap_or_default();
+        let state = self.state.clone();
+        let pack = move |to: &mut dyn io::Write| Archive::pack(&state, term, now_ms, to);
+        let label = Label {
+            taken_ms: now_ms,
+            fingerprint: self.fingerprint.clone(),
+            position,
+            committed: self.committed,
+        };
+        let bytes = bucket
+            .store(name, label, self.keys, pack, &mut |_, _| {})
+            .await?;
+        let url = bucket.location.below(&name.to_string()).to_string();
+        info!(target: "agent.backup", url, bytes, "saved and verified a backup");
+        Ok(bytes)
+    }
+
+    /// For a server that has stopped, and may lag. `led_until_ms` is when a quorum last confirmed it, if
+    /// it has stopped as the leader. Returns the position of an intact backup that covers this state.
+    pub async fn store_last(
+        &self,
+        bucket: &Bucket,
+        cluster: ClusterId,
+        led_until_ms: Option<u64>,
+        has_head: bool,
+    ) -> Result<Position, BucketError> {
+        let newest = bucket.describe_last(&bucket.backups(cluster).await?).await;
+        if let Some(newest) = newest {
+            match self.compare(bucket, newest, led_until_ms).await {
+                Ok(LastBackup::Covered) => return Ok(newest.position),
+                Ok(LastBackup::StoreAfterRevert) => {
+                    note_revert(bucket, newest.name, has_head).await?;
+                }
+                // This server's key may be the wrong one, and would then make the newest backup useless.
+                Err(error @ BucketError::OtherKey(_)) => return Err(error),
+                Err(error) if self.position.lacks(newest.committed()) => return Err(error),
+                Ok(LastBackup::Store) | Err(_) => {}
+            }
+        }
+        let name = Name::after(newest, cluster, self.position.index, rand::random());
+        self.store(bucket, name).await.map(|_| self.position)
+    }
+
+    /// Fails if the newest backup would cover this state, but is not intact.
+    async fn compare(
+        &self,
+        bucket: &Bucket,
+        newest: Backup,
+        led_until_ms: Option<u64>,
+    ) -> Result<LastBackup, BucketError> {
+        let object = newest.name.to_string();
+        let (header, ..) = bucket.header(&object).await?;
+        let has_led_since = led_until_ms.is_some_and(|until| until > header.taken_ms);
+        let decision = last_backup(self.position, newest, has_led_since);
+        if decision == LastBackup::Covered || header.fingerprint == self.fingerprint {
+            let verified = bucket.verify(newest.name, self.keys).await;
+            return verified.map(|_| LastBackup::Covered);
+        }
+        let opened = bucket.check_start(&object, self.keys).await;
+        opened.map(|()| decision)
+    }
+}
+
+/// Reports that the cluster's data went back behind `undone`. Call this before an upload displaces that
+/// backup. Only the first destination has a head.
+pub(super) async fn note_revert(
+    bucket: &Bucket,
+    undone: Name,
+    has_head: bool,
+) -> Result<(), BucketError> {
+    let url = bucket.location.below(&undone.to_string()).to_string();
+    warn!(target: "agent.backup", url, "the newest backup has writes that this cluster lacks; taking another");
+    if !has_head {
+        return Ok(());
+    }
+    let cluster = undone.cluster;
+    bucket
+        .change_head(cluster, |head| head.note_revert(cluster, undone))
+        .await
+}
+
+/// The position of a state that was taken from `raft`.
+pub fn position(state: &State, raft: &Raft) -> Position {
+    let status = raft.status();
+    let last_entry = status.last_log.or(status.snapshot);
+    // Raft reports its log a moment late, and a leader's last entry is of its own term.
+    let term = if status.is_leader() {
+        status.term
+    } else {
+        last_entry.map_or(0, |(_, term)| term)
+    };
+    Position {
+        term: Some(term),
+        index: state.last_index(),
+        keys_index: state.keys_and_acls_index().max(state.restore_index()),
+    }
+}
+
+/// The digest of all that a backup should not lose.
+async fn digest(state: State) -> Result<Vec<u8>, BucketError> {
+    let hashing = spawn_blocking(move || {
+        let mut hashed = io::BufWriter::new(Hashed::new(io::sink()));
+        state.without_passing_data().export(&mut hashed)?;
+        io::Result::Ok(hashed.into_inner()?.finish().as_ref().to_vec())
+    });
+    let digest = propagate_panic(hashing.await).and_then(Result::ok);
+    digest.ok_or_else(|| BucketError::store("cannot read the state"))
+}

@@ -1,0 +1,160 @@
+//! Connects the issuer of node certificates to this server's ACLs and to its raft log.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, join_all};
+use quorate_api::enrolment::Operation;
+use quorate_api::{ErrorKind, NodeError};
+use quorate_base::acl::{ApiCaller, Authorizer, Secret};
+use quorate_base::tls::Channel;
+use quorate_base::types::{RaftId, chain};
+use quorate_gossip::members::other_servers;
+use quorate_state::limits::Caller;
+use quorate_state::{Applied, Command};
+use rand::seq::IteratorRandom as _;
+use serde_json::{Value, json};
+
+use super::audit::Outcome;
+use super::local::Local;
+use super::majority;
+use crate::enrol::{Digests, Issuer, Server, Status};
+use crate::protocol::{Request, Response, call, upgrade};
+use crate::rpc::Enrolments;
+
+/// How long the leader waits for a server's stage. It allows one lost packet.
+const STAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long it waits for one that verifies a proof, which may take two calls to the platform.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(9);
+
+impl Server for Local {
+    fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
+        self.replica().fetch_soon(caller);
+        self.guard().authorizer(caller)
+    }
+
+    fn has_version_0_4(&self) -> bool {
+        self.writes.cluster_version() >= upgrade::V0_4
+    }
+
+    async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
+        let node = match &command {
+            Command::Enrolment(change) => change.admitted(),
+            _ => None,
+        };
+        let entry = node.and_then(|node| {
+            self.audit(
+                Caller::new("", node.as_str()),
+                quorate_base::acl::Initiator::Unknown,
+                &Request::Write(command.clone()),
+            )
+        });
+        let response = self.writes.write(&command, None).await;
+        if let Some(mut entry) = entry {
+            entry.finish(&response, Outcome::of(&response));
+        }
+        match response {
+            Response::Written(applied) => Ok(applied),
+            Response::Failed(error) => Err(error),
+            _ => Err(NodeError::NoLeader),
+        }
+    }
+
+    async fn reach_live_servers(&self) -> Result<(), NodeError> {
+        self.writes.reach_live_servers().await
+    }
+
+    fn has_version_0_5(&self) -> bool {
+        self.writes.cluster_version() >= upgrade::V0_5
+    }
+
+    async fn digests_of_majority(&self, own: Digests) -> Option<(Digests, RaftId)> {
+        let ask = |to| async move {
+            let json = majority::ask(call::enrolment(Operation::Digests), &self.pool, to).await?;
+            serde_json::from_str(json.expose()).ok()
+        };
+        majority::setting(&self.raft.status(), own, ask).await
+    }
+
+    async fn ask_another(&self, operation: Operation) -> Option<Secret> {
+        let members = self.gossip.servers();
+        let others = other_servers(&members, self.gossip.own().node_id);
+        let able = others.filter(|member| upgrade::runs(upgrade::V0_5, &member.says));
+        let to = able.choose(&mut rand::rng())?.says.server()?.rpc_addr;
+        self.ask_server(to, operation).await
+    }
+
+    async fn ask_leader(&self, leader: SocketAddr, operation: Operation) -> Option<Secret> {
+        tokio::select! {
+            answer = self.ask_server(leader, operation) => answer,
+            () = self.leader_changed(Some(leader)) => None,
+        }
+    }
+}
+
+impl Enrolments for Local {
+    fn serve(&self, channel: Channel, from: SocketAddr) -> BoxFuture<'_, ()> {
+        self.issuer.serve(self, channel, from).boxed()
+    }
+}
+
+impl Local {
+    pub const fn issuer(&self) -> &Arc<Issuer> {
+        &self.issuer
+    }
+
+    async fn ask_server(&self, to: SocketAddr, operation: Operation) -> Option<Secret> {
+        let caller = ApiCaller {
+            is_server: true,
+            ..ApiCaller::default()
+        };
+        let asked = call::enrolment(operation).send_for(&caller, &self.pool, to, VERIFY_TIMEOUT);
+        asked.await.ok()
+    }
+
+    pub(super) async fn enrolment(&self, caller: &ApiCaller, operation: &Operation) -> Response {
+        // The sender states the challenge, and so could replay a proof.
+        if matches!(operation, Operation::Relay(_)) && !caller.is_server {
+            return Response::Failed(NodeError::of_kind(
+                ErrorKind::Denied,
+                ": only a server relays enrolments",
+            ));
+        }
+        let result = match self.issuer.operate(self, operation).await {
+            Ok(status) if *operation == Operation::Status => self.add_stages(caller, status).await,
+            result => result,
+        };
+        match result {
+            Ok(json) => Response::Enrolment(json.to_string().as_str().into()),
+            Err(NodeError::NoLeader) => Response::NotLeader,
+            Err(error) => Response::Failed(error),
+        }
+    }
+
+    /// Asks each server of a status where its secret file stands.
+    async fn add_stages(&self, caller: &ApiCaller, status: Value) -> Result<Value, NodeError> {
+        let status = serde_json::from_value::<Status>(status);
+        let mut status = status.map_err(|error| NodeError::Failed(error.to_string()))?;
+        status.linked = self.replica().linked();
+        let mut asked = Vec::new();
+        for server in &status.servers {
+            let call = call::enrolment(Operation::Stage);
+            asked.push(call.send_for(caller, &self.pool, server.address, STAGE_TIMEOUT));
+        }
+        let answers = join_all(asked).await;
+        let members = self.gossip.servers();
+        for (server, answer) in status.servers.iter_mut().zip(answers) {
+            match answer {
+                Ok(json) => server.stage = serde_json::from_str(json.expose()).unwrap_or_default(),
+                Err(_) if upgrade::server_lacks(upgrade::V0_5, server.address, &members) => {
+                    server.error = Some("it runs a version before 0.5; upgrade it".to_owned());
+                }
+                Err(error) => server.error = Some(chain(&error)),
+            }
+        }
+        Ok(json!(status))
+    }
+}

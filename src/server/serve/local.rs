@@ -1,0 +1,629 @@
+//! Handles requests using this server's own raft node and state, without forwarding them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::archive::Archive;
+use quorate_api::node::{
+    AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer, SavedSnapshot,
+};
+use quorate_api::{Workers, overloaded, rehearse};
+use quorate_base::acl::{ApiCaller, Authorizer};
+use quorate_base::host::Clock;
+use quorate_base::telemetry::AuditLog;
+use quorate_base::types::duration::millis;
+use quorate_base::types::{NodeName, RaftId, SessionId};
+use quorate_config::AgentConfig;
+use quorate_gossip::Gossip;
+use quorate_raft::{Freshness, Raft, ServerState, Status};
+use quorate_state::acl::{Pull, Question, View};
+use quorate_state::limits::Caller;
+use quorate_state::limits::forwarded_read_time;
+use quorate_state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
+use super::audit::{Entry, Outcome};
+use super::limits::{Limiter, Links};
+use super::reads::{Admitted, Reads, Rejection, barrier};
+use super::session_timers::SessionTimers;
+use super::snapshots::Snapshots;
+use super::stopping::StoppingServers;
+use super::sync_epochs::SyncEpochs;
+use super::transfers::Transfers;
+use super::voters;
+use super::warnings::Reports;
+use super::writes::Writes;
+use crate::enrol::Issuer;
+use crate::protocol::{Payload, Request, Response, call};
+use crate::rpc::Pool;
+use crate::serve::backups::BackupStatus;
+
+/// The request handler for this server's own raft node.
+#[derive(Debug, Clone)]
+pub struct Local {
+    pub(super) raft: Raft,
+    pub(super) gossip: Gossip,
+    clock: Arc<Clock>,
+    stopping: CancellationToken,
+    /// Server health, published by the leader.
+    report: Arc<watch::Sender<AutopilotReport>>,
+    /// When sessions expire, while this server leads.
+    timers: Arc<SessionTimers>,
+    snapshots: Arc<Snapshots>,
+    workers: Workers,
+    reads: Arc<Reads>,
+    pub(super) writes: Arc<Writes>,
+    pub(super) issuer: Arc<Issuer>,
+    pub(super) pool: Pool,
+    guard: Arc<Guard>,
+    acls: Arc<AclAdmin>,
+    transfers: Transfers,
+    session_ttl_min: Duration,
+    pub limiter: Arc<Limiter>,
+    pub links: Arc<Links>,
+    pub(super) audit_log: Option<Arc<AuditLog>>,
+    pub backups: Arc<BackupStatus>,
+    pub stopping_servers: Arc<StoppingServers>,
+    pub(super) reports: Arc<Reports>,
+    sync_epochs: Arc<SyncEpochs>,
+}
+
+impl Local {
+    /// Creates the handler. Once `stopping` is cancelled, blocking reads return `NotLeader`, so
+    /// that the sender retries on another server.
+    pub fn new(
+        raft: Raft,
+        issuer: Arc<Issuer>,
+        pool: Pool,
+        gossip: Gossip,
+        clock: Arc<Clock>,
+        stopping: CancellationToken,
+        config: &AgentConfig,
+    ) -> Self {
+        let workers = Workers::of(clock.host());
+        let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&clock)));
+        let reads = Reads::new(
+            raft.clone(),
+            workers.clone(),
+            Arc::clone(&guard),
+            stopping.clone(),
+            forwarded_read_time(config.rpc_hold_timeout),
+        );
+        let writes = Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone()));
+        let data_dir = config.data_dir.as_deref();
+        let replica = Replica::new(
+            Arc::clone(&guard),
+            Arc::clone(&writes),
+            raft.clone(),
+            workers.clone(),
+        );
+        Self {
+            acls: Arc::new(AclAdmin {
+                guard: Arc::clone(&guard),
+                writes: Arc::clone(&writes),
+                raft: raft.clone(),
+                pool: pool.clone(),
+                data_dir: data_dir.map(ToOwned::to_owned),
+                logins: Logins::default(),
+                replica: Arc::new(replica),
+            }),
+            reads: Arc::new(reads),
+            writes,
+            issuer,
+            pool,
+            guard,
+            transfers: Transfers::default(),
+            limiter: Arc::new(Limiter::new(workers.refusals().clone())),
+            workers,
+            raft,
+            gossip,
+            clock,
+            stopping,
+            report: Arc::default(),
+            timers: Arc::default(),
+            snapshots: Arc::default(),
+            session_ttl_min: config.session_ttl_min,
+            links: Arc::default(),
+            stopping_servers: Arc::default(),
+            reports: Arc::default(),
+            sync_epochs: Arc::default(),
+            backups: Arc::new(BackupStatus::new(&config.backup)),
+            audit_log: config
+                .audit
+                .sink(data_dir)
+                .map(|sink| AuditLog::start(sink).into()),
+        }
+    }
+
+    pub fn guard(&self) -> &Guard {
+        &self.guard
+    }
+
+    /// The leader's duties for ACLs.
+    pub fn acls(&self) -> Arc<AclAdmin> {
+        Arc::clone(&self.acls)
+    }
+
+    /// The copy of the primary datacenter's ACL objects.
+    pub fn replica(&self) -> &Arc<Replica> {
+        &self.acls.replica
+    }
+
+    /// The threads for large work.
+    pub const fn workers(&self) -> &Workers {
+        &self.workers
+    }
+
+    /// This server's state, however old.
+    pub fn state(&self) -> Arc<quorate_state::State> {
+        self.raft.shared_state()
+    }
+
+    /// The bytes that the state takes, and its quota.
+    pub fn size_and_quota(&self) -> (usize, usize) {
+        let state = self.state();
+        (state.bytes(), self.writes.quota.of(&state))
+    }
+
+    /// Whether this server is the leader, as far as it knows.
+    pub fn is_leader(&self) -> bool {
+        self.raft.role() == ServerState::Leader
+    }
+
+    /// Returns once this server has had no contact with the quorum for a while.
+    pub async fn lost_quorum(&self) {
+        self.raft.lost_quorum().await;
+    }
+
+    /// The session expiry timers.
+    pub fn timers(&self) -> Arc<SessionTimers> {
+        Arc::clone(&self.timers)
+    }
+
+    /// The channel on which autopilot publishes its health report while this server leads.
+    pub fn report(&self) -> Arc<watch::Sender<AutopilotReport>> {
+        Arc::clone(&self.report)
+    }
+
+    /// Returns the latest health report for all servers. Returns `None` if this server is not the
+    /// leader, or has not run its first health check yet.
+    pub fn health(&self) -> Option<AutopilotReport> {
+        let report = self.report.borrow().clone();
+        (!report.servers.is_empty()).then_some(report)
+    }
+
+    /// Returns a token that is cancelled when the agent stops. Requests that are still waiting
+    /// should then be retried on another server.
+    pub const fn stopping(&self) -> &CancellationToken {
+        &self.stopping
+    }
+
+    /// The leader's address, as this server knows it. It may be this server's own.
+    pub fn leader(&self) -> Option<SocketAddr> {
+        self.raft.contact().leader
+    }
+
+    /// Whether this server is in the raft configuration.
+    pub fn is_peer(&self) -> bool {
+        let status = self.raft.status();
+        status.peer(status.id).is_some()
+    }
+
+    /// Returns once the leader differs from `from`.
+    pub async fn leader_changed(&self, from: Option<SocketAddr>) {
+        let mut changes = self.raft.view();
+        while self.leader() == from && changes.changed().await.is_ok() {}
+    }
+
+    /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
+    pub async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
+        match (request, caller.sync_epoch) {
+            // No limit or missing right may suppress a line of the audit log.
+            (Request::Audit(change), _) => self.audit_agent_change(caller, change),
+            // It needs no right, because it affects only the writes of the node that asks.
+            (Request::SyncEpoch, _) => Box::pin(self.issue_sync_epoch(caller)).await,
+            (Request::Write(_), Some(epoch)) => {
+                Box::pin(self.write_in_epoch(caller, request, epoch)).await
+            }
+            _ => self.admit_and_run(caller, request).await,
+        }
+    }
+
+    async fn issue_sync_epoch(&self, caller: &ApiCaller) -> Response {
+        // A deposed leader's epoch would not end the one that the real leader has issued.
+        if let Err(rejection) = barrier(&self.raft, Freshness::Lease).await {
+            return rejection;
+        }
+        let (term, members) = (self.raft.status().term, self.gossip.roster().len());
+        let node = caller.origin.clone();
+        Response::SyncEpoch(self.sync_epochs.issue(node, term, members).await)
+    }
+
+    /// Handles a write of an agent's catalog sync. Responds with `Mismatch` if its epoch has ended.
+    async fn write_in_epoch(&self, caller: &ApiCaller, request: &Request, epoch: u64) -> Response {
+        if !self.is_leader() {
+            return Response::NotLeader;
+        }
+        let (node, term) = (caller.origin.clone(), self.raft.status().term);
+        // The server port does not cancel a write, so this is held until raft has handled it.
+        let Some(_admitted) = self.sync_epochs.admit(node, term, epoch).await else {
+            return Response::Written(Applied::Mismatch);
+        };
+        self.admit_and_run(caller, request).await
+    }
+
+    async fn admit_and_run(&self, caller: &ApiCaller, request: &Request) -> Response {
+        let authorizer = match self.admit(caller, request).await {
+            Ok(authorizer) => authorizer,
+            Err(response) => {
+                self.note_refusal(caller, request, &response);
+                return response;
+            }
+        };
+        let sender = self.sender(caller, Some(&authorizer));
+        let is_audited = request.is_change() || matches!(request, Request::SaveSnapshot(_));
+        let mut entry = is_audited
+            .then(|| self.audit(sender, caller.initiator, request))
+            .flatten();
+        let response = self
+            .run(
+                caller,
+                sender,
+                request,
+                Arc::clone(&authorizer),
+                entry.as_deref_mut(),
+            )
+            .await;
+        let outcome = Outcome::of(&response);
+        if let Some(outcome) = outcome.filter(|_| !caller.is_server || caller.token.is_some()) {
+            self.count(sender, request, &response, outcome);
+        }
+        if let Some(mut entry) = entry {
+            entry.finish(&response, outcome);
+        }
+        response
+    }
+
+    #[expect(clippy::cognitive_complexity, reason = "one arm for each request")]
+    async fn run(
+        &self,
+        caller: &ApiCaller,
+        sender: Caller<'_>,
+        request: &Request,
+        authorizer: Arc<Authorizer>,
+        entry: Option<&mut Entry<'_>>,
+    ) -> Response {
+        // Box the futures of the large match arms. Otherwise they would enlarge this function's
+        // future, and every read would pay for allocating and moving it.
+        match request {
+            Request::Write(command) => Box::pin(self.write(command, sender, &authorizer)).await,
+            Request::Select(select) => {
+                let selected = self
+                    .reads
+                    .select(Admitted { caller, authorizer }, select)
+                    .await;
+                selected.unwrap_or_else(|rejection| rejection)
+            }
+            Request::Read(read) => Box::pin(self.reads.read(Admitted { caller, authorizer }, read))
+                .await
+                .unwrap_or_else(|rejection| rejection),
+            Request::Resolve(accessor) => {
+                let grant = self.guard.resolve(caller, accessor.as_deref());
+                grant.map_or_else(Response::Failed, |grant| Response::Grant(Box::new(grant)))
+            }
+            Request::Enrolment(operation) => Box::pin(self.enrolment(caller, operation)).await,
+            Request::Acl(edit) => {
+                let edited = Box::pin(self.acls.edit(caller, sender, edit.clone(), entry)).await;
+                edited.map_or_else(
+                    |rejection| rejection,
+                    |object| Response::Acl(object.map(Box::new)),
+                )
+            }
+            Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
+            Request::AskPrimary(question) => Box::pin(self.answer_secondary(question)).await,
+            Request::Replication(what) => Box::pin(self.replica().operate(*what)).await,
+            Request::Chunk { id, offset } => self.chunk(*id, *offset),
+            Request::Leader => Response::Leader(self.leader()),
+            Request::Peers => Response::Peers(addresses(&self.raft.status())),
+            Request::RaftConfiguration { stale } => self.configuration(caller, *stale),
+            Request::RemovePeer(peer) => Box::pin(self.remove(peer, None)).await,
+            Request::RemoveServer { peer, through } => {
+                Box::pin(self.remove(peer, Some(through.clone()))).await
+            }
+            Request::Removal(raft_id) => self.removal(*raft_id),
+            Request::Limits(scope) => Box::pin(self.limits_for(*scope, &authorizer)).await,
+            Request::Autopilot => self.autopilot(),
+            Request::Backups if self.is_leader() => Response::Backups(self.backups.report()),
+            Request::Backups => Response::NotLeader,
+            Request::Warnings => self.list_warnings(&authorizer),
+            Request::Fleet(node) => self.show_fleet(node.as_deref(), &authorizer),
+            Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
+            Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
+                .await
+                .map_or_else(Response::Failed, Response::SnapshotChunk),
+            Request::RenewSession(id) => Box::pin(self.renew(*id)).await,
+            Request::TransferLeader(to) => {
+                Box::pin(voters::transfer(&self.raft, to.as_deref())).await
+            }
+            Request::Raft(_)
+            | Request::Founding(_)
+            | Request::Why
+            | Request::Predecessors
+            | Request::Time
+            | Request::BackupView
+            | Request::CheckStore
+            | Request::OwnAddresses(_)
+            | Request::Stopping(_)
+            | Request::Report(_)
+            | Request::Audit(_)
+            | Request::SyncEpoch
+            | Request::GossipKeys
+            | Request::To(_)
+            | Request::Wan(_)
+            | Request::From(_) => {
+                Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
+            }
+        }
+    }
+
+    /// Checks the caller's rights and rates. A secondary first fetches the tokens that it lacks.
+    async fn admit(
+        &self,
+        caller: &ApiCaller,
+        request: &Request,
+    ) -> Result<Arc<Authorizer>, Rejection> {
+        if self.backups.awaits_restore(&self.raft) || self.backups.may_be_replaced() {
+            // The caller waits as for an election. The backup may have a token that is unknown now.
+            let is_unknown = !is_open(caller, request) && self.guard.authorizer(caller).is_err();
+            if request.needs_data() || is_unknown {
+                return Err(Response::NotLeader);
+            }
+        }
+        if let Some(fetching) = self.replica().fetch(caller, request) {
+            fetching.await;
+            // A server that stops no longer asks the primary, so it cannot tell that a token is unknown.
+            if self.stopping.is_cancelled() {
+                return Err(Response::NotLeader);
+            }
+        }
+        let authorizer = self.guard.admit(caller, request).await?;
+        self.check_rates(self.sender(caller, Some(&authorizer)), request)?;
+        Ok(authorizer)
+    }
+
+    async fn offer_acls(&self, pull: &Pull) -> Response {
+        let offering = self.replica().offer(self.gossip.own().cluster, pull);
+        match self.stopping.run_until_cancelled(offering).await {
+            Some(Ok(offer)) => Response::AclOffer(Box::new(offer)),
+            Some(Err(response)) => response,
+            None => Response::NotLeader,
+        }
+    }
+
+    async fn answer_secondary(&self, question: &Question) -> Response {
+        let answering = self.replica().answer(self.gossip.own().cluster, question);
+        answering.await.unwrap_or_else(|rejection| rejection)
+    }
+
+    fn chunk(&self, id: u64, offset: usize) -> Response {
+        match self.transfers.chunk(id, offset) {
+            Some(chunk) => Response::Chunk(chunk),
+            None if !self.is_leader() => Response::NotLeader,
+            None => Response::Failed(overloaded("a large result was not fetched in time")),
+        }
+    }
+
+    /// Prepares a response for another agent: encodes a result of this server. The response is `due`
+    /// at the request's arrival, or at the end of a blocking read's wait.
+    pub async fn encode_result(
+        &self,
+        response: &mut Response,
+        workers: &Workers,
+        due: Instant,
+    ) -> Result<(), NodeError> {
+        if let Response::Selected(reading) = response
+            && let Payload::Local(data) = &reading.data
+        {
+            let deadline = due + self.reads.forwarded_time;
+            let bytes = workers.until(deadline, data.to_wire(workers)).await?;
+            reading.data = self.transfers.offer(bytes, || self.addr());
+        }
+        Ok(())
+    }
+
+    async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
+        let at_ms = self.clock.now_ms();
+        let removal = |raft_id| Removal {
+            raft_id,
+            through,
+            at_ms,
+        };
+        voters::remove(&self.raft, peer, removal).await
+    }
+
+    /// Looks up whether an operator removed the server `raft_id`. The removal is reported only once
+    /// that server is out of the raft configuration.
+    fn removal(&self, raft_id: RaftId) -> Response {
+        let is_in = self.raft.status().peer(raft_id).is_some();
+        let state = self.raft.state();
+        let said = state.removals().get(raft_id).cloned();
+        Response::Removal(said.filter(|_| !is_in))
+    }
+
+    async fn write(
+        &self,
+        command: &Command,
+        sender: Caller<'_>,
+        authorizer: &Authorizer,
+    ) -> Response {
+        let restore = match command {
+            Command::Restore { id, step } => match step {
+                RestoreStep::Commit => Some((*id, false)),
+                RestoreStep::Finish { takes_acls, .. } => Some((*id, *takes_acls)),
+                _ => None,
+            },
+            _ => None,
+        };
+        let begun = match command {
+            Command::BeginSession(session) => Some(session),
+            _ => None,
+        };
+        // Only the leader's setting counts. Another server sends the client there.
+        if let Some(Err(text)) = begun.map(|session| session.check_ttl(self.session_ttl_min))
+            && self.raft.status().is_leader()
+        {
+            return Response::Failed(NodeError::Failed(text));
+        }
+        if let Command::SetLimits(change) = command
+            && let Err(error) = self.check_limits(&change.0)
+        {
+            return Response::Failed(error);
+        }
+        let mut response = if let Some((id, takes_acls)) = restore {
+            Box::pin(self.replica().restore(id, takes_acls)).await
+        } else {
+            self.write_visible(command, sender, authorizer).await
+        };
+        if let Response::Written(applied) = &mut response {
+            View::new(Some(authorizer)).filter_results(applied);
+            if matches!(applied, Applied::Txn(_)) {
+                rehearse(authorizer, |strict| View::check_results(strict, applied));
+            }
+        }
+        if restore.is_some() {
+            Box::pin(self.acls.maintain(true)).await;
+        }
+        if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {
+            self.timers.renew(session);
+        }
+        response
+    }
+
+    /// Writes a command. From a transaction, first removes the reads of keys that the caller may
+    /// not see.
+    async fn write_visible(
+        &self,
+        command: &Command,
+        sender: Caller<'_>,
+        authorizer: &Authorizer,
+    ) -> Response {
+        let shortened = match command {
+            Command::Txn(ops) => View::new(Some(authorizer)).shorten(ops),
+            _ => None,
+        };
+        let shortened = shortened.map(|(ops, at)| Box::new((Command::Txn(ops), at)));
+        let command = shortened.as_deref().map_or(command, |(visible, _)| visible);
+        let mut response = self.writes.write(command, Some(sender)).await;
+        if let (Some((_, positions)), Response::Written(applied)) =
+            (shortened.as_deref(), &mut response)
+        {
+            positions.restore(applied);
+        }
+        response
+    }
+
+    /// Ends a restore that this leader has uploaded itself, and takes the backup's ACL objects.
+    pub async fn finish_restore(&self, id: u64) -> Result<Applied, NodeError> {
+        let response = self.replica().restore(id, true).await;
+        self.acls.maintain(true).await;
+        let step = RestoreStep::Commit;
+        (call::write(Command::Restore { id, step }).answer)(response)
+    }
+
+    /// This server's advertised RPC address.
+    pub fn addr(&self) -> Option<SocketAddr> {
+        self.gossip.own().server().map(|server| server.rpc_addr)
+    }
+
+    async fn save_snapshot(&self, consistency: Consistency) -> Response {
+        if consistency != Consistency::Stale
+            && let Err(response) = barrier(&self.raft, Freshness::Quorum).await
+        {
+            return response;
+        }
+        let (Some(age), Some(addr)) = (self.raft.state_age(), self.addr()) else {
+            return Response::NotLeader;
+        };
+        let state = self.raft.state();
+        let status = self.raft.status();
+        let now_ms = self.clock.now_ms();
+        let saved = SavedSnapshot {
+            index: state.last_index(),
+            known_leader: status.leader.is_some(),
+            last_contact_ms: millis(age),
+        };
+        let offered = self
+            .snapshots
+            .offer(move |to| Archive::pack(&state, status.term, now_ms, to));
+        offered.map_or_else(Response::Failed, |id| Response::Snapshot(addr, id, saved))
+    }
+
+    /// Renews a session, if it still exists.
+    async fn renew(&self, id: SessionId) -> Response {
+        if let Err(response) = barrier(&self.raft, Freshness::Lease).await {
+            return response;
+        }
+        let query = Query::Sessions(SessionsOf::Id(id));
+        let (_, Answer::Sessions(mut found)) = self.raft.state().query(&query) else {
+            return Response::Session(None);
+        };
+        let entry = found.pop();
+        if let Some(entry) = &entry {
+            self.timers.renew(&entry.session);
+        }
+        Response::Session(entry.map(Box::new))
+    }
+
+    fn autopilot(&self) -> Response {
+        if self.raft.status().is_leader() {
+            Response::Autopilot(self.report.borrow().clone())
+        } else {
+            Response::NotLeader
+        }
+    }
+
+    fn configuration(&self, caller: &ApiCaller, stale: bool) -> Response {
+        let status = self.raft.status();
+        // A leaving server exits once it is not listed, so it must not see an uncommitted removal.
+        let may_answer = status.is_leader() && (status.is_membership_settled || !caller.is_server);
+        if !stale && !may_answer {
+            return Response::NotLeader;
+        }
+        Response::RaftConfiguration(describe(&status))
+    }
+}
+
+/// Addresses of the voters, sorted.
+fn addresses(status: &Status) -> Vec<SocketAddr> {
+    let mut addresses: Vec<SocketAddr> = status.voters().map(|voter| voter.peer.rpc_addr).collect();
+    addresses.sort_unstable();
+    addresses
+}
+
+/// The raft configuration, as the API shows it.
+fn describe(status: &Status) -> RaftConfiguration {
+    let mut peers: Vec<RaftPeer> = status
+        .peers
+        .iter()
+        .map(|entry| RaftPeer {
+            raft_id: entry.id,
+            name: entry.peer.name.clone(),
+            address: entry.peer.rpc_addr,
+            is_leader: status
+                .leader
+                .as_ref()
+                .is_some_and(|(leader, _)| *leader == entry.id),
+            is_voter: entry.is_voter,
+            last_index: entry.matched.unwrap_or(0),
+        })
+        .collect();
+    peers.sort_by(|a, b| a.name.cmp(&b.name));
+    RaftConfiguration {
+        peers,
+        index: status.membership_index.unwrap_or(0),
+    }
+}

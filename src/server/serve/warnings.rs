@@ -1,0 +1,153 @@
+//! Keeps every agent's last report in the leader's memory, and sums the reports up (ADR 66).
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use quorate_api::fleet::{Fleet, NodeReport, REPORT_INTERVAL, WarningGroup};
+use quorate_autojoin::why::{ListedWarning, WarningCode};
+use quorate_base::acl::{Authorizer, Level, Resource};
+use quorate_base::host::lock;
+use quorate_base::types::{MemberStatus, NodeId};
+use tokio::time::Instant;
+
+use super::local::Local;
+use crate::protocol::{Response, call, upgrade};
+
+/// How long a follower waits for the leader to take a report.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the summary for the agent's statistics is reused, because many requests read those.
+const SUMMARY_KEPT: Duration = Duration::from_secs(1);
+
+/// A report, and when it expires.
+type StoredReport = (NodeReport, Instant);
+/// The summary of all agents, and when it was made.
+type Summary = (Arc<Fleet>, Instant);
+
+/// What the leader knows of the agents' warnings.
+#[derive(Debug, Default)]
+pub(super) struct Reports {
+    by_node: Mutex<BTreeMap<NodeId, StoredReport>>,
+    summary: Mutex<Option<Summary>>,
+}
+
+impl Local {
+    /// Brings a report to the leader, and returns whether it has arrived. Its agent does the retries.
+    pub async fn deliver_report(&self, report: NodeReport) -> bool {
+        if self.is_leader() {
+            return self.store_report(report);
+        }
+        lock(&self.reports.by_node).clear();
+        let Some(leader) = self.leader() else {
+            return false;
+        };
+        let call = call::report(report.bounded());
+        !upgrade::server_lacks(upgrade::V0_7, leader, &self.gossip.servers())
+            && call.send(&self.pool, leader, FORWARD_TIMEOUT).await.is_ok()
+    }
+
+    /// Keeps the report of a member, if this server leads.
+    pub fn store_report(&self, report: NodeReport) -> bool {
+        let roster = self.gossip.roster();
+        let member = roster.get(report.node_id);
+        if !self.is_leader() || member.is_none_or(|member| member.says.name != report.name) {
+            return false;
+        }
+        let is_own = report.node_id == self.gossip.own().node_id;
+        let now = Instant::now();
+        let mut reports = lock(&self.reports.by_node);
+        if is_own {
+            reports.retain(|_, (_, expires)| *expires > now);
+        }
+        // This allows for one lost report.
+        let expires = now + REPORT_INTERVAL.at(roster.alive()) * 5 / 2;
+        reports.insert(report.node_id, (report.bounded(), expires));
+        true
+    }
+
+    /// The summary of all agents, while this server leads.
+    pub fn fleet(&self) -> Option<Arc<Fleet>> {
+        if !self.is_leader() {
+            return None;
+        }
+        let mut summary = lock(&self.reports.summary);
+        summary.take_if(|(_, at)| at.elapsed() >= SUMMARY_KEPT);
+        let (fleet, _) =
+            summary.get_or_insert_with(|| (self.sum_up(None, |_| true).into(), Instant::now()));
+        Some(Arc::clone(fleet))
+    }
+
+    /// Sums up all agents that the caller may read, or only the one named `node`.
+    pub(super) fn show_fleet(&self, node: Option<&str>, rights: &Authorizer) -> Response {
+        if !self.is_leader() {
+            return Response::NotLeader;
+        }
+        let mut fleet = self.sum_up(node, |name| {
+            rights.allows(Resource::Node, Level::Read, name)
+        });
+        for group in &mut fleet.warnings {
+            redact(group, rights);
+        }
+        Response::Fleet(Box::new(fleet))
+    }
+
+    /// Lists only the leader's own warnings.
+    pub(super) fn list_warnings(&self, rights: &Authorizer) -> Response {
+        let own = self.sum_up(Some(self.gossip.own().name.as_str()), |_| true);
+        // The sender tries again, and a new leader has its own report within a second.
+        if !self.is_leader() || own.unknown.count > 0 {
+            return Response::NotLeader;
+        }
+        let listed = own.warnings.into_iter().map(|mut group| {
+            redact(&mut group, rights);
+            ListedWarning {
+                code: group.code,
+                line: group.message,
+                advice: group.hint,
+            }
+        });
+        Response::Warnings(listed.collect())
+    }
+
+    fn sum_up(&self, only: Option<&str>, may_read: impl Fn(&str) -> bool) -> Fleet {
+        let roster = self.gossip.roster();
+        let alive = roster
+            .iter()
+            .filter(|member| member.status == MemberStatus::Alive);
+        let mut agents: Vec<_> = alive.map(|member| &member.says).collect();
+        // A server's warning is often the cause of the clients', and no client's text may displace it.
+        agents.sort_unstable_by_key(|agent| (agent.server().is_none(), agent.name.as_str()));
+        let now = Instant::now();
+        let reports = lock(&self.reports.by_node);
+        let mut fleet = Fleet::default();
+        for agent in agents {
+            let name = agent.name.as_str();
+            if !may_read(name) {
+                fleet.filtered = true;
+            } else if only.is_none_or(|only| only.eq_ignore_ascii_case(name)) {
+                let warnings = reports
+                    .get(&agent.node_id)
+                    .filter(|(report, expires)| {
+                        report.generation == agent.generation && *expires > now
+                    })
+                    .map(|(report, _)| report.warnings.as_slice());
+                fleet.add(name, &agent.build, warnings);
+            }
+        }
+        fleet
+    }
+}
+
+/// Shows a caller no more than the agent's own `/v1/agent/why` would.
+fn redact(group: &mut WarningGroup, rights: &Authorizer) {
+    let author = group.nodes.first().map_or("", String::as_str);
+    let reads_callers = rights.allows(Resource::Acl, Level::Read, "")
+        && rights.reads_all(Resource::Node)
+        && rights.reads_all(Resource::Key);
+    if !rights.allows(Resource::Agent, Level::Read, author) {
+        ListedWarning::HIDDEN.clone_into(&mut group.message);
+        group.hint.clear();
+    } else if group.code == WarningCode::StateFilledBy.as_str() && !reads_callers {
+        ListedWarning::CALLERS_HIDDEN.clone_into(&mut group.message);
+    }
+}
