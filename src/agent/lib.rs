@@ -13,28 +13,42 @@
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
-mod common;
+mod access;
+mod catalog;
+mod cloud;
+mod components;
+mod error;
 mod join;
+mod leader;
 mod lifecycle;
+mod listeners;
+mod machine;
 mod membership;
+mod node;
 mod peers;
-mod ports;
 pub mod preflight;
+mod restore;
 mod route;
-mod running;
 mod server;
+mod settings;
+mod shutdown;
+mod statsd;
+mod status;
+mod tasks;
 #[cfg(test)]
 mod tests;
+mod warnings;
+mod watches;
 mod why;
 
-pub use common::error::{AgentError, End};
-pub use common::runtime::as_client;
+pub use error::{AgentError, End};
 pub use lifecycle::Agent;
 #[doc(hidden)]
 pub use lifecycle::internals::Internals;
 pub use lifecycle::run::run;
 pub use lifecycle::run::{await_interfaces, report_failed_start, run_agent};
 pub use lifecycle::testing;
-pub use running::reload::Reload;
-pub use running::reload::Reloader;
 pub use server::recover;
+pub use settings::Reload;
+pub use settings::Reloader;
+pub use tasks::runtime::as_client;

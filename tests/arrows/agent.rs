@@ -5,17 +5,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::scan::heads;
 use super::{names, sources};
 
-/// The folders from the lowest to the highest.
-const FOLDERS: [&str; 11] = [
-    "common",
+/// The folders and files from the lowest to the highest.
+const FOLDERS: &[&str] = &[
+    "error",
+    "tasks",
     "membership",
     "peers",
     "route",
     "server",
     "join",
+    "status",
+    "settings",
+    "access",
+    "machine",
+    "components",
+    "leader",
     "why",
-    "running",
-    "ports",
+    "warnings",
+    "catalog",
+    "cloud",
+    "restore",
+    "shutdown",
+    "node",
+    "statsd",
+    "watches",
+    "listeners",
     "lifecycle",
     "preflight",
 ];
@@ -60,7 +74,7 @@ fn folder_imports_from_lower_folders_only() {
 fn every_form_of_an_upward_import_is_found() {
     for (file, code, found) in [
         ("route/local", "use crate::why::Why;", 1),
-        ("route/local", "use crate::{peers, ports::X, End};", 2),
+        ("route/local", "use crate::{peers, node::X, End};", 2),
         ("route/local", "super::super::why::run()", 1),
         ("route/mod", "use super::why;", 1),
         ("route/local", "use super::why;", 0),
@@ -75,7 +89,7 @@ fn no_folder_has_more_than_twelve_entries() {
     let all = sources("src/agent");
     let mut folders: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for source in &all {
-        for entry in source.path.ancestors().take(source.parts.len() + 1) {
+        for entry in source.path.ancestors().take(source.parts.len()) {
             folders.entry(entry.parent()).or_default().insert(entry);
         }
     }

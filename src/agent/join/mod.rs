@@ -43,10 +43,11 @@ use quorate_server::enrol::Joiner;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::common::{End, publish};
+use crate::error::End;
 use crate::membership::cluster_id::Membership;
 use crate::membership::evidence::{Evidence, Instances};
 use crate::peers::ServerReason;
+use crate::tasks::publish;
 use lookup::{HostList, Lookup};
 
 use files::Files;

@@ -13,7 +13,7 @@ use quorate_providers::{Query, Secret};
 use super::SourceStatus;
 use super::lookup::Source;
 use super::remember::KEPT_MAX;
-use crate::common::AgentError;
+use crate::error::AgentError;
 use crate::membership::evidence::Evidence;
 
 /// A source of addresses to join.

@@ -17,9 +17,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::start::Base;
-use crate::common::AgentError;
+use crate::components::Parts;
+use crate::error::AgentError;
 use crate::membership::gossip_keys;
-use crate::running::Parts;
 
 /// The pause after a client has asked for the gossip keys. Chosen: half the time that a probe waits
 /// for its answer, so that a second try comes before any suspicion.

@@ -9,9 +9,9 @@ use quorate_config::AgentConfig;
 use quorate_raft::Raft;
 
 use super::Agent;
-use crate::ports::dns;
-use crate::running::Parts;
-use crate::running::reload::Reloader;
+use crate::components::Parts;
+use crate::listeners::dns;
+use crate::settings::Reloader;
 
 /// A handle on a running agent. It keeps the agent's ports open until it is dropped.
 #[doc(hidden)]

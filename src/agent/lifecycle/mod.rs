@@ -1,9 +1,9 @@
 //! Starts an agent, runs it as a process, and stops it.
 
-mod auto_reload;
 mod enrolled;
 mod gossip;
 pub(super) mod internals;
+mod replica_link;
 pub(super) mod run;
 pub(super) mod secret;
 mod server;
@@ -24,11 +24,12 @@ use quorate_http::{Api, Node};
 use quorate_providers::Io;
 use tokio::sync::mpsc;
 
-use crate::common::tasks::Tasks;
-use crate::common::{AgentError, End};
-use crate::ports::node::AgentNode;
-use crate::running::{Parts, reload};
+use crate::components::Parts;
+use crate::error::{AgentError, End};
+use crate::node::AgentNode;
 use crate::server::rejoin_age;
+use crate::settings;
+use crate::tasks::Tasks;
 
 /// A running agent. If it is dropped without [`Agent::stop`], its tasks end with the runtime.
 #[derive(Debug)]
@@ -41,7 +42,7 @@ pub struct Agent {
     dns_addr: Option<SocketAddr>,
     panics: mpsc::Receiver<String>,
     ends: mpsc::Receiver<End>,
-    reload_requests: Option<mpsc::Receiver<reload::ReloadRequest>>,
+    reload_requests: Option<mpsc::Receiver<settings::ReloadRequest>>,
     /// Whether the agent restarts or has failed, so that its stop is not meant to last.
     comes_back: bool,
 }
@@ -116,12 +117,12 @@ impl Agent {
         self.node().leader().await.ok().flatten()
     }
 
-    pub(super) fn settings(&self) -> Arc<reload::Settings> {
+    pub(super) fn settings(&self) -> Arc<settings::Settings> {
         Arc::clone(&self.parts.settings)
     }
 
     /// Takes the receiver for reload requests. Later calls return a closed receiver.
-    fn reload_requests(&mut self) -> mpsc::Receiver<reload::ReloadRequest> {
+    fn reload_requests(&mut self) -> mpsc::Receiver<settings::ReloadRequest> {
         let taken = self.reload_requests.take();
         taken.unwrap_or_else(|| mpsc::channel(1).1)
     }

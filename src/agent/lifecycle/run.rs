@@ -15,9 +15,9 @@ use tokio::task::JoinError;
 
 use super::Agent;
 use super::systemd::Manager;
-use crate::common::{AgentError, End};
-use crate::running::moving::{can_listen, settings_after_move};
-use crate::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
+use crate::error::{AgentError, End};
+use crate::settings::moving::{can_listen, settings_after_move};
+use crate::settings::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 
 /// How long a leave may take before the process exits anyway (as in Consul).
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);

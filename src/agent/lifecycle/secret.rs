@@ -25,10 +25,10 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::gossip::KEYS_TIMEOUT;
-use crate::common::AgentError;
+use crate::components::Parts;
+use crate::error::AgentError;
 use crate::membership::evidence::Evidence;
 use crate::membership::gossip_keys;
-use crate::running::Parts;
 
 /// How long `secret_command` may run. Chosen: a cloud's command line tool with a few retries.
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);

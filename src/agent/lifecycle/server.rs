@@ -19,7 +19,7 @@ use quorate_server::rpc::{Limits, Listener};
 use quorate_server::serve::acl::agreement;
 
 use super::start::Base;
-use crate::common::AgentError;
+use crate::error::AgentError;
 use crate::membership::cluster_id::Membership;
 use crate::membership::duplicate;
 use crate::peers::datacenters::{self, Datacenters};

@@ -11,28 +11,31 @@ use quorate_server::serve::backups::Backups;
 use quorate_server::serve::{limits, session_timers};
 use tokio::sync::{mpsc, watch};
 
-use super::auto_reload;
 use super::enrolled::ca_file;
-use crate::common::End;
-use crate::common::tasks::Tasks;
+use crate::catalog::AgentCatalog;
+use crate::components::Parts;
+use crate::error::End;
 use crate::join::lookup::wan::WanLookup;
 use crate::join::{self, JoinDriver, SourceStatus, Sources};
+use crate::leader::Reconciler;
+use crate::leader::health::Health;
+use crate::listeners::server_port::ServerPort;
 use crate::membership::cluster_id;
 use crate::membership::evidence::Evidence;
 use crate::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
+use crate::node::coordinate;
 use crate::peers::Prober;
 use crate::peers::datacenters::Datacenters;
-use crate::ports::coordinate;
-use crate::ports::server_port::ServerPort;
 use crate::route::secondaries;
-use crate::running::ending::removal;
-use crate::running::register::AgentCatalog;
-use crate::running::{Parts, access, acl_warnings, clocks, register, succession};
 use crate::server::bootstrap::Gate;
-use crate::server::leader::Reconciler;
-use crate::server::leader::health::Health;
 use crate::server::{addresses, rejoin_age};
-use crate::why::{self, Publisher};
+use crate::settings::auto_reload;
+use crate::shutdown::removal;
+use crate::status::Publisher;
+use crate::tasks::Tasks;
+use crate::warnings::{acl, clocks};
+use crate::why;
+use crate::{catalog, restore};
 
 /// Starts the tasks that run on both servers and clients.
 pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
@@ -48,11 +51,8 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     if parts.config.https_port.is_some() && parts.config.awaits_https_certificate() {
         tasks.spawn("ca-file", ca_file::run(Arc::clone(parts)));
     }
-    tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
-    tasks.spawn(
-        "unknown-tokens",
-        acl_warnings::watch_tokens(Arc::clone(parts)),
-    );
+    tasks.spawn("acl-warnings", acl::run(Arc::clone(parts)));
+    tasks.spawn("unknown-tokens", acl::watch_tokens(Arc::clone(parts)));
     tasks.spawn("failed-servers", parts.router.close_failed());
     tasks.spawn("clocks", clocks::run(Arc::clone(parts)));
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
@@ -64,7 +64,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     tasks.spawn("open", conflicts::open(gossip.clone(), evidence.clone()));
     tasks.spawn(
         "succession",
-        succession::run(Arc::clone(parts), evidence.clone()),
+        restore::run(Arc::clone(parts), evidence.clone()),
     );
     let outranked = generation::run(gossip.clone(), parts.dir.clone(), parts.end.clone());
     tasks.spawn("generation", outranked);
@@ -119,10 +119,13 @@ fn limits(parts: &Parts, tasks: &Tasks) {
 
 /// Starts the tasks that run health checks and sync this agent's services to the catalog.
 fn services(parts: &Arc<Parts>, tasks: &Tasks) {
-    let sync = register::sync_on_changes(Arc::clone(parts), parts.settings.watch());
+    let sync = catalog::sync_on_changes(Arc::clone(parts), parts.settings.watch());
     tasks.spawn("services-sync", sync);
     if parts.config.acl.enabled || parts.joiner.is_some() {
-        tasks.spawn("alias-rights", access::guard_aliases(Arc::clone(parts)));
+        tasks.spawn(
+            "alias-rights",
+            catalog::aliases::guard_aliases(Arc::clone(parts)),
+        );
     }
     let catalog = AgentCatalog::new(parts);
     let services = parts.services.clone();
@@ -170,7 +173,9 @@ pub(super) fn server(
     };
     local
         .replica()
-        .connect(Box::new(access::ReplicaLink(Arc::downgrade(parts))));
+        .connect(Box::new(super::replica_link::ReplicaLink(Arc::downgrade(
+            parts,
+        ))));
     let (initial, gossip) = (parts.config.autopilot.clone(), parts.gossip.clone());
     let health = Health::new(Arc::clone(&parts.host), local.report());
     let duties = Reconciler {
@@ -250,7 +255,7 @@ pub(super) fn backups(
     let (Some(stores), Some(raft)) = (parts.stores.clone(), parts.raft.clone()) else {
         return;
     };
-    let restore = succession::restore::run(Arc::clone(parts), gate, evidence);
+    let restore = restore::restore::run(Arc::clone(parts), gate, evidence);
     tasks.spawn("restore", Box::pin(restore));
     let backups = Backups {
         stores,
@@ -328,11 +333,11 @@ pub(super) fn why(
     };
     tasks.spawn(
         "monitor",
-        why::monitor::run(inputs.clone(), parts.dir.clone(), parts.services.clone()),
+        crate::warnings::run(inputs.clone(), parts.dir.clone(), parts.services.clone()),
     );
     tasks.spawn(
         "reporter",
-        why::reporter::run(inputs.clone(), Arc::clone(&parts.router)),
+        crate::warnings::reporter::run(inputs.clone(), Arc::clone(&parts.router)),
     );
     tasks.spawn("why", why::run(inputs, publisher));
 }
@@ -349,9 +354,7 @@ pub(super) fn join(
     if let Some(mdns) = join::Announcement::new(sources.queries(), own.node_id, own.gossip_addr) {
         tasks.spawn("mdns", mdns.run());
     }
-    if let Some(waiting) =
-        crate::running::cloud::late_plugin::watch(&parts.config, parts.end.clone())
-    {
+    if let Some(waiting) = crate::cloud::late_plugin::watch(&parts.config, parts.end.clone()) {
         tasks.spawn("plug-in", waiting);
     }
     let inputs = join::Inputs {

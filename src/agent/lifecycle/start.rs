@@ -29,27 +29,28 @@ use tokio::sync::{mpsc, watch};
 
 use super::enrolled::{Keeper, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
-use crate::common::AgentError;
-use crate::common::runtime;
-use crate::common::tasks::Tasks;
+use crate::access::Access;
+use crate::access::DeniedLookup;
+use crate::access::tokens::Tokens;
+use crate::catalog;
+use crate::catalog::service_store::{self, DirKeeper};
+use crate::cloud;
+use crate::components::Parts;
+use crate::error::AgentError;
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
+use crate::listeners::{dns, http};
+use crate::machine::OwnMachine;
 use crate::membership::cluster_id::Membership;
+use crate::node::AgentNode;
 use crate::peers::Peers;
-use crate::ports::node::AgentNode;
-use crate::ports::{dns, http};
+use crate::restore::hold::{fenced_cluster, last_machine};
 use crate::route::Router;
-use crate::running::Parts;
-use crate::running::access::Access;
-use crate::running::acl_warnings::DeniedLookup;
-use crate::running::cloud::{self, OwnMachine};
-use crate::running::register;
-use crate::running::reload::Settings;
-use crate::running::service_store::{self, DirKeeper};
-use crate::running::succession::hold::{fenced_cluster, last_machine};
-use crate::running::tokens::Tokens;
 use crate::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
-use crate::why::Why;
+use crate::settings::Settings;
+use crate::status::Why;
+use crate::tasks::Tasks;
+use crate::tasks::runtime;
 
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {
@@ -315,7 +316,7 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMa
         dir: base.dir.clone(),
         host: Arc::clone(&base.host),
     };
-    let node = register::own_node(gossip, machine, config);
+    let node = catalog::own_node(gossip, machine, config);
     let services = Services::new(service_store::rules(config), node, Arc::new(keeper));
     services.limit_to(base.host.memory());
     services.configure(service_store::rules(config), config.tls_of_checks());

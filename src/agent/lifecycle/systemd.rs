@@ -17,7 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::why::Why;
+use crate::status::Why;
 
 /// If systemd's socket is full, a notification is retried after this delay. Even when busy, systemd
 /// reads from the socket again within a second. A longer delay would hold up the agent's start.
@@ -223,7 +223,7 @@ mod tests {
     use quorate_base::types::Reason;
 
     use super::*;
-    use crate::why::Publisher;
+    use crate::status::Publisher;
 
     /// A manager at a path in `dir`, and the socket that receives its messages.
     fn manager(dir: &std::path::Path, more: &[(&str, &str)]) -> (Manager, UnixDatagram) {

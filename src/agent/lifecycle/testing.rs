@@ -17,7 +17,7 @@ use quorate_providers::Io;
 use quorate_state::{Answer, Applied, Command, Query};
 
 use super::Agent;
-use crate::ports::node::AgentNode;
+use crate::node::AgentNode;
 
 /// The node `server` with the metadata `rack=a`. It ends with the test's runtime.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, watch};
 use super::cluster_id::{Membership, candidate};
 use super::conflicts;
 use super::evidence::Evidence;
-use crate::common::End;
+use crate::error::End;
 
 /// Interval at which a client retries adopting the servers' cluster id. It retries if writing the
 /// id to disk failed, or if the servers announce different ids.

@@ -33,7 +33,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::evidence::Evidence;
-use crate::common::{AgentError, End};
+use crate::error::{AgentError, End};
 
 const RECORD: &str = "duplicate";
 

@@ -13,7 +13,7 @@ use quorate_base::types::Announcement;
 use quorate_gossip::{Conflict, ConflictKind, Gossip, RefusedBy};
 use tokio::sync::mpsc;
 
-use crate::common::End;
+use crate::error::End;
 
 /// Runs until it asks for the restart, or gossip shuts down.
 pub(crate) async fn run(gossip: Gossip, dir: DataDir, end: mpsc::Sender<End>) {

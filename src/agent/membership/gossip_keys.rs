@@ -11,7 +11,7 @@ use quorate_gossip::{
 };
 use quorate_server::protocol::KeyOffer;
 
-use crate::common::AgentError;
+use crate::error::AgentError;
 
 /// The name of the keyring in the data directory.
 const RECORD: &str = "keyring";

@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::{BATCHES_MAX, Batch, Peers};
-use crate::common::publish;
+use crate::tasks::publish;
 
 /// Timeout for one probe. This is enough for a hundred round trips within a datacenter, and for a
 /// server whose disk is busy.

@@ -7,7 +7,7 @@ use quorate_config::ProofKind;
 use quorate_providers::{MachineId, MachineState, OwnCloud, PROVIDERS, Place};
 
 use super::{Check, CheckResult, Subject, patiently};
-use crate::running::cloud::listed::listed_server;
+use crate::cloud::listed::listed_server;
 
 pub(super) async fn check(subject: &Subject) -> Vec<CheckResult> {
     let config = &subject.config.cloud;

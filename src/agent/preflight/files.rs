@@ -11,7 +11,7 @@ use quorate_config::ApiPlace;
 use rustix::fs::{Access, access};
 
 use super::{Check, CheckResult, Subject};
-use crate::ports::http::try_socket;
+use crate::listeners::http::try_socket;
 
 pub(super) async fn check(subject: &Subject) -> Vec<CheckResult> {
     let config = &subject.config;

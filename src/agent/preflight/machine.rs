@@ -13,9 +13,9 @@ use quorate_gossip::GossipError;
 
 use super::sources::Found;
 use super::{Check, CheckResult, Subject};
-use crate::common::AgentError;
+use crate::error::AgentError;
 use crate::lifecycle::start::check_addresses;
-use crate::ports::dns;
+use crate::listeners::dns;
 
 pub(super) async fn check(
     subject: &Subject,

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use super::secret::Secrets;
 use super::sources::Found;
 use super::{Check, CheckResult, Outcome, Subject, enrolment};
-use crate::running::clocks;
+use crate::warnings::clocks;
 
 /// The time for a connection, and for an exchange on it. It allows one lost packet.
 const TIMEOUT: Duration = Duration::from_millis(2_500);

@@ -1,9 +1,9 @@
-//! What only a server does: the bootstrap, a leader's duties, and recovery.
+//! How a server gets and keeps its place in raft: the bootstrap, its identity, and recovery.
 
 pub(crate) mod addresses;
+pub(crate) mod autopilot;
 pub(crate) mod bootstrap;
 pub(crate) mod identity;
-pub(crate) mod leader;
 pub mod recover;
 pub(crate) mod rejoin_age;
 pub(crate) mod removed;

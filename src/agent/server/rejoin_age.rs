@@ -17,7 +17,7 @@ use quorate_base::types::{RaftId, chain};
 use quorate_raft::offline;
 use tokio::time::Instant;
 
-use crate::common::AgentError;
+use crate::error::AgentError;
 
 /// Name of a file in the data directory. The file records when this server was last running, in
 /// milliseconds since the Unix epoch.

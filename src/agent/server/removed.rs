@@ -10,7 +10,7 @@ use quorate_base::types::{ClusterId, RaftId, Reason};
 use quorate_state::RemovalEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::common::AgentError;
+use crate::error::AgentError;
 
 /// Name of a file in the data directory. The file records that an operator removed this server.
 pub(crate) const RECORD: &str = "removed";

@@ -3,3 +3,4 @@
 mod access;
 mod dns;
 mod http;
+mod node;

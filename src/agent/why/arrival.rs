@@ -7,7 +7,7 @@ use quorate_gossip::members::{alive_servers, expected};
 use quorate_raft::{Raft, Status};
 use quorate_server::serve::stopping::draining_servers;
 
-use crate::server::leader::zones;
+use crate::server::autopilot::zones;
 
 /// The progress of a server, new or returning, until it is ready for the first time.
 #[derive(Debug)]

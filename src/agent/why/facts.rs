@@ -16,13 +16,13 @@ use quorate_server::rpc::Pool;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::Why;
 use super::peers::{leader_unreached, port_unreached};
 use crate::membership::cluster_id::Membership;
 use crate::membership::conflicts;
 use crate::membership::evidence::Evidence;
 use crate::peers::Peers;
 use crate::server::bootstrap::BootstrapDriver;
+use crate::status::Why;
 
 /// How long this agent keeps reporting that another agent used the wrong gossip key. A joining
 /// agent retries within 30 s by default, so the report stays up while the problem persists.

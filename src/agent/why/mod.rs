@@ -1,36 +1,27 @@
 //! Runs the loop that determines whether the agent is ready, and if not, why. The checks are in
-//! [`why`](quorate_autojoin::why). The loop logs each change of status and publishes it to the rest of the
-//! agent.
+//! [`why`](quorate_autojoin::why). The loop publishes the result in `status`.
 //!
-//! This module also tracks how long the agent has had its current status. The loop doubles as the
-//! liveness check: the agent counts as live as long as the loop keeps running.
+//! The loop doubles as the liveness check: the agent counts as live as long as the loop keeps running.
 
 mod arrival;
 mod facts;
-pub(crate) mod monitor;
 mod observations;
 mod peers;
-pub(crate) mod reporter;
 
-#[cfg(test)]
-mod tests;
-
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::warnings::{Warnings, is_settling, log_readiness};
-use quorate_autojoin::why::{Finding, Listing, Report, Said, Source, WarningCode, diagnose};
-use quorate_base::host::{every, lock};
+use quorate_autojoin::why::{Said, WarningCode, diagnose};
+use quorate_base::host::every;
 use quorate_base::types::Reason;
 use quorate_raft::view::RaftView;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 
-use crate::common::publish;
 use crate::join::SourceStatus;
 use crate::peers::ServerReason;
+use crate::status::Publisher;
+use crate::tasks::publish;
 use facts::Gatherer;
 pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
@@ -42,191 +33,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval at which a ready agent checks that it is still ready. Most changes trigger a check
 /// immediately. Polling is needed only to notice that the leader's RPC port has stopped responding.
 const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
-/// The agent's liveness check fails if readiness has not been re-evaluated for this long. The limit
-/// tolerates a busy machine, which can delay the evaluation by a second or two.
-const LIVE_WITHIN: Duration = Duration::from_secs(5);
-
-/// Rate limit for logging the readiness status if its message has changed but its reason code has
-/// not. A change of the reason code, such as from `ready` to `no-leader`, is logged immediately.
-const LOG_EVERY: Duration = Duration::from_secs(10);
-
-/// The published readiness status, and the time at which its reason code last changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Published {
-    said: Said,
-    since: Instant,
-    since_ms: u64,
-    is_formed: bool,
-}
-
-/// A handle to the agent's readiness status: whether it is ready, and if not, why. Clones share the
-/// status.
-#[derive(Debug, Clone)]
-pub(crate) struct Why {
-    shown: watch::Receiver<Published>,
-    source_statuses: watch::Receiver<Vec<SourceStatus>>,
-    heartbeat: watch::Receiver<Instant>,
-    /// The progress messages so far of a graceful leave or shutdown; `None` until the leave or
-    /// shutdown begins.
-    leaving: Arc<watch::Sender<Option<Vec<String>>>>,
-    /// Set if this server was removed from its cluster.
-    removed: Arc<watch::Sender<Option<Said>>>,
-    pub(crate) warnings: Warnings,
-    /// The checks that have not passed.
-    findings: watch::Sender<Vec<Finding>>,
-    /// What other servers have just reported about themselves, by name.
-    reported: watch::Sender<BTreeMap<String, Said>>,
-}
-
-/// The sending side of [`Why`], owned by the readiness loop.
-#[derive(Debug)]
-pub(crate) struct Publisher {
-    shown: watch::Sender<Published>,
-    heartbeat: watch::Sender<Instant>,
-    findings: watch::Receiver<Vec<Finding>>,
-    /// The last readiness status that was logged, and when; `None` if none has been logged yet.
-    logged: Mutex<Option<(Said, Instant)>>,
-    /// Whether the current reason has yet to be logged as a warning, with its advice.
-    was_settling: AtomicBool,
-}
-
-impl Why {
-    /// Creates the readiness status, initially `Starting`. `now_ms` is the current wall-clock time.
-    pub(crate) fn new(
-        source_statuses: watch::Receiver<Vec<SourceStatus>>,
-        now_ms: u64,
-    ) -> (Self, Publisher) {
-        let (shown, seen) = watch::channel(Published {
-            said: Said::plain(Reason::Starting),
-            since: Instant::now(),
-            since_ms: now_ms,
-            is_formed: false,
-        });
-        let (heartbeat, last_heartbeat) = watch::channel(Instant::now());
-        let why = Self {
-            shown: seen,
-            source_statuses,
-            heartbeat: last_heartbeat,
-            leaving: Arc::new(watch::Sender::new(None)),
-            removed: Arc::new(watch::Sender::new(None)),
-            warnings: Warnings::default(),
-            findings: watch::Sender::default(),
-            reported: watch::Sender::default(),
-        };
-        let logged = Mutex::new(None);
-        let publisher = Publisher {
-            shown,
-            heartbeat,
-            findings: why.findings.subscribe(),
-            logged,
-            was_settling: AtomicBool::new(false),
-        };
-        (why, publisher)
-    }
-
-    /// Reports that the agent is stopping or leaving.
-    pub(crate) fn leave(&self) {
-        self.leaving.send_if_modified(|stages| {
-            let is_new = stages.is_none();
-            stages.get_or_insert_default();
-            is_new
-        });
-    }
-
-    /// Reports that this server was removed from its cluster. Waits until the API shows the
-    /// removal, with a timeout in case the readiness loop hangs.
-    pub(crate) async fn remove(&self, said: Said) {
-        self.removed.send_replace(Some(said));
-        let mut shown = self.shown.clone();
-        let published = shown.wait_for(|shown| shown.said.reason == Reason::Removed);
-        let _published_or_hung = timeout(LIVE_WITHIN, published).await;
-    }
-
-    /// Records a progress message of the leave or shutdown.
-    pub(crate) fn note_step(&self, stage: String) {
-        self.leaving
-            .send_modify(|stages| stages.get_or_insert_default().push(stage));
-    }
-
-    /// The progress messages of the graceful leave or shutdown so far.
-    pub(crate) fn stages(&self) -> Vec<String> {
-        self.leaving.borrow().clone().unwrap_or_default()
-    }
-
-    /// Returns the agent's readiness and the status of each join source, such as a `retry_join` or
-    /// `start_join` entry.
-    pub(crate) fn report(&self) -> Report {
-        let shown = self.shown.borrow().clone();
-        Report {
-            held: shown.since.elapsed(),
-            since_ms: shown.since_ms,
-            is_formed: shown.is_formed,
-            is_live: self.is_live(),
-            sources: self.sources(),
-            said: shown.said,
-        }
-    }
-
-    pub(crate) fn sources(&self) -> Vec<Source> {
-        let statuses = self.source_statuses.borrow();
-        statuses.iter().map(SourceStatus::now).collect()
-    }
-
-    /// Returns the result of the last successful lookup for each join source, such as a
-    /// `retry_join` entry.
-    pub(crate) fn listings(&self) -> Vec<Option<Listing>> {
-        self.source_statuses
-            .borrow()
-            .iter()
-            .map(SourceStatus::listing)
-            .collect()
-    }
-
-    /// Waits until the agent's readiness, a warning or the status of a `retry_join` entry changes.
-    pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
-        let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
-        shown.mark_unchanged();
-        source_statuses.mark_unchanged();
-        let mut warnings = self.warnings.watch();
-        let mut findings = self.findings.subscribe();
-        async move {
-            tokio::select! {
-                Ok(()) = warnings.changed() => {}
-                Ok(()) = findings.changed() => {}
-                Ok(()) = shown.changed() => {}
-                Ok(()) = source_statuses.changed() => {}
-                else => std::future::pending().await,
-            }
-        }
-    }
-
-    pub(crate) fn findings(&self) -> Vec<Finding> {
-        self.findings.borrow().clone()
-    }
-
-    /// The current reason code and its explanation.
-    pub(crate) fn said(&self) -> Said {
-        self.shown.borrow().said.clone()
-    }
-
-    /// Whether the readiness loop has run recently.
-    pub(crate) fn is_live(&self) -> bool {
-        self.heartbeat.borrow().elapsed() < LIVE_WITHIN
-    }
-
-    /// Marks the current readiness status as seen, so that `changed` waits for the next one.
-    pub(crate) fn mark(&mut self) {
-        self.shown.mark_unchanged();
-    }
-
-    /// Waits until the readiness status (its code or its message) has changed since the last call.
-    pub(crate) async fn changed(&mut self) {
-        if self.shown.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
-}
-
 /// Runs until the agent stops.
 pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut gatherer = Gatherer::new(&inputs);
@@ -261,48 +67,6 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
             _ = tick.tick(), if is_ready => {}
             () = sleep(POLL_INTERVAL), if !is_ready => {}
         }
-    }
-}
-
-impl Publisher {
-    pub(crate) fn publish(&self, said: Said, is_formed: bool, now_ms: u64) {
-        self.heartbeat.send_replace(Instant::now());
-        let held = match &*self.shown.borrow() {
-            shown if shown.said.reason == said.reason => shown.since.elapsed(),
-            _ => Duration::ZERO,
-        };
-        let is_settling = is_settling(said.reason, held);
-        let was_settling = self.was_settling.swap(is_settling, Ordering::Relaxed);
-        if self.should_log(&said) || (was_settling && !is_settling) {
-            log_readiness(&said, &self.findings.borrow(), is_settling);
-        }
-        self.shown.send_if_modified(|shown| {
-            if shown.said == said && shown.is_formed == is_formed {
-                return false;
-            }
-            if shown.said.reason != said.reason {
-                shown.since = Instant::now();
-                shown.since_ms = now_ms;
-            }
-            shown.said = said;
-            shown.is_formed = is_formed;
-            true
-        });
-    }
-
-    /// Returns whether the readiness status `said` should be logged now, and if so, marks it as
-    /// logged. A changed reason code is always logged. Changes to the message alone are rate
-    /// limited.
-    fn should_log(&self, said: &Said) -> bool {
-        let mut logged = lock(&self.logged);
-        let is_due = logged.as_ref().is_none_or(|(last, at)| {
-            let is_late = at.elapsed() >= LOG_EVERY;
-            last.reason != said.reason || (last.line != said.line && is_late)
-        });
-        if is_due {
-            *logged = Some((said.clone(), Instant::now()));
-        }
-        is_due
     }
 }
 

@@ -20,7 +20,7 @@ use serde_json::Value;
 use tempfile::NamedTempFile;
 use tokio::time::{Instant, sleep};
 
-use crate::running::Parts;
+use crate::components::Parts;
 
 const FILE: &str = "https-ca.pem";
 /// How often the agent looks whether its own certificate has changed. That needs no request.

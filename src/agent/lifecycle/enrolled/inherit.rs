@@ -7,7 +7,7 @@ use quorate_base::log::warn;
 use quorate_base::types::{NodeName, chain};
 use quorate_config::{AgentConfig, ProofKind};
 
-use crate::running::tokens::{Inherited, RECOVERY_FILE};
+use crate::access::tokens::{Inherited, RECOVERY_FILE};
 
 /// The name of the record in the data directory.
 const RECORD: &str = "inherited";

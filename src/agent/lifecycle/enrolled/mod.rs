@@ -18,9 +18,9 @@ use quorate_server::enrol::{Backoff, JoinFailure, Joiner};
 use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
 
-use crate::common::End;
-use crate::running::Parts;
-use crate::running::tokens::Inherited;
+use crate::access::tokens::Inherited;
+use crate::components::Parts;
+use crate::error::End;
 
 /// The longest pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -31,8 +31,8 @@ use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use crate::common::publish;
 use crate::membership::cluster_id::Membership;
+use crate::tasks::publish;
 pub(crate) use exchange::kind_of;
 
 /// The name of the table in the data directory.

@@ -12,7 +12,7 @@ use quorate_server::rpc::Pool;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::common::End;
+use crate::error::End;
 use crate::membership::cluster_id::Membership;
 use crate::membership::evidence::Evidence;
 use crate::peers::Peers;

@@ -32,8 +32,9 @@ use quorate_base::types::{ClusterId, NodeId, Reason, chain};
 use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::timeout_at;
 
-use crate::common::{End, publish};
+use crate::error::End;
 use crate::membership::conflicts;
+use crate::tasks::publish;
 
 use events::Events;
 use facts::Fates;

@@ -14,7 +14,7 @@ use quorate_raft::view::until;
 use tokio::time::timeout;
 
 use super::{BootstrapDriver, messages};
-use crate::server::leader::{peers, servers};
+use crate::server::autopilot::{peers, servers};
 
 /// How often the voters are checked while there is no leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

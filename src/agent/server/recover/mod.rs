@@ -13,8 +13,8 @@ mod backup;
 mod peers_json;
 mod steps;
 
-pub use crate::common::error::interrupted::{BrokenOff, Left};
-pub use crate::common::error::recover::RecoverError;
+pub use crate::error::interrupted::{BrokenOff, Left};
+pub use crate::error::recover::RecoverError;
 pub use steps::{Done, Recovery, Step};
 
 use std::path::{Path, PathBuf};

@@ -1,0 +1,74 @@
+//! Remembers the DNS lookups that were refused, so that a warning can say why.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use quorate_api::{ErrorKind, NodeError, Outcome, Selection};
+use quorate_autojoin::why::Warning;
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::host::lock;
+use tokio::time::Instant;
+
+/// How long a DNS lookup that ACLs have emptied, or that a rate has refused, is reported.
+const DNS_TTL: Duration = Duration::from_mins(1);
+
+/// The last DNS lookups that were refused. A DNS response cannot say why.
+#[derive(Debug, Default)]
+pub(crate) struct DeniedLookup {
+    /// One that found nothing because of ACLs.
+    by_acls: Mutex<Option<(Instant, Selection)>>,
+    /// One that exceeded a rate, with its error.
+    by_rate: Mutex<Option<(Instant, String)>>,
+}
+
+impl DeniedLookup {
+    /// Whether ACLs have emptied a lookup since `then`.
+    pub(crate) fn is_after(&self, then: Instant) -> bool {
+        lock(&self.by_acls)
+            .as_ref()
+            .is_some_and(|(at, _)| *at > then)
+    }
+
+    /// Remembers a request, if it was a lookup that exceeded a rate in any datacenter.
+    pub(crate) fn note_rate<T>(&self, caller: &ApiCaller, outcome: &Result<T, NodeError>) {
+        if let Err(error) = outcome
+            && caller.setting == TokenSetting::Dns
+            && error.kind() == ErrorKind::RateLimited
+        {
+            *lock(&self.by_rate) = Some((Instant::now(), error.to_string()));
+        }
+    }
+
+    /// Remembers a read, if it was a lookup that ACLs have emptied.
+    pub(crate) fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
+        if caller.setting != TokenSetting::Dns {
+            return;
+        }
+        let is_denied = match outcome {
+            Ok(reading) => reading
+                .data
+                .as_ref()
+                .is_some_and(|it| it.is_filtered() && it.is_empty()),
+            Err(error) => error.is_refusal(),
+        };
+        if is_denied {
+            *lock(&self.by_acls) = Some((Instant::now(), selection));
+        }
+    }
+
+    /// The last lookup that ACLs have emptied, while it is still reported.
+    pub(crate) fn recently_emptied(&self) -> Option<Selection> {
+        let (at, selection) = lock(&self.by_acls).clone()?;
+        (at.elapsed() <= DNS_TTL).then_some(selection)
+    }
+
+    pub(crate) fn rate_warning(&self) -> Option<Warning> {
+        let last = lock(&self.by_rate).clone();
+        let (_, error) = last.filter(|(at, _)| at.elapsed() <= DNS_TTL)?;
+        Some(Warning::new(
+            format!("a DNS lookup failed: {error}"),
+            "Raise or remove that limit. `quorate operator limits set -node=NAME` removes the \
+             rates of a node, and -accessor-id=ID those of a token.",
+        ))
+    }
+}

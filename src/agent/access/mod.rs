@@ -1,0 +1,373 @@
+//! Finds the rights of a token for the endpoints that no server sees, such as `/v1/agent/self`.
+//!
+//! A server looks at its own state. A client asks a server, and caches the result. If no server
+//! answers, `acl.down_policy` decides, except about what a server must confirm.
+
+mod denied_lookup;
+pub(crate) mod tokens;
+
+pub(crate) use denied_lookup::DeniedLookup;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use quorate_api::{
+    AccessControl, Edit, ErrorKind, NodeError, Replication, ReplicationStatus, Resolution,
+};
+use quorate_base::acl::{
+    ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, Object, Resource, Rule, Secret,
+    Source, TokenSetting,
+};
+use quorate_base::host::{Host, lock};
+use quorate_config::{AclConfig, AgentConfig, DownPolicy};
+use quorate_server::protocol::call;
+use quorate_server::serve::acl::Link;
+use quorate_server::serve::local::Local;
+use tokio::time::{Instant, timeout};
+
+use crate::access::tokens::Tokens;
+use crate::route::Router;
+
+/// Maximum number of cached tokens. A new one evicts the oldest.
+const CACHED_MAX: usize = 4_096;
+
+/// How long to wait for a server if there is a good answer without one.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long diagnosis waits for a server. Probes commonly time out after a second.
+const QUICK_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// How long a cached token is used without another attempt after the servers did not answer.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone)]
+struct Cached {
+    authorizer: Arc<Authorizer>,
+    fresh_until: Instant,
+}
+
+/// Asks servers about tokens, and caches their answers.
+#[derive(Debug)]
+struct Resolver {
+    config: AclConfig,
+    inherited_policy: Arc<ArcSwapOption<DefaultPolicy>>,
+    router: Arc<Router>,
+    cache: Mutex<HashMap<Option<Secret>, Cached>>,
+}
+
+/// The ACLs of one agent.
+#[derive(Debug)]
+pub(crate) struct Access {
+    pub(crate) tokens: Arc<Tokens>,
+    resolver: Arc<Resolver>,
+    recovery: Arc<Authorizer>,
+    host: Arc<dyn Host>,
+}
+
+impl Access {
+    pub(crate) fn new(
+        config: &AgentConfig,
+        tokens: Arc<Tokens>,
+        router: Arc<Router>,
+        host: Arc<dyn Host>,
+    ) -> Self {
+        let rules = [
+            Rule::new(Resource::Agent, config.node_name.as_str(), Level::Write),
+            Rule::new(Resource::Node, "", Level::Read),
+        ];
+        let mut recovery = Grant::new(Holder::Recovery, Some(DefaultPolicy::Deny));
+        let (origin, rules) = (String::new(), rules.into());
+        recovery.sources.push(Source { origin, rules });
+        let (config, cache) = (config.acl.clone(), Mutex::default());
+        let inherited_policy = Arc::clone(&tokens.inherited_policy);
+        Self {
+            tokens,
+            resolver: Arc::new(Resolver {
+                config,
+                inherited_policy,
+                router,
+                cache,
+            }),
+            recovery: Arc::new(Authorizer::new(&recovery)),
+            host,
+        }
+    }
+
+    /// The caller for a DNS lookup with a [guessed](Tokens::is_guessed) token.
+    pub(crate) async fn confirm_for_dns(
+        &self,
+        caller: &ApiCaller,
+    ) -> Result<Box<ApiCaller>, NodeError> {
+        let rights = self.resolve(caller.clone(), Resolution::Cached).await?;
+        let mut caller = Box::new(caller.clone());
+        if !rights.serves_dns() {
+            caller.token.clone_from(&self.tokens.now().default);
+        }
+        Ok(caller)
+    }
+
+    async fn resolve(
+        &self,
+        mut caller: ApiCaller,
+        how: Resolution,
+    ) -> Result<Arc<Authorizer>, NodeError> {
+        // Rights differ between datacenters, and only those in the own one are cached.
+        if how == Resolution::Confirmed && self.resolver.router.is_remote(&caller) {
+            let grant = self.resolver.router.ask_for(caller, call::resolve(None));
+            return Ok(Arc::new(Authorizer::new(&Box::pin(grant).await?)));
+        }
+        caller.datacenter = None;
+        let is_enabled = self.resolver.policy().is_some();
+        // A new client knows only its own troubles, and no server could check a token for it.
+        let explains_to_all = how == Resolution::Quick
+            && self.tokens.awaits_enrolment()
+            && !self.resolver.config.is_stated;
+        if explains_to_all || !is_enabled && how != Resolution::Confirmed {
+            return Ok(Authorizer::unrestricted());
+        }
+        let recovery = self.tokens.now().agent_recovery.clone();
+        if is_enabled && recovery.is_some_and(|token| token == *caller.secret()) {
+            return Ok(Arc::clone(&self.recovery));
+        }
+        let authorizer = match self.resolver.router.local() {
+            Some(local) => self.resolver.at_server(local, &caller, how).await?,
+            None => self.resolver.at_client(caller, how).await?,
+        };
+        if authorizer.is_expired(|| self.host.now_ms()) {
+            return Err(NodeError::of_kind(ErrorKind::UnknownToken, ""));
+        }
+        Ok(authorizer)
+    }
+}
+
+type Resolved = Result<Arc<Authorizer>, NodeError>;
+
+impl Resolver {
+    /// The default policy of this agent's own API; `None` if that is open.
+    fn policy(&self) -> Option<DefaultPolicy> {
+        let inherited = self.inherited_policy.load().as_deref().copied();
+        let inherited = inherited.filter(|_| !self.config.is_stated);
+        inherited.or_else(|| self.config.default_policy())
+    }
+
+    async fn at_server(&self, local: &Local, caller: &ApiCaller, how: Resolution) -> Resolved {
+        let own = local.guard().authorizer(caller);
+        // The leader or the primary datacenter may know a token that has not reached this server yet.
+        let asks = match own {
+            Ok(_) => how == Resolution::Confirmed && local.guard().follows(),
+            Err(_) => local.guard().expects_leader(),
+        };
+        if !asks {
+            return own;
+        }
+        match self.fetch(caller, patience(how, true)).await {
+            Err(error) if !error.is_refusal() => own,
+            resolved => resolved,
+        }
+    }
+
+    async fn at_client(self: &Arc<Self>, caller: ApiCaller, how: Resolution) -> Resolved {
+        if how == Resolution::Confirmed {
+            return self.fetch(&caller, patience(how, false)).await;
+        }
+        let cached = lock(&self.cache).get(&caller.token).cloned();
+        let down_policy = self.config.down_policy;
+        let is_extended = matches!(
+            down_policy,
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache
+        );
+        if let Some(cached) = &cached {
+            if Instant::now() < cached.fresh_until {
+                return Ok(Arc::clone(&cached.authorizer));
+            } else if down_policy == DownPolicy::AsyncCache {
+                self.extend(&caller);
+                let resolver = Arc::clone(self);
+                tokio::spawn(async move { resolver.fetch(&caller, RETRY_DELAY).await });
+                return Ok(Arc::clone(&cached.authorizer));
+            }
+        }
+        let fallback = cached.filter(|_| is_extended).map(|it| it.authorizer);
+        match self.fetch(&caller, patience(how, fallback.is_some())).await {
+            Err(error) if !error.is_refusal() => {}
+            resolved => return resolved,
+        }
+        if let Some(authorizer) = fallback {
+            self.extend(&caller);
+            return Ok(authorizer);
+        }
+        let default = self.policy().map(|default| match down_policy {
+            DownPolicy::Allow => DefaultPolicy::Allow,
+            DownPolicy::Deny => DefaultPolicy::Deny,
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache => default,
+        });
+        Ok(Arc::new(Authorizer::new(&Grant::new(
+            Holder::Unresolved,
+            default,
+        ))))
+    }
+
+    fn extend(&self, caller: &ApiCaller) {
+        if let Some(cached) = lock(&self.cache).get_mut(&caller.token) {
+            cached.fresh_until = Instant::now() + RETRY_DELAY;
+        }
+    }
+
+    /// Asks a server, and updates the cache. An error that is no refusal means that none has decided.
+    async fn fetch(&self, caller: &ApiCaller, patience: Duration) -> Resolved {
+        let asking = self.router.ask_for(caller.clone(), call::resolve(None));
+        let answer = timeout(patience, Box::pin(asking)).await;
+        let mut grant = match answer.unwrap_or(Err(NodeError::NoLeader)) {
+            Ok(grant) => grant,
+            Err(error) if error.is_refusal() => {
+                lock(&self.cache).remove(&caller.token);
+                return Err(error);
+            }
+            // An agent that denies by default gets a refusal instead.
+            Err(error) if error.kind() == ErrorKind::TooOld => Grant::new(Holder::Unresolved, None),
+            Err(no_server) => return Err(no_server),
+        };
+        if self.config.default_policy() == Some(DefaultPolicy::Deny) {
+            grant.default = Some(DefaultPolicy::Deny);
+        }
+        let mut ttl = self.config.token_ttl.min(self.config.policy_ttl);
+        if grant.has_roles {
+            ttl = ttl.min(self.config.role_ttl);
+        }
+        let authorizer = Arc::new(Authorizer::new(&grant));
+        if self.policy().is_some() && self.router.local().is_none() {
+            let cached = Cached {
+                authorizer: Arc::clone(&authorizer),
+                fresh_until: Instant::now() + ttl,
+            };
+            remember(&mut lock(&self.cache), caller, cached);
+        }
+        Ok(authorizer)
+    }
+}
+
+fn remember(cache: &mut HashMap<Option<Secret>, Cached>, caller: &ApiCaller, cached: Cached) {
+    cache.insert(caller.token.clone(), cached);
+    if cache.len() > CACHED_MAX
+        && let Some((oldest, _)) = cache.iter().min_by_key(|(_, it)| it.fresh_until)
+    {
+        let oldest = oldest.clone();
+        cache.remove(&oldest);
+    }
+}
+
+/// How long to wait for a server. The router gives up by itself after `rpc_hold_timeout`.
+const fn patience(how: Resolution, has_fallback: bool) -> Duration {
+    match how {
+        Resolution::Quick => QUICK_TIMEOUT,
+        _ if has_fallback => SHORT_TIMEOUT,
+        _ => Duration::from_mins(1),
+    }
+}
+
+impl AccessControl for Access {
+    fn default_policy(&self) -> Option<DefaultPolicy> {
+        self.resolver.policy()
+    }
+
+    fn is_enforced_at(&self, server: quorate_base::types::NodeId) -> Option<bool> {
+        self.resolver.router.local()?.guard().is_enforced_at(server)
+    }
+
+    fn identify(&self, caller: &ApiCaller) -> ApiCaller {
+        self.tokens.now().identify(caller)
+    }
+
+    fn is_revoked(&self, caller: &ApiCaller) -> bool {
+        if let Some(local) = self.resolver.router.local() {
+            return local.guard().authorizer(caller).is_err();
+        }
+        let cache = lock(&self.resolver.cache);
+        let cached = cache.get(&caller.token);
+        cached.is_some_and(|it| it.authorizer.is_expired(|| self.host.now_ms()))
+    }
+
+    fn authorizer(&self, caller: ApiCaller, how: Resolution) -> BoxFuture<'_, Resolved> {
+        self.resolve(caller, how).boxed()
+    }
+
+    fn grant(
+        &self,
+        caller: ApiCaller,
+        accessor: Option<String>,
+    ) -> BoxFuture<'_, Result<Grant, NodeError>> {
+        self.resolver
+            .router
+            .ask_for(caller, call::resolve(accessor))
+            .boxed()
+    }
+
+    fn edit(
+        &self,
+        caller: ApiCaller,
+        edit: Edit,
+    ) -> BoxFuture<'_, Result<Option<Object>, NodeError>> {
+        self.resolver
+            .router
+            .ask_for(caller, call::edit_acl(edit))
+            .boxed()
+    }
+
+    fn replication(
+        &self,
+        caller: ApiCaller,
+        what: Replication,
+    ) -> BoxFuture<'_, Result<ReplicationStatus, NodeError>> {
+        let asking = self
+            .resolver
+            .router
+            .ask_for(caller, call::replication(what));
+        // Servers of earlier versions replicate nothing.
+        let or_none = move |status: Result<_, NodeError>| match status {
+            Err(error) if what == Replication::Status && error.kind() == ErrorKind::TooOld => {
+                Ok(ReplicationStatus::default())
+            }
+            status => status,
+        };
+        asking.map(or_none).boxed()
+    }
+
+    fn set_token(
+        &self,
+        setting: TokenSetting,
+        token: String,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        async move {
+            self.tokens
+                .set(setting, &token)
+                .await
+                .map_err(NodeError::Failed)
+        }
+        .boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_cache_evicts_its_oldest_token() {
+        let (mut cache, mut fresh_until) = (HashMap::new(), Instant::now());
+        let caller = |n: usize| ApiCaller::with_token(&n.to_string());
+        for n in 0..=CACHED_MAX {
+            fresh_until += Duration::from_secs(1);
+            let authorizer = Authorizer::unrestricted();
+            let cached = Cached {
+                authorizer,
+                fresh_until,
+            };
+            remember(&mut cache, &caller(n), cached);
+        }
+        assert_eq!(cache.len(), CACHED_MAX);
+        assert!(!cache.contains_key(&caller(0).token));
+    }
+}

@@ -1,0 +1,341 @@
+//! Writes this agent's node, services and checks to the catalog.
+//!
+//! The `services` module decides what to write and when. This module sends those writes to the
+//! servers. It also notifies `services` when the servers, the leader or the settings change.
+
+pub(crate) mod aliases;
+pub(crate) mod service_store;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use quorate_api::{ApiCaller, ErrorKind};
+use quorate_base::acl::Initiator;
+use quorate_base::types::{Announcement, CONSUL_VERSION, FleetInterval, MemberStatus};
+use quorate_config::{AgentConfig, Config};
+use quorate_gossip::Gossip;
+use quorate_http::{Consistency, Found, NodeError, Read};
+use quorate_raft::view::RaftView;
+use quorate_server::protocol::{call, upgrade};
+use quorate_services::Catalogue;
+use quorate_state::{
+    Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
+};
+use rand::RngExt as _;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep_until};
+
+use crate::components::Parts;
+use crate::machine::OwnMachine;
+use crate::route::Router;
+
+/// How long a blocking read of another node's catalog entry waits for a change.
+const BLOCKING_WAIT: Duration = Duration::from_mins(5);
+/// When the leader or the set of servers changes, every agent syncs its services with the
+/// catalog. Each agent first waits a random time up to this limit, to spread the load (as in
+/// Consul).
+const SYNC_JITTER: FleetInterval = FleetInterval {
+    least: Duration::from_secs(3),
+    per_second: 250,
+};
+
+/// Reads and writes the service catalog by sending requests to the servers.
+#[derive(Debug, Clone)]
+pub(crate) struct AgentCatalog {
+    caller: ApiCaller,
+    router: Arc<Router>,
+    gossip: Gossip,
+    settings: watch::Receiver<Arc<AgentConfig>>,
+    raft_view: watch::Receiver<RaftView>,
+    machine: Arc<OwnMachine>,
+    /// Whether the leader refused to write services because an older server could not read them.
+    was_refused: Arc<AtomicBool>,
+    /// The epoch for the next write, as `serve/sync_epochs.rs` describes. It is `None` if an earlier
+    /// write may still be on its way, including one from before this agent's start.
+    epoch: Arc<Mutex<Option<u64>>>,
+}
+
+impl AgentCatalog {
+    pub(crate) fn new(parts: &Parts) -> Self {
+        Self {
+            router: Arc::clone(&parts.router),
+            gossip: parts.gossip.clone(),
+            settings: parts.settings.watch(),
+            raft_view: parts.raft_view.clone(),
+            machine: Arc::clone(&parts.machine),
+            was_refused: Arc::default(),
+            epoch: Arc::default(),
+            caller: ApiCaller::default(),
+        }
+    }
+
+    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
+        Self {
+            caller,
+            ..self.clone()
+        }
+    }
+
+    fn record(&self) -> NodeRecord {
+        let meta = own_meta(&self.machine, &self.settings.borrow());
+        record(&self.gossip.own(), meta)
+    }
+
+    /// Whether this agent is leaving or has left, in which case it must not register itself again.
+    fn is_leaving(&self) -> bool {
+        let own = self.gossip.own().node_id;
+        let roster = self.gossip.roster();
+        let own = roster.get(own);
+        own.is_some_and(|own| matches!(own.status, MemberStatus::Leaving | MemberStatus::Left))
+    }
+
+    async fn ask(&self, query: Query, newer_than: Option<u64>) -> Result<Found, NodeError> {
+        let read = Read {
+            query,
+            consistency: Consistency::Default,
+            min_index: newer_than,
+            wait: BLOCKING_WAIT,
+        };
+        self.router
+            .ask_for(self.caller.clone(), call::read(read))
+            .await
+    }
+
+    /// Gets an epoch if this agent has none, so that no earlier write can arrive any more. The epoch
+    /// stays `None` while a server is too old for that.
+    async fn ensure_epoch(&self, epoch: &mut Option<u64>) -> Result<(), NodeError> {
+        if epoch.is_none() && !upgrade::has_server_before(upgrade::V0_8, &self.gossip.servers()) {
+            match self.router.ask(call::sync_epoch()).await {
+                Err(error) if error.kind() == ErrorKind::TooOld => {}
+                issued => *epoch = Some(issued?),
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(&self, command: Command) -> Result<Applied, NodeError> {
+        let mut epoch = self.epoch.lock().await;
+        // The second attempt is for a new leader, which knows no epoch of the former one.
+        for _attempt in 0..2 {
+            self.ensure_epoch(&mut epoch).await?;
+            let sent = epoch.take();
+            let mut caller = self.caller.clone().initiated_by(Initiator::CatalogSync);
+            caller.sync_epoch = sent;
+            match self
+                .router
+                .ask_for(caller, call::write(command.clone()))
+                .await
+            {
+                Ok(Applied::Mismatch) => {}
+                Err(error) if !is_rejection(&error) => return Err(error),
+                known => {
+                    *epoch = sent;
+                    return known;
+                }
+            }
+        }
+        Err(NodeError::Failed(
+            "the leader has changed during the write, or another agent writes under this node's name"
+                .to_owned(),
+        ))
+    }
+
+    /// Registers this agent's node without its services and checks, in the format of version 0.1.
+    /// Does nothing if the catalog already has the node.
+    async fn enter_node(&self) -> Result<(), NodeError> {
+        let record = self.record();
+        let name = record.name.to_string();
+        if let Answer::Nodes(nodes) = self.ask(Query::Node { name }, None).await?.answer
+            && nodes.iter().any(|node| node.record == record)
+        {
+            return Ok(());
+        }
+        self.write(Command::RegisterNode(record)).await.map(drop)
+    }
+}
+
+/// Whether a server has turned a write down, so that it cannot arrive later.
+fn is_rejection(error: &NodeError) -> bool {
+    let is_limit = matches!(
+        error.kind(),
+        ErrorKind::QuotaExceeded | ErrorKind::RateLimited
+    );
+    is_limit || error.is_refusal()
+}
+
+impl Catalogue for AgentCatalog {
+    fn node(&self) -> NodeInfo {
+        let record = self.record();
+        NodeInfo {
+            locality: self.machine.location().locality.clone(),
+            ..tagged_node(record, &self.settings.borrow().tagged_addresses)
+        }
+    }
+
+    fn agents(&self) -> usize {
+        self.gossip.roster().alive()
+    }
+
+    fn ready(&self) -> BoxFuture<'_, ()> {
+        async {
+            self.router.servers_known().await;
+            let (mut view, mut members) = (self.raft_view.clone(), self.gossip.watch_servers());
+            while !self.router.may_register() || self.is_leaving() {
+                tokio::select! {
+                    Ok(()) = view.changed() => {}
+                    Ok(()) = members.changed() => {}
+                    else => std::future::pending().await,
+                }
+            }
+        }
+        .boxed()
+    }
+
+    fn look(
+        &self,
+        node: String,
+        newer_than: Option<u64>,
+    ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
+        async move {
+            // A leader running version 0.1 would keep rejecting this query until `rpc_hold_timeout`
+            // expires. So give up as soon as gossip shows any 0.1 server. Checking once up front is
+            // not enough, because a newly started agent may not know all servers yet.
+            let mut members = self.gossip.watch_servers();
+            let older = members
+                .wait_for(|members| upgrade::has_server_before(upgrade::V0_2, members))
+                .map(|seen| seen.is_ok());
+            let reading = async {
+                // The sync writes nothing if the entry is right, so no late write may follow the read.
+                if node == self.gossip.own().name.as_str() {
+                    self.ensure_epoch(&mut *self.epoch.lock().await).await?;
+                }
+                self.ask(Query::NodeItems { node }, newer_than).await
+            };
+            let found = tokio::select! {
+                biased;
+                found = reading => found,
+                true = older => return Err(ErrorKind::TooOld.message("")),
+            };
+            let found = found.map_err(|error| error.to_string())?;
+            match found.answer {
+                Answer::NodeItems(items) => Ok((found.index, items)),
+                _ => Err("unexpected response from a server".to_owned()),
+            }
+        }
+        .boxed()
+    }
+
+    fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>> {
+        async move {
+            self.write(command).await.map_err(|error| {
+                if error.kind() == ErrorKind::TooOld {
+                    self.was_refused.store(true, Ordering::Relaxed);
+                }
+                error.to_string()
+            })
+        }
+        .boxed()
+    }
+
+    fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>> {
+        async {
+            let was_refused = self.was_refused.swap(false, Ordering::Relaxed);
+            if !was_refused && !upgrade::has_server_before(upgrade::V0_2, &self.gossip.servers()) {
+                return Ok(false);
+            }
+            let entered = self.enter_node().await;
+            entered.map(|()| true).map_err(|error| error.to_string())
+        }
+        .boxed()
+    }
+}
+
+/// Triggers a catalog sync when the servers, the leader or the settings change, and passes
+/// reloaded service definitions to `services`. A rejoin triggers one too, because the leader may
+/// have deregistered this node while it was away.
+pub(crate) async fn sync_on_changes(
+    parts: Arc<Parts>,
+    mut settings: watch::Receiver<Arc<AgentConfig>>,
+) {
+    let (services, mut view) = (&parts.services, parts.raft_view.clone());
+    let servers = || {
+        let mut servers: Vec<SocketAddr> = parts.router.servers();
+        servers.sort_unstable();
+        servers
+    };
+    let mut members = parts.gossip.watch_servers();
+    let mut rejoins = parts.gossip.watch_rejoins();
+    let mut known = (servers(), view.borrow().leader, *rejoins.borrow());
+    let mut due = None;
+    loop {
+        tokio::select! {
+            Ok(()) = settings.changed() => {
+                let now = Arc::clone(&settings.borrow_and_update());
+                parts.access.tokens.reload(&now.acl.tokens);
+                services.configure(service_store::rules(&now), now.tls_of_checks());
+                let definitions = &now.definitions;
+                services.take_files(&definitions.services, &definitions.checks).await;
+                services.look_again();
+                continue;
+            }
+            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                due = None;
+                services.look_again();
+            }
+            Ok(()) = members.changed() => {}
+            Ok(()) = view.changed() => {}
+            Ok(()) = rejoins.changed() => {}
+            else => return,
+        }
+        let now = (servers(), view.borrow().leader, *rejoins.borrow());
+        if now != known {
+            known = now;
+            let pause = SYNC_JITTER.at(parts.peers.fleet());
+            due.get_or_insert_with(|| Instant::now() + pause.mul_f64(rand::rng().random()));
+        }
+    }
+}
+
+/// The metadata of the node: its place, overridden by `node_meta`, and the entries that Consul adds.
+pub(crate) fn own_meta(machine: &OwnMachine, config: &Config) -> BTreeMap<String, String> {
+    let mut all = machine.location().meta.clone();
+    all.extend(config.node_meta.clone());
+    all.insert("consul-network-segment".to_owned(), String::new());
+    all.insert("consul-version".to_owned(), CONSUL_VERSION.to_owned());
+    all
+}
+
+/// Builds this agent's catalog record in the format that Quorate 0.1 understands.
+fn record(says: &Announcement, meta: BTreeMap<String, String>) -> NodeRecord {
+    NodeRecord {
+        id: says.node_id,
+        name: says.name.clone(),
+        address: says.gossip_addr.ip(),
+        datacenter: says.datacenter.to_string(),
+        meta: meta.into_iter().collect(),
+    }
+}
+
+/// Builds this agent's full catalog entry from `record`, and adds the extra addresses in
+/// `tagged`.
+fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInfo {
+    let entry = NodeEntry {
+        record,
+        create_index: 0,
+        modify_index: 0,
+    };
+    let mut info = CatalogNode::from(entry).info;
+    info.tagged_addresses.extend(tagged.clone());
+    info
+}
+
+/// This agent's catalog entry at startup.
+pub(crate) fn own_node(gossip: &Gossip, machine: &OwnMachine, config: &Config) -> NodeInfo {
+    let record = record(&gossip.own(), own_meta(machine, config));
+    tagged_node(record, &config.tagged_addresses)
+}

@@ -1,0 +1,415 @@
+//! On the leader, removes the failed clients whose machines are gone, and those whose
+//! `advertise_reconnect_timeout` has passed. Servers are left to autopilot. The cloud is also asked
+//! about the nodes that are no members, as after a restore, and stay only for their sessions.
+//!
+//! What a member says about itself is read from its own catalog entry, and affects only that member.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use quorate_autojoin::cloud::{
+    Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report,
+};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::every;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{Health, MemberStatus, NOT_A_MEMBER, NodeId, duration};
+use quorate_gossip::Roster;
+use quorate_providers::{MachineAnswer, MachineId, MachineState, OwnCloud};
+use quorate_raft::{Freshness, Raft};
+use quorate_server::enrol::MachineList;
+use quorate_state::enrolment::GroupMember;
+use quorate_state::{Command, SERF_HEALTH, State};
+use tokio::time::Instant;
+
+use super::{Parts, asked_pause, trouble};
+
+const TICK: Duration = Duration::from_secs(1);
+/// How many members are pinged and removed at the same time.
+const AT_ONCE: usize = 64;
+
+const EFFECT: &str = "The leader keeps trying, and removes no member on a doubt. If a machine is \
+                      gone, remove its member with `quorate force-leave -prune NAME`.";
+
+/// Why a member is removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Terminated,
+    /// The list of its group lacks it. A list may be filtered, so the node keeps its enrolment.
+    Unlisted,
+    Timeout,
+}
+
+struct Sweeper<'a> {
+    parts: &'a Parts,
+    raft: &'a Raft,
+    began: Instant,
+    inquiry: Inquiry,
+    /// The member that the present warning is about. A round without it does not clear that.
+    doubted: Option<NodeId>,
+    /// The state in which the last nodes that are no members were found.
+    seen: Arc<State>,
+    /// The groups with failed members whose last list was not complete.
+    unread: BTreeMap<String, Warning>,
+}
+
+/// Runs on every server, so that a new leader knows since when a member is failed.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
+    let Some(raft) = &parts.raft else { return };
+    let mut sweeper = Sweeper {
+        parts,
+        raft,
+        began: Instant::now(),
+        inquiry: Inquiry::default(),
+        doubted: None,
+        seen: Arc::default(),
+        unread: BTreeMap::new(),
+    };
+    let (mut tick, mut seen) = (every(TICK), Roster::default());
+    loop {
+        tick.tick().await;
+        let (roster, now) = (parts.gossip.roster(), sweeper.began.elapsed());
+        for (old, new) in roster.changes_since(&seen) {
+            let failed =
+                new.filter(|it| it.status == MemberStatus::Failed && it.says.server().is_none());
+            if let Some(member) = new.or(old) {
+                sweeper.inquiry.note(
+                    now,
+                    member.says.node_id,
+                    failed.map(|it| it.says.generation),
+                );
+            }
+        }
+        if cloud.is_some() {
+            sweeper.note_non_members(&roster);
+        }
+        seen = roster;
+        let leads = parts.raft_view.borrow().is_leader && raft.contact().leader.is_some();
+        if leads && sweeper.inquiry.failed(now).next().is_some() {
+            Box::pin(sweeper.sweep(cloud)).await;
+        } else {
+            sweeper.unread.clear();
+            parts.why.warnings.set(WarningCode::CloudLookupFailed, None);
+        }
+    }
+}
+
+impl Sweeper<'_> {
+    /// Counts a node as failed while the catalog marks it as no member.
+    fn note_non_members(&mut self, roster: &Roster) {
+        let state = self.raft.shared_state();
+        let before = std::mem::replace(&mut self.seen, Arc::clone(&state));
+        for name in state.nodes_changed_since(&before) {
+            let nodes = before.node_id(name).into_iter().chain(state.node_id(name));
+            for node in nodes.filter(|node| roster.get(*node).is_none()) {
+                // Only gossip knows a node's real generation.
+                let generation = is_critical(&state, node, NOT_A_MEMBER).then_some(0);
+                self.inquiry.note(self.began.elapsed(), node, generation);
+            }
+        }
+    }
+
+    async fn sweep(&mut self, cloud: Option<&OwnCloud>) {
+        let state = self.raft.shared_state();
+        let is_overdue = |(node, failed_for): &(NodeId, Duration)| {
+            let timeout = state
+                .node_meta(*node, META_RECONNECT)
+                .and_then(duration::parse);
+            timeout.is_some_and(|it| *failed_for >= it) && is_critical(&state, *node, SERF_HEALTH)
+        };
+        let overdue = self.inquiry.failed(self.began.elapsed()).filter(is_overdue);
+        let overdue: Vec<_> = overdue.map(|(node, _)| node).collect();
+        self.remove_all(overdue, Cause::Timeout).await;
+        let unlisted = self.ask_lists(cloud).await;
+        self.remove_all(unlisted, Cause::Unlisted).await;
+        if let Some(cloud) = cloud {
+            let gone = self.ask(cloud).await;
+            self.remove_all(gone, Cause::Terminated).await;
+        } else if !self.parts.config.cloud.enabled {
+            let mut failed = self.inquiry.failed(self.began.elapsed());
+            let instance = failed.find_map(|(node, _)| state.node_meta(node, META_INSTANCE));
+            let warning = instance.map(|instance| {
+                Warning::new(
+                    format!("the client on {instance} has failed, and this leader has no cloud to ask about it"),
+                    "Set `cloud.enabled` on all servers. Until then, terminated clients stay listed.",
+                )
+            });
+            self.parts
+                .why
+                .warnings
+                .set(WarningCode::CloudLookupFailed, warning);
+        }
+    }
+
+    /// The failed members that a list has admitted, and that `cloud` cannot be asked about. They are
+    /// sorted by group.
+    fn listed_members(
+        &self,
+        cloud: Option<&OwnCloud>,
+    ) -> BTreeMap<String, BTreeMap<NodeId, GroupMember>> {
+        let state = self.raft.shared_state();
+        // A plug-in may know its own machine, and no others.
+        let cloud = cloud.filter(|cloud| cloud.machines().batch_max() > 0);
+        let mut groups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        for (node, _) in self.inquiry.failed(self.began.elapsed()) {
+            if cloud.is_none_or(|cloud| state.node_meta(node, META_CLOUD) != Some(cloud.name()))
+                && let Some(name) = state.name_of_node(node)
+                && let Some(member) = state.enrolment().record(&name).and_then(GroupMember::of)
+                && member.machine.is_some()
+            {
+                let group = groups.entry(member.group.clone()).or_default();
+                group.insert(node, member);
+            }
+        }
+        groups
+    }
+
+    /// Reads the lists that are due, and returns the members that two complete ones have lacked.
+    async fn ask_lists(&mut self, cloud: Option<&OwnCloud>) -> Vec<NodeId> {
+        let parts = self.parts;
+        let Some(local) = parts.router.local().filter(|_| parts.config.cloud.enabled) else {
+            return Vec::new();
+        };
+        let groups = self.listed_members(cloud);
+        let due = self.inquiry.due(self.began.elapsed());
+        let was_warning = !self.unread.is_empty();
+        self.unread.retain(|group, _| groups.contains_key(group));
+        let mut gone = Vec::new();
+        for (group, members) in groups {
+            if due.iter().any(|node| members.contains_key(node))
+                && let Some(listing) = local.issuer().list_group(&group).await
+            {
+                gone.extend(self.judge_by_list(&listing.list, members));
+                self.unread.remove(&group);
+                self.unread.extend(listing.trouble.map(|why| (group, why)));
+            }
+        }
+        let warning = self.unread.first_key_value().map(|(group, why)| {
+            let line = format!(
+                "the machines of the group {group} cannot be listed: {}",
+                why.line
+            );
+            Warning::new(line, format!("{} {EFFECT}", why.advice))
+        });
+        // The warning may also be that of the server's own cloud.
+        if was_warning || warning.is_some() {
+            parts
+                .why
+                .warnings
+                .set(WarningCode::CloudLookupFailed, warning);
+        }
+        gone
+    }
+
+    fn judge_by_list(
+        &mut self,
+        list: &MachineList,
+        members: BTreeMap<NodeId, GroupMember>,
+    ) -> Vec<NodeId> {
+        let now = self.began.elapsed();
+        let gone = members.into_iter().filter(|(node, member)| {
+            let report = if !list.is_complete {
+                Report::Unknown
+            } else if list.has(member) {
+                Report::Exists
+            } else {
+                Report::Gone {
+                    lag: Duration::ZERO,
+                }
+            };
+            self.inquiry.is_gone_after(now, *node, report)
+        });
+        gone.map(|(node, _)| node).collect()
+    }
+
+    /// Runs a round if one is due, and returns the members whose machines are gone.
+    async fn ask(&mut self, cloud: &OwnCloud) -> Vec<NodeId> {
+        let (state, own) = (self.raft.shared_state(), self.parts.machine.id());
+        let due = self.inquiry.due(self.began.elapsed()).into_iter();
+        let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name(), &own)?)));
+        let (nodes, mut machines): (Vec<_>, Vec<_>) = claims
+            .take(cloud.machines().batch_max().saturating_sub(1))
+            .unzip();
+        if nodes.is_empty() || own.id.is_empty() {
+            return Vec::new();
+        }
+        // The answer about this running machine shows whether the cloud's answers can be trusted.
+        machines.insert(0, own.clone());
+        self.parts.machine.take_turn().await;
+        let answers = cloud.states(&own, &machines).await;
+        let (now, warnings) = (self.began.elapsed(), &self.parts.why.warnings);
+        self.inquiry
+            .end_round(now, answers.as_ref().err().map(asked_pause));
+        match answers.as_deref() {
+            Ok([own, answers @ ..]) => self.judge(own, nodes.into_iter().zip(answers)),
+            Ok([]) => Vec::new(),
+            Err(error) => {
+                let what = "the cloud cannot be asked about failed members";
+                warnings.set(
+                    WarningCode::CloudLookupFailed,
+                    Some(trouble(what, error, EFFECT)),
+                );
+                self.doubted = None;
+                Vec::new()
+            }
+        }
+    }
+
+    /// Takes the answers of a round, and returns the members whose machines are gone.
+    fn judge<'a>(
+        &mut self,
+        own: &MachineAnswer,
+        answers: impl Iterator<Item = (NodeId, &'a MachineAnswer)>,
+    ) -> Vec<NodeId> {
+        let (now, mut gone, mut unknown) = (self.began.elapsed(), Vec::new(), None);
+        for (node, answer) in answers {
+            let report = report(answer, own);
+            gone.extend(
+                self.inquiry
+                    .is_gone_after(now, node, report)
+                    .then_some(node),
+            );
+            self.doubted.take_if(|it| *it == node);
+            // A node that is no member goes by itself when its sessions end.
+            let needs_operator = report == Report::Unknown && self.parts.gossip.knows(node);
+            unknown = unknown.or_else(|| needs_operator.then_some((node, answer)));
+        }
+        if self
+            .inquiry
+            .failed(now)
+            .any(|it| Some(it.0) == self.doubted)
+        {
+            return gone;
+        }
+        self.doubted = unknown.map(|it| it.0);
+        let warning = unknown.map(|(node, answer)| {
+            let name = self
+                .raft
+                .shared_state()
+                .name_of_node(node)
+                .unwrap_or_default();
+            let what = format!("it is unknown whether the machine of {name} still exists");
+            match answer.as_ref().and(own.as_ref()) {
+                Err(error) => trouble(&what, error, EFFECT),
+                Ok(_) => Warning::new(
+                    format!("{what}: the cloud also denies this server's own machine"),
+                    format!(
+                        "Check that this server's credentials are for its own account. {EFFECT}"
+                    ),
+                ),
+            }
+        });
+        self.parts
+            .why
+            .warnings
+            .set(WarningCode::CloudLookupFailed, warning);
+        gone
+    }
+
+    async fn remove_all(&self, nodes: Vec<NodeId>, cause: Cause) {
+        let remove = |node| async move {
+            if let Err(error) = self.remove(node, cause).await {
+                warn!(target: "agent.cloud", %node, error, "cannot remove a failed member, will retry");
+            }
+        };
+        stream::iter(nodes)
+            .for_each_concurrent(AT_ONCE, remove)
+            .await;
+    }
+
+    /// The enrolment goes first, because a next leader finishes only the later steps by itself.
+    async fn remove(&self, node: NodeId, cause: Cause) -> Result<(), String> {
+        let (gossip, raft) = (&self.parts.gossip, self.raft);
+        // The member may have returned while the cloud was asked, and this server may be the one that is cut off.
+        let is_down =
+            gossip.is_unreachable(node).await && raft.read_barrier(Freshness::Quorum).await.is_ok();
+        let state = raft.shared_state();
+        let Some(member) = state
+            .name_of_node(node)
+            .filter(|_| is_down && was_found_down(&state, node))
+        else {
+            return Ok(());
+        };
+        if let Some(local) = self
+            .parts
+            .router
+            .local()
+            .filter(|_| cause == Cause::Terminated)
+        {
+            let forgotten = local.issuer().forget_terminated(local, &member, node).await;
+            forgotten.map_err(|error| error.to_string())?;
+        }
+        let reason = match cause {
+            Cause::Terminated | Cause::Unlisted => "terminated",
+            Cause::Timeout => "advertise_reconnect_timeout",
+        };
+        let instance = state.node_meta(node, META_INSTANCE);
+        info!(target: "agent.server", member, reason, instance, "deregistering member");
+        gossip.prune(node);
+        let written = raft.write(Command::DeregisterNode { id: node }).await;
+        written.map(drop).map_err(|error| error.to_string())
+    }
+}
+
+/// Whether the leader's own checks have found the member down (ADR 36).
+fn was_found_down(state: &State, node: NodeId) -> bool {
+    is_critical(state, node, SERF_HEALTH) || is_critical(state, node, NOT_A_MEMBER)
+}
+
+fn is_critical(state: &State, node: NodeId, check: &str) -> bool {
+    let name = state.name_of_node(node);
+    name.is_some_and(|it| state.health(&it, check) == Some(Health::Critical))
+}
+
+/// The machine in `cloud` that a failed member has reported as its own.
+fn claim(state: &State, node: NodeId, cloud: &str, own: &MachineId) -> Option<MachineId> {
+    let meta = |name| state.node_meta(node, name);
+    if meta(META_CLOUD)? != cloud || !was_found_down(state, node) {
+        return None;
+    }
+    Some(MachineId {
+        scope: full_scope(cloud, meta(META_SCOPE).unwrap_or_default(), &own.scope),
+        id: meta(META_INSTANCE)?.to_owned(),
+    })
+}
+
+/// Pods before version 0.7 do not name their Kubernetes cluster, so they would never be removed.
+/// They count as being in this server's: at worst, a node that is down has to join again.
+fn full_scope(cloud: &str, scope: &str, own_scope: &str) -> String {
+    let lacks_cluster = cloud == "k8s" && scope.split('/').count() == 2;
+    match own_scope.rsplit('/').nth(2) {
+        Some(cluster) if lacks_cluster => format!("{cluster}/{scope}"),
+        _ => scope.to_owned(),
+    }
+}
+
+/// What an answer means, given the answer about this server's `own` machine in the same round.
+pub(crate) fn report(answer: &MachineAnswer, own: &MachineAnswer) -> Report {
+    match (answer, own) {
+        (Ok(MachineState::Exists), _) => Report::Exists,
+        (_, Ok(MachineState::Terminated)) => Report::Unknown,
+        (Ok(MachineState::Terminated), _) => Report::Gone {
+            lag: Duration::ZERO,
+        },
+        (Ok(MachineState::Absent { lag }), Ok(MachineState::Exists)) => Report::Gone { lag: *lag },
+        _ => Report::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn pod_of_an_earlier_version_counts_as_in_the_leaders_kubernetes_cluster() {
+        for (cloud, scope, own, expected) in [
+            ("k8s", "shop/web", "c1/shop/s1", "c1/shop/web"),
+            ("k8s", "c2/shop/web", "c1/shop/s1", "c2/shop/web"),
+            ("k8s", "shop/web", "shop/s1", "shop/web"),
+            ("gce", "zone/web", "shop/zone/s1", "zone/web"),
+        ] {
+            assert_eq!(super::full_scope(cloud, scope, own), expected);
+        }
+    }
+}

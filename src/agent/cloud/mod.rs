@@ -1,0 +1,126 @@
+//! Carries out what follows from the agent's cloud: publishes the machine's place, acts on its
+//! notices, and on the leader removes members whose machines are gone. [`quorate_autojoin::cloud`] decides.
+//!
+//! All of it runs beside the agent, so a slow or wrong cloud delays nothing else.
+
+mod census;
+mod failed;
+pub(crate) mod late_plugin;
+pub(crate) mod listed;
+mod notices;
+
+pub(crate) use failed::report;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_autojoin::backup::Machine;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::log::info;
+use quorate_base::types::{FleetInterval, chain};
+use quorate_providers::{Io, Kind, MachineId, OwnCloud, Place, Query, ResolveError, Retry};
+use tokio::time::sleep;
+
+use crate::components::Parts;
+use crate::machine::Location;
+
+/// The pause before the place is read again after a failure. In Kubernetes the whole fleet asks one API.
+const PLACE_RETRY: FleetInterval = FleetInterval {
+    least: Duration::from_secs(16),
+    per_second: 2,
+};
+
+/// Runs until the agent stops. `queries` are those of `retry_join`, which may have credentials.
+pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
+    let config = &parts.config.cloud;
+    let mut cloud = None;
+    let mut no_cloud = None;
+    if config.enabled {
+        match OwnCloud::find(&io, config.provider.as_deref(), &queries).await {
+            Ok(found) => cloud = Some(found),
+            Err(error) if config.provider.is_none() => no_cloud = Some(chain(&error)),
+            Err(error) => {
+                let advice = "Correct or remove `cloud.provider`.";
+                let warning = Warning::new(chain(&error), advice);
+                parts
+                    .why
+                    .warnings
+                    .set(WarningCode::CloudPlaceUnknown, Some(warning));
+            }
+        }
+    }
+    let with_cloud = async {
+        if let Some(cloud) = &cloud {
+            tokio::join!(
+                learn_place(&parts, cloud),
+                notices::run(&parts, cloud),
+                census::run(&parts)
+            );
+        } else if let Some(no_cloud) = &no_cloud {
+            listed::learn_place(&parts, &io, no_cloud).await;
+        }
+    };
+    tokio::join!(
+        Box::pin(with_cloud),
+        Box::pin(failed::run(&parts, cloud.as_ref()))
+    );
+}
+
+async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
+    let mut place = Place::default();
+    for failures in 0.. {
+        let read = cloud.place(&mut place).await;
+        if publish_place(parts, cloud.name(), &place) {
+            let (cloud, MachineId { scope, id }) = (cloud.name().to_owned(), place.machine.clone());
+            let machine = Some(Machine { cloud, scope, id }).filter(|it| !it.id.is_empty());
+            *lock(&parts.backups.machine) = machine;
+        }
+        let warning = read.as_ref().err().map(|error| {
+            let effect = "The agent keeps trying. Until then its zone or its instance is unknown.";
+            trouble("the place of this machine cannot be read", error, effect)
+        });
+        parts
+            .why
+            .warnings
+            .set(WarningCode::CloudPlaceUnknown, warning);
+        let Err(error) = read else { return };
+        let pause = PLACE_RETRY.backoff(parts.peers.fleet(), failures);
+        sleep(
+            pause
+                .mul_f64(rand::random_range(0.5..=1.0))
+                .max(asked_pause(&error)),
+        )
+        .await;
+    }
+}
+
+/// Puts a place into the node's metadata, and returns whether it is new.
+fn publish_place(parts: &Parts, cloud: &str, place: &Place) -> bool {
+    if *place == parts.machine.location().place {
+        return false;
+    }
+    info!(target: "agent.cloud", cloud, region = place.region, zone = place.zone,
+        instance = place.machine.id, "learnt the place of this machine");
+    let location = Location::new(&parts.config.cloud, cloud, place.clone());
+    parts.machine.location.store(location.into());
+    parts.services.look_again();
+    true
+}
+
+/// The pause that the cloud has asked for.
+const fn asked_pause(error: &ResolveError) -> Duration {
+    match error.retry() {
+        Retry::After(pause) => pause,
+        Retry::Backoff | Retry::Never => Duration::ZERO,
+    }
+}
+
+/// A warning with the cloud's own error, and with its remedy if the provider knows one.
+fn trouble(what: &str, error: &ResolveError, effect: &str) -> Warning {
+    let is_refusal = matches!(error.kind(), Kind::Denied | Kind::Credentials);
+    let general = is_refusal.then_some("Check this machine's credentials and their permissions.");
+    let remedy = error.remedy().or(general);
+    let advice = remedy.map_or_else(|| effect.to_owned(), |remedy| format!("{remedy} {effect}"));
+    Warning::new(format!("{what}: {}", chain(error)), advice)
+}

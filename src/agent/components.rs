@@ -1,0 +1,131 @@
+//! The components of a running agent, and operations that span several of them, such as a manual
+//! join or shutdown.
+
+use std::sync::Arc;
+
+use quorate_api::{ErrorKind, NodeError};
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{Clock, Host};
+use quorate_base::log::{info, warn};
+use quorate_base::tls::Tls;
+use quorate_base::types::{Address, Reason, join_with};
+use quorate_config::{AgentConfig, JoinSource};
+use quorate_gossip::Gossip;
+use quorate_raft::Raft;
+use quorate_raft::view::RaftView;
+use quorate_server::serve::backups::{BackupStatus, Stores};
+use quorate_services::Services;
+use tokio::sync::{mpsc, watch};
+
+use crate::access::Access;
+use crate::access::DeniedLookup;
+use crate::error::End;
+use crate::join::lookup::Lookup;
+use crate::join::{enrol_and_join, failures};
+use crate::machine::OwnMachine;
+use crate::membership::cluster_id::Membership;
+use crate::membership::conflicts;
+use crate::peers::Peers;
+use crate::route::Router;
+use crate::server::bootstrap::BootstrapDriver;
+use crate::settings::Settings;
+use crate::status::Why;
+
+/// The components of a running agent, shared by its tasks.
+#[derive(Debug)]
+pub(crate) struct Parts {
+    pub(crate) config: AgentConfig,
+    pub(crate) dir: DataDir,
+    pub(crate) membership: Arc<Membership>,
+    pub(crate) gossip: Gossip,
+    pub(crate) router: Arc<Router>,
+    pub(crate) access: Access,
+    pub(crate) denied_lookup: DeniedLookup,
+    pub(crate) raft: Option<Raft>,
+    pub(crate) raft_view: watch::Receiver<RaftView>,
+    pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
+    pub(crate) lookup: Lookup,
+    /// Set on a client that gets its certificate from the servers.
+    pub(crate) joiner: Option<Arc<quorate_server::enrol::Joiner>>,
+    /// The services registered with this agent.
+    pub(crate) services: Services,
+    /// Where the machine is, and whether it is about to end.
+    pub(crate) machine: Arc<OwnMachine>,
+    /// Set on a server that takes backups.
+    pub(crate) stores: Option<Stores>,
+    pub(crate) backups: Arc<BackupStatus>,
+    /// Whether this node is in the catalog.
+    pub(crate) registered: watch::Receiver<bool>,
+    pub(crate) end: mpsc::Sender<End>,
+    /// The current settings. A reload changes some of them, while `config` stays as it was at the
+    /// start.
+    pub(crate) settings: Arc<Settings>,
+    /// Whether the agent is ready, and if not, why.
+    pub(crate) why: Why,
+    /// What is known about the other servers.
+    pub(crate) peers: Arc<Peers>,
+    /// The current certificates.
+    pub(crate) tls: Tls,
+    /// The machine's wall clock, for timestamps that users see.
+    pub(crate) host: Arc<dyn Host>,
+    /// The time for decisions that last.
+    pub(crate) clock: Arc<Clock>,
+}
+
+impl Parts {
+    /// Returns the bootstrap state for `quorate info`, as a code such as `formed`. The code is
+    /// derived from the agent's readiness status, so the two always agree.
+    ///
+    /// On a client the code is `client`, unless a conflict keeps the client from joining, for
+    /// example because it found two clusters.
+    pub(crate) fn bootstrap_state(&self) -> String {
+        let conflict =
+            conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
+        let code = match self.why.said().reason {
+            _ if self.raft.is_none() && conflict.is_none() => "client",
+            Reason::Ready => Reason::Formed.code(),
+            reason => reason.code(),
+        };
+        code.to_owned()
+    }
+
+    /// Joins the agents at an operator-supplied address. Returns how many agents were reached, not
+    /// counting this agent itself.
+    pub(crate) async fn join_manually(&self, address: &str) -> Result<usize, NodeError> {
+        let parsed = join_address(address)?;
+        let found = self.lookup.address(&parsed).await;
+        let found = found.map_err(|why| {
+            NodeError::Failed(format!("failed to resolve {address}: {}", why.reason))
+        })?;
+        let found = found.addresses;
+        let lan_addresses = format!("[{}]", join_with(found.iter(), ", "));
+        info!(target: "agent", %lan_addresses, "(LAN) joining");
+        let report = enrol_and_join(&self.gossip, self.joiner.as_deref(), &found, false).await;
+        let report = report.map_err(|failure| NodeError::Failed(failure.error))?;
+        let reached = report.contacted.len();
+        if reached == 0 {
+            let error = if report.failed.is_empty() {
+                ErrorKind::OwnAddress.message(address)
+            } else {
+                failures(&report)
+            };
+            warn!(target: "agent", number_of_nodes = 0, error = %error, "(LAN) couldn't join");
+            return Err(NodeError::Failed(error));
+        }
+        info!(target: "agent", number_of_nodes = reached, "(LAN) joined");
+        Ok(reached)
+    }
+}
+
+/// Parses an address from the API. The parser's error would repeat a provider string with its secrets.
+pub(crate) fn join_address(text: &str) -> Result<Address, NodeError> {
+    let parsed = if JoinSource::is_query(text) {
+        Err(
+            "the agent resolves a provider string only from its settings; give an address"
+                .to_owned(),
+        )
+    } else {
+        text.parse::<Address>().map_err(|error| error.to_string())
+    };
+    parsed.map_err(NodeError::Invalid)
+}

@@ -1,0 +1,53 @@
+//! Connects a server's ACL replica to the other datacenters.
+
+use std::sync::{Arc, Weak};
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use quorate_api::{AccessControl, NodeError};
+use quorate_base::acl::{ApiCaller, Secret};
+use quorate_server::protocol::{Request, Response};
+use quorate_server::serve::acl::Link;
+use quorate_state::Version;
+
+use crate::components::Parts;
+
+/// The ACL replica's way to other datacenters. It is weak, because the agent's parts hold the replica.
+#[derive(Debug)]
+pub(crate) struct ReplicaLink(pub(crate) Weak<Parts>);
+
+impl Link for ReplicaLink {
+    fn token(&self) -> Option<Secret> {
+        self.0.upgrade()?.access.tokens.now().replication.clone()
+    }
+
+    fn all_run(&self, version: Version, datacenter: &str) -> bool {
+        let parts = self.0.upgrade();
+        parts.is_some_and(|it| it.router.all_run(version, datacenter))
+    }
+
+    fn linked(&self) -> Vec<String> {
+        let parts = self.0.upgrade();
+        let listed = parts.and_then(|it| Some(it.router.datacenters()?.table(|it| it.listed())));
+        listed
+            .iter()
+            .flatten()
+            .map(|it| it.name.to_string())
+            .collect()
+    }
+
+    fn ask(
+        &self,
+        datacenter: &str,
+        caller: ApiCaller,
+        request: Request,
+    ) -> BoxFuture<'static, Result<Response, NodeError>> {
+        let router = self.0.upgrade().map(|parts| Arc::clone(&parts.router));
+        let caller = caller.in_datacenter(datacenter);
+        async move {
+            let router = router.ok_or(NodeError::NoServers)?;
+            router.forward(caller, request).await
+        }
+        .boxed()
+    }
+}

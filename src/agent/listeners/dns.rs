@@ -1,0 +1,134 @@
+//! Connects the DNS server with the catalog.
+
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+
+use quorate_api::Reader;
+use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::log::info;
+use quorate_config::Config;
+use quorate_dns::{Backend, DnsError, Ports, ZonePreference};
+
+use crate::components::Parts;
+use crate::tasks::Tasks;
+use crate::tasks::runtime;
+
+/// Binds the DNS ports. A socket belongs to the runtime that opens it, so this happens on the
+/// threads that will serve it.
+pub(crate) async fn open(config: &Config) -> Result<Ports, DnsError> {
+    let users = runtime::for_users();
+    let mut settings = config.dns.clone();
+    for addr in &mut settings.addrs {
+        *addr = config.listen_ip(*addr);
+    }
+    let mut binding = pin!(Ports::bind(&settings, &config.datacenter));
+    poll_fn(|context| {
+        let _registers_there = users.enter();
+        binding.as_mut().poll(context)
+    })
+    .await
+}
+
+/// Answers DNS queries until the agent stops. Returns the first listening address.
+pub(crate) fn serve(
+    dns: Ports,
+    parts: &Arc<Parts>,
+    reader: &Reader,
+    tasks: &Tasks,
+) -> Option<SocketAddr> {
+    let first = dns.addrs().first().copied()?;
+    for addr in dns.addrs() {
+        for network in ["udp", "tcp"] {
+            info!(target: "agent", address = %addr, network, "Started DNS server");
+        }
+    }
+    let backend = backend(parts, reader);
+    let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {
+        settings.changed().await.ok()?;
+        let now = Arc::clone(&settings.borrow_and_update());
+        Some(((now.dns.clone(), now.dns_cache), settings))
+    });
+    let users = runtime::for_users();
+    let _spawns_there = users.enter();
+    let stopping = tasks.stopping().cancelled_owned();
+    tasks.spawn_to_end(
+        "dns",
+        dns.serve_with(backend, parts.config.dns_cache, reloads, stopping),
+    );
+    Some(first)
+}
+
+/// What the DNS server reads the catalog with.
+pub(crate) fn backend(parts: &Parts, reader: &Reader) -> Backend {
+    let host = Arc::clone(&parts.host);
+    let machine = Arc::clone(&parts.machine);
+    let cloud = &parts.config.cloud;
+    Backend {
+        preference: cloud.prefers_zone.then(|| ZonePreference {
+            own: Arc::new(move || machine.location().locality.clone()),
+            least: cloud.preferred_min,
+        }),
+        reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
+        warnings: parts.why.warnings.clone(),
+        node: parts.config.node_name.to_string(),
+        now_ms: Arc::new(move || host.now_ms()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hickory_proto::op::{Message, Query as Asked};
+    use hickory_proto::rr::{Name, RecordType};
+    use quorate_base::types::Service;
+    use quorate_config::testing::dev_config;
+    use quorate_state::{Command, NodeInfo, Registration};
+    use tokio::net::UdpSocket;
+
+    use crate::Agent;
+
+    /// Registers the service `db` on the node `db`.
+    fn register(port: u16) -> Command {
+        let registration = Registration {
+            node: NodeInfo {
+                id: None,
+                name: "db".parse().unwrap(),
+                address: "10.0.0.7".to_owned(),
+                datacenter: "dc1".to_owned(),
+                tagged_addresses: [].into(),
+                meta: [].into(),
+                locality: None,
+            },
+            skip_node_update: false,
+            service: Some(Service {
+                id: "db".to_owned(),
+                name: "db".to_owned(),
+                port,
+                ..Service::default()
+            }),
+            checks: Vec::new(),
+        };
+        Command::Register(vec![registration])
+    }
+
+    #[tokio::test]
+    async fn service_is_found_as_soon_as_it_is_registered() {
+        let config = dev_config(&["--dns-port=0", "--http-port=-1"]);
+        let agent = Agent::start(config).await.unwrap();
+        agent.node().apply(register(5432)).await.unwrap();
+
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        socket.connect(agent.dns_addr().unwrap()).await.unwrap();
+        let mut question = Message::query();
+        let name = Name::from_ascii("_db._tcp.service.consul.").unwrap();
+        question.add_query(Asked::query(name, RecordType::SRV));
+        socket.send(&question.to_vec().unwrap()).await.unwrap();
+        let mut buffer = [0; 512];
+        let length = socket.recv(&mut buffer).await.unwrap();
+        let answer = Message::from_vec(&buffer[..length]).unwrap();
+        let target = answer.answers[0].data.to_string();
+        assert_eq!(target, "1 1 5432 db.node.dc1.consul.");
+        agent.stop().await;
+    }
+}

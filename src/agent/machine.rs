@@ -1,0 +1,95 @@
+//! What the agent knows about its own machine. The tasks in `cloud` keep it up to date.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use arc_swap::ArcSwap;
+use quorate_autojoin::cloud::{
+    META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE, ROUND_PAUSE,
+};
+use quorate_base::types::Locality;
+use quorate_config::CloudConfig;
+use quorate_providers::{MachineId, Place};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until};
+
+/// Where this agent runs, from its cloud and its settings.
+#[derive(Debug)]
+pub(crate) struct Location {
+    pub(crate) place: Place,
+    pub(crate) locality: Option<Locality>,
+    /// The entries for the node's metadata.
+    pub(crate) meta: BTreeMap<String, String>,
+}
+
+impl Location {
+    pub(crate) fn new(config: &CloudConfig, cloud: &str, place: Place) -> Self {
+        let region = config
+            .region
+            .clone()
+            .unwrap_or_else(|| place.region.clone());
+        let zone = config.zone.clone().unwrap_or_else(|| place.zone.clone());
+        let timeout = config
+            .reconnect_timeout
+            .map(|it| format!("{}ms", it.as_millis()));
+        let of_cloud = [
+            (META_CLOUD, cloud),
+            (META_REGION, &region),
+            (META_ZONE, &zone),
+            (META_INSTANCE, &place.machine.id),
+            (META_SCOPE, &place.machine.scope),
+        ];
+        let of_cloud = of_cloud
+            .into_iter()
+            .filter(|it| config.enabled && !it.1.is_empty());
+        let meta = of_cloud.chain(timeout.as_deref().map(|it| (META_RECONNECT, it)));
+        Self {
+            meta: meta
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
+            locality: Some(Locality { region, zone }).filter(|it| *it != Locality::default()),
+            place,
+        }
+    }
+}
+
+/// What the agent knows about its own machine.
+#[derive(Debug)]
+pub(crate) struct OwnMachine {
+    pub(crate) location: ArcSwap<Location>,
+    pub(crate) is_ending: AtomicBool,
+    /// When the cloud may next be asked about machines.
+    next_call: Mutex<Instant>,
+}
+
+impl OwnMachine {
+    pub(crate) fn new(config: &CloudConfig) -> Self {
+        Self {
+            location: ArcSwap::from_pointee(Location::new(config, "", Place::default())),
+            is_ending: AtomicBool::new(false),
+            next_call: Mutex::new(Instant::now()),
+        }
+    }
+
+    pub(crate) fn location(&self) -> Arc<Location> {
+        self.location.load_full()
+    }
+
+    /// Its id is empty while it is unknown.
+    pub(crate) fn id(&self) -> MachineId {
+        self.location().place.machine.clone()
+    }
+
+    /// Waits for this agent's next turn to ask the cloud about machines. All its tasks share the turns.
+    pub(crate) async fn take_turn(&self) {
+        let mut next_call = self.next_call.lock().await;
+        sleep_until(*next_call).await;
+        *next_call = Instant::now() + ROUND_PAUSE;
+    }
+
+    /// Whether the machine ends soon, so that the agent should leave even if it is told to stop.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.is_ending.load(Ordering::Relaxed)
+    }
+}

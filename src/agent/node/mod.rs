@@ -1,0 +1,533 @@
+//! Connects the HTTP API's handlers to the running agent.
+
+pub(crate) mod coordinate;
+mod snapshot;
+mod stats;
+mod wan;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, join_all};
+use quorate_api::audit::AgentChange;
+use quorate_api::enrolment::Operation;
+use quorate_api::fleet::Fleet;
+use quorate_api::limits;
+use quorate_api::wan::Wan;
+use quorate_api::{
+    AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Source, Workers,
+    select_by_queries,
+};
+use quorate_autojoin::why::{Details, Report, ServerWord};
+use quorate_base::acl::TokenSetting;
+use quorate_base::types::{Announcement, Coordinate, Member, SessionId, short_list};
+use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
+use quorate_gossip::{KeyChange, KeyringReport, MemberKeys};
+use quorate_http::{
+    Abandoned, AutopilotReport, Consistency, Found, Node, NodeError, Own, PeerName,
+    RaftConfiguration, Read, SnapshotDownload,
+};
+use quorate_server::protocol::call::{self, Call};
+use quorate_server::protocol::upgrade;
+use quorate_server::serve::backups::successions::show_manual_restore;
+use quorate_services::Services;
+use quorate_state::{Applied, Command, SessionEntry};
+
+use crate::catalog;
+use crate::components::Parts;
+use crate::peers::Prober;
+use crate::why;
+
+/// The timeout for asking a server that gossip lists as failed. It allows one lost packet.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A running agent as the backend of HTTP and DNS. Its requests to servers name one caller.
+#[derive(Debug, Clone)]
+pub(crate) struct AgentNode {
+    parts: Arc<Parts>,
+    caller: ApiCaller,
+}
+
+impl AgentNode {
+    /// The agent for the anonymous caller.
+    pub(crate) fn new(parts: Arc<Parts>) -> Self {
+        let caller = ApiCaller::default();
+        Self { parts, caller }
+    }
+
+    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
+        let parts = Arc::clone(&self.parts);
+        Self { parts, caller }
+    }
+
+    fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
+        self.parts.router.ask_for(self.caller(), call)
+    }
+
+    fn caller(&self) -> ApiCaller {
+        self.parts.access.identify(&self.caller)
+    }
+
+    /// Whether ACLs have hidden something from a DNS lookup that began before the agent had a token,
+    /// as during its enrolment. Such a result would deny that a name exists.
+    fn has_missed_token(
+        &self,
+        caller: &ApiCaller,
+        reading: &Reading<Option<Arc<Selected>>>,
+    ) -> bool {
+        caller.setting == TokenSetting::Dns
+            && caller.token.is_none()
+            && reading.data.as_ref().is_some_and(|data| data.is_filtered())
+            && self.parts.access.identify(caller).token.is_some()
+    }
+
+    /// The names of those members that fetch gossip keys as soon as they lack one. Earlier versions
+    /// do so only after they have failed. Without an answer from the leader, nobody counts.
+    async fn fetching_keys(self, mut members: Vec<Arc<Announcement>>) -> BTreeSet<String> {
+        members.retain(|member| member.server().is_none() && upgrade::runs(upgrade::V0_5, member));
+        let is_too_old = upgrade::has_server_before(upgrade::V0_5, &self.parts.gossip.servers());
+        if members.is_empty() || is_too_old {
+            return BTreeSet::new();
+        }
+        let names = members
+            .iter()
+            .map(|member| member.name.to_string())
+            .collect();
+        let json = self
+            .ask(call::enrolment(Operation::GettingKeys(names)))
+            .await;
+        let names = json
+            .ok()
+            .and_then(|json| serde_json::from_str(json.expose()).ok());
+        names.unwrap_or_default()
+    }
+
+    /// Fails unless gossip reaches a majority of the voters, and each one that runs. Servers take the
+    /// gossip keys of a majority, or else the leader's, which could otherwise undo a change.
+    async fn reaches_servers(&self) -> Result<(), String> {
+        let voters = self.ask(call::peers()).await;
+        let alive = self.parts.router.servers();
+        let mut missing = voters.map_err(|error| format!("cannot list the servers: {error}"))?;
+        let all = missing.len();
+        missing.retain(|voter| !alive.contains(voter));
+        if !missing.is_empty() && missing.len() * 2 >= all {
+            return Err(format!(
+                "gossip does not reach the servers at {}, so the others are no majority",
+                short_list(&missing)
+            ));
+        }
+        for server in missing {
+            let asked = call::leader().send(self.parts.router.pool(), server, SERVER_TIMEOUT);
+            if asked.await.is_ok() {
+                return Err(format!(
+                    "the server at {server} runs, but gossip does not reach it; repair that, or stop it"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the servers again with the caller's token, because they answer a client's probe with
+    /// only a reason code.
+    async fn add_details(&self, servers: &mut [ServerWord]) {
+        let caller = self.caller();
+        let members = self.parts.gossip.servers();
+        let asked = servers.iter_mut().filter(|server| {
+            !caller.is_anonymous()
+                && server.said.is_ok()
+                && upgrade::server_runs(upgrade::V0_3, server.address, &members)
+        });
+        let asked = asked.map(async |server| {
+            let pool = self.parts.router.pool();
+            if let Ok(said) = Prober::ask_for(&caller, pool, server.address).await {
+                server.said = Ok(said);
+            }
+        });
+        join_all(asked.collect::<Vec<_>>()).await;
+    }
+}
+
+impl Source for AgentNode {
+    fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
+        async move {
+            let confirmed = if self.parts.access.tokens.is_guessed(caller) {
+                Some(Box::pin(self.parts.access.confirm_for_dns(caller)).await?)
+            } else {
+                None
+            };
+            let caller = confirmed.as_deref().unwrap_or(caller);
+            let outcome = self.parts.router.select(caller, &select).await;
+            if matches!(&outcome, Err(error) if error.kind() == ErrorKind::UnknownToken) {
+                self.parts.access.tokens.note_unknown(caller);
+            }
+            self.parts.denied_lookup.note_rate(caller, &outcome);
+            match outcome {
+                Ok(reading) if self.has_missed_token(caller, &reading) => Err(NodeError::of_kind(
+                    ErrorKind::Denied,
+                    ": the agent got its token during the lookup",
+                )),
+                Ok(mut reading) if caller.datacenter.is_some() => {
+                    if self.parts.translates() && self.parts.router.is_remote(caller) {
+                        reading.data = reading.data.map(Selected::translated);
+                    }
+                    Ok(reading)
+                }
+                outcome if caller.datacenter.is_some() => outcome,
+                Err(error) if error.kind() == ErrorKind::TooOld => {
+                    let node = self.for_caller(caller.clone());
+                    Box::pin(select_by_queries(select, self.workers(), |read| {
+                        node.read(read)
+                    }))
+                    .await
+                }
+                outcome => {
+                    self.parts
+                        .denied_lookup
+                        .note(caller, select.selection, &outcome);
+                    outcome
+                }
+            }
+        }
+        .boxed()
+    }
+
+    fn limits<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<limits::Report, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::limits(limits::Scope::Cluster)).await }.boxed()
+    }
+
+    fn leader_warnings<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::warnings()).await }.boxed()
+    }
+
+    fn fleet<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        only: Option<String>,
+    ) -> BoxFuture<'a, Result<Fleet, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::fleet(only)).await }.boxed()
+    }
+
+    fn audit(
+        &self,
+        caller: ApiCaller,
+        change: AgentChange,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.parts
+            .router
+            .ask_for(caller, call::audit(change))
+            .boxed()
+    }
+
+    fn show_restore(&self, taken_ms: Option<u64>) {
+        show_manual_restore(
+            &self.parts.why.warnings,
+            self.parts.clock.now_ms(),
+            taken_ms,
+        );
+    }
+
+    fn backups<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<quorate_api::backups::Report, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::backups()).await }.boxed()
+    }
+
+    fn replace_from_backup(
+        &self,
+        replacement: quorate_api::backups::Replacement,
+    ) -> BoxFuture<'_, Result<Option<quorate_api::backups::Replaced>, NodeError>> {
+        self.parts.replace_from_backup(replacement).boxed()
+    }
+
+    fn enrolment<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        operation: Operation,
+    ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
+        async move {
+            let node = self.for_caller(caller.clone());
+            match node.ask(call::enrolment(operation.clone())).await {
+                Err(error) if error.kind() == ErrorKind::TooOld => {
+                    operation.unsupported(&error.to_string())
+                }
+                json => serde_json::from_str(json?.expose()).map_err(|_quotes_it| {
+                    NodeError::Failed("a server sent invalid JSON".to_owned())
+                }),
+            }
+        }
+        .boxed()
+    }
+
+    fn keyring<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        change: Option<KeyChange>,
+    ) -> BoxFuture<'a, KeyringReport> {
+        let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
+        async move {
+            let parts = &self.parts;
+            let has_issued_keys = parts.config.secret.content.is_some()
+                || (parts.joiner.as_ref()).is_some_and(|joiner| joiner.stored.gets_keys());
+            if change.is_some()
+                && has_issued_keys
+                && let Err(why) = self.reaches_servers().await
+            {
+                let member = Arc::new(parts.gossip.own());
+                let keys = Err(why);
+                let members = vec![MemberKeys { member, keys }];
+                let skipped = Vec::new();
+                return KeyringReport { members, skipped };
+            }
+            parts.gossip.keyring_skipping(change, fetching).await
+        }
+        .boxed()
+    }
+
+    fn is_local(&self, consistency: Consistency) -> bool {
+        let local = self.parts.router.local();
+        local.is_some_and(|local| consistency == Consistency::Stale || local.is_leader())
+    }
+
+    fn workers(&self) -> &Workers {
+        self.parts.router.workers()
+    }
+
+    fn wan(&self) -> Option<&dyn Wan> {
+        Some(&*self.parts)
+    }
+
+    fn access(&self) -> Option<&dyn AccessControl> {
+        Some(&self.parts.access)
+    }
+}
+
+impl Node for AgentNode {
+    fn own(&self) -> Own {
+        let settings = self.parts.settings.now();
+        Own {
+            meta: catalog::own_meta(&self.parts.machine, &settings),
+            says: self.parts.gossip.own(),
+            settings: settings.describe(),
+            stats: stats::collect(&self.parts),
+        }
+    }
+
+    fn members(&self) -> Vec<Member> {
+        self.parts.gossip.members().to_vec()
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
+        async {
+            // Report no leader until this node is registered: an API client that sees a leader may
+            // expect to find this node in the catalog.
+            let is_listed = self.caller.datacenter.is_some() || *self.parts.registered.borrow();
+            let leader = self.ask(call::leader()).await?;
+            Ok(leader.filter(|_| is_listed))
+        }
+        .boxed()
+    }
+
+    fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>> {
+        self.ask(call::peers()).boxed()
+    }
+
+    fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
+        self.parts.join_manually(address).boxed()
+    }
+
+    fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>> {
+        self.parts.leave(force).boxed()
+    }
+
+    fn force_leave<'a>(
+        &'a self,
+        name: &'a str,
+        prune: bool,
+    ) -> BoxFuture<'a, Result<(), NodeError>> {
+        async move {
+            let made = self.parts.gossip.force_leave_now(name, prune).await;
+            // "agent:" is the prefix of Consul's message.
+            made.map_err(|error| NodeError::NotFound(format!("agent: {error}")))
+        }
+        .boxed()
+    }
+
+    fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>> {
+        self.ask(call::write(command)).boxed()
+    }
+
+    fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
+        let Some(older) = upgrade::for_older(&read.query, &self.parts.gossip.servers()) else {
+            return self.ask(call::read(read)).boxed();
+        };
+        read.query = older;
+        async {
+            let mut found = self.ask(call::read(read)).await?;
+            found.answer = upgrade::from_older(found.answer);
+            Ok(found)
+        }
+        .boxed()
+    }
+
+    fn renew_session(
+        &self,
+        id: SessionId,
+    ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
+        self.ask(call::renew_session(id)).boxed()
+    }
+
+    fn raft_configuration(
+        &self,
+        stale: bool,
+    ) -> BoxFuture<'_, Result<RaftConfiguration, NodeError>> {
+        self.ask(call::raft_configuration(stale)).boxed()
+    }
+
+    fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>> {
+        self.ask(call::autopilot()).boxed()
+    }
+
+    fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>> {
+        let through = self.parts.config.node_name.clone();
+        self.ask(call::remove_server(peer, through)).boxed()
+    }
+
+    fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.ask(call::transfer_leader(to)).boxed()
+    }
+
+    fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {
+        async {
+            let read = self.parts.settings.request_reload().await;
+            read.map_err(NodeError::Failed)?;
+            // Sync before returning, because the caller expects the reloaded services to be in the
+            // catalog.
+            let settings = self.parts.settings.now();
+            self.parts.access.tokens.reload(&settings.acl.tokens);
+            let services = &self.parts.services;
+            let definitions = &settings.definitions;
+            services
+                .take_files(&definitions.services, &definitions.checks)
+                .await;
+            // Ignore a failed catalog write: it has already been logged and will be retried.
+            drop(services.synced().await);
+            Ok(())
+        }
+        .boxed()
+    }
+
+    fn keyring(&self, change: Option<KeyChange>) -> BoxFuture<'_, Vec<MemberKeys>> {
+        self.parts.gossip.keyring(change).boxed()
+    }
+
+    fn coordinate(&self) -> Option<Coordinate> {
+        self.parts.gossip.coordinate()
+    }
+
+    fn services(&self) -> Option<&Services> {
+        Some(&self.parts.services)
+    }
+
+    fn save_snapshot(
+        &self,
+        consistency: Consistency,
+    ) -> BoxFuture<'_, Result<SnapshotDownload, NodeError>> {
+        snapshot::save(Arc::clone(&self.parts), self.caller(), consistency).boxed()
+    }
+
+    fn state_counts(&self) -> Vec<(&'static str, usize)> {
+        let raft = self.parts.raft.iter();
+        raft.flat_map(|raft| raft.state().counts()).collect()
+    }
+
+    fn telemetry(&self) -> TelemetryConfig {
+        self.parts.settings.now().telemetry.clone()
+    }
+
+    fn why(&self) -> Report {
+        self.parts.why.report()
+    }
+
+    fn why_details(&self) -> Details {
+        let bootstrap = self.parts.bootstrap.as_ref();
+        let mut details = Details::default();
+        details.founding = bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone());
+        details.listings = self.parts.why.listings();
+        details.findings = self.parts.why.findings();
+        details.warnings = self.parts.why.warnings.now();
+        details
+    }
+
+    fn why_changed(&self) -> BoxFuture<'static, ()> {
+        let next_change = self.parts.why.next_change();
+        let Some(bootstrap) = &self.parts.bootstrap else {
+            return next_change.boxed();
+        };
+        let mut progress = bootstrap.progress();
+        async move {
+            tokio::select! {
+                () = next_change => {}
+                Ok(()) = progress.changed() => {}
+            }
+        }
+        .boxed()
+    }
+
+    fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
+        let own = self.parts.raft.is_some().then(|| self.parts.why.said());
+        async {
+            let mut servers = why::of_servers(&self.parts.peers, &self.parts.gossip, own).await;
+            if self.parts.raft.is_none() {
+                self.add_details(&mut servers).await;
+            }
+            servers
+        }
+        .boxed()
+    }
+
+    fn ui(&self) -> UiConfig {
+        self.parts.config.ui.clone()
+    }
+
+    fn http(&self) -> HttpConfig {
+        self.parts.settings.now().http.clone()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.parts.host.now_ms()
+    }
+
+    fn replace_cluster(
+        &self,
+        old: quorate_base::types::ClusterId,
+        clients_follow: bool,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.parts.replace_cluster(old, clients_follow).boxed()
+    }
+
+    fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
+        async {
+            match &self.parts.bootstrap {
+                Some(bootstrap) => bootstrap.abandon().await,
+                None => Err(NodeError::Invalid(
+                    "this agent is a client; run this command against a server".to_owned(),
+                )),
+            }
+        }
+        .boxed()
+    }
+}

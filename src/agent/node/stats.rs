@@ -1,0 +1,342 @@
+//! Collects the statistics that `quorate info` prints, under Consul's section and key names.
+
+use std::collections::BTreeMap;
+
+use quorate_api::AccessControl as _;
+use quorate_api::fleet::Fleet;
+use quorate_gossip::{Counters, KeyUse, ShownKeys};
+use quorate_http::{AutopilotReport, Stats};
+use quorate_raft::Status;
+use quorate_server::protocol::cluster_version::cluster_version;
+use quorate_server::serve::local::Local;
+use quorate_services::Counts;
+
+use crate::components::Parts;
+use crate::peers::datacenters::Datacenters;
+
+/// The keys and values of one section of `quorate info`, such as `raft`.
+type Group = BTreeMap<String, String>;
+
+/// The current values of all sections.
+pub(crate) fn collect(parts: &Parts) -> Stats {
+    let mut stats = Stats::new();
+    stats.insert("agent".to_owned(), agent(parts.services.counts()));
+    stats.insert("build".to_owned(), build());
+    stats.insert("runtime".to_owned(), runtime(parts.host.cores()));
+    stats.insert("serf_lan".to_owned(), gossip(&parts.gossip.counters()));
+    if let Some(shown) = parts.gossip.shown_keys() {
+        stats.insert("gossip_keys".to_owned(), keys(&shown));
+    }
+    let expiries = [parts.tls.expiry(), parts.settings.https().expiry()];
+    if let Some(first) = expiries.into_iter().flatten().min() {
+        let left = first.left(parts.host.now_ms()).as_secs();
+        let rows = [("certificate_expires_in", left.to_string())];
+        stats.insert("tls".to_owned(), group(rows));
+    }
+    stats.insert("quorate".to_owned(), quorate(parts));
+    match &parts.raft {
+        Some(raft) => {
+            let node = raft.status();
+            stats.insert("consul".to_owned(), server(parts, &node));
+            stats.insert("raft".to_owned(), consensus(&node));
+            if let Some(report) = parts.router.local().and_then(Local::health) {
+                stats.insert("autopilot".to_owned(), autopilot(&report));
+            }
+            if let Some(summary) = parts.router.local().and_then(Local::fleet) {
+                stats.insert("fleet".to_owned(), fleet(&summary));
+            }
+            stats.extend(
+                backup(&parts.backups.report()).map(|section| ("backup".to_owned(), section)),
+            );
+        }
+        None => {
+            stats.insert("consul".to_owned(), client(parts));
+        }
+    }
+    stats
+}
+
+fn group<const N: usize>(rows: [(&str, String); N]) -> Group {
+    rows.into_iter()
+        .map(|(key, value)| (key.to_owned(), value))
+        .collect()
+}
+
+fn agent(counts: Counts) -> Group {
+    group([
+        ("check_monitors", counts.scripts.to_string()),
+        ("check_ttls", counts.ttls.to_string()),
+        ("checks", counts.checks.to_string()),
+        ("services", counts.services.to_string()),
+    ])
+}
+
+fn build() -> Group {
+    group([
+        ("prerelease", String::new()),
+        ("revision", String::new()),
+        ("version", env!("CARGO_PKG_VERSION").to_owned()),
+        ("version_metadata", String::new()),
+    ])
+}
+
+fn runtime(cores: usize) -> Group {
+    group([
+        ("arch", architecture().to_owned()),
+        ("cpu_count", cores.to_string()),
+        ("goroutines", tasks().to_string()),
+        ("max_procs", cores.to_string()),
+        ("os", std::env::consts::OS.to_owned()),
+        (
+            "version",
+            concat!("rust", env!("CARGO_PKG_RUST_VERSION")).to_owned(),
+        ),
+    ])
+}
+
+/// Returns Go's name for the processor architecture, such as `amd64`. Scripts written for Consul
+/// expect these names.
+const fn architecture() -> &'static str {
+    match std::env::consts::ARCH.as_bytes() {
+        b"x86_64" => "amd64",
+        b"aarch64" => "arm64",
+        _ => std::env::consts::ARCH,
+    }
+}
+
+/// Returns the number of live tokio tasks. `quorate info` reports it in place of Consul's goroutine
+/// count.
+fn tasks() -> usize {
+    tokio::runtime::Handle::try_current().map_or(0, |handle| handle.metrics().num_alive_tasks())
+}
+
+fn quorate(parts: &Parts) -> Group {
+    let cluster = parts
+        .membership
+        .cluster()
+        .map(|id| id.to_string())
+        .unwrap_or_default();
+    let mut own = group([
+        ("cluster_id", cluster),
+        ("founding", parts.bootstrap_state()),
+    ]);
+    let replaces = parts.membership.predecessors().to_string();
+    if !replaces.is_empty() {
+        own.insert("replaces".to_owned(), replaces);
+    }
+    if let Some(raft) = &parts.raft
+        && parts.membership.cluster().is_some()
+    {
+        let version = cluster_version(raft, &parts.gossip);
+        own.insert("cluster_version".to_owned(), version.to_string());
+    }
+    if let Some(count @ 1..) = parts
+        .router
+        .local()
+        .map(|local| local.issuer().reduced_by_reload())
+    {
+        own.insert("nodes_reduced_by_reload".to_owned(), count.to_string());
+    }
+    if let Some(server) = parts.gossip.own().server() {
+        own.insert("raft_id".to_owned(), server.raft_id.to_string());
+    }
+    own
+}
+
+fn gossip(counters: &Counters) -> Group {
+    group([
+        ("encrypted", counters.encrypted.to_string()),
+        ("event_queue", counters.queued.to_string()),
+        ("failed", counters.failed.to_string()),
+        ("health_score", counters.health_score.to_string()),
+        ("left", counters.left.to_string()),
+        ("members", counters.members.to_string()),
+        (
+            "opened_by_accepted_key",
+            counters.opened_by_accepted_key.to_string(),
+        ),
+        ("refused_cluster", counters.turned_cluster.to_string()),
+        ("refused_duplicate", counters.turned_duplicate.to_string()),
+        ("refused_key", counters.turned_key.to_string()),
+        ("refused_malformed", counters.turned_malformed.to_string()),
+        // In Consul, these keys describe internals of its gossip library, Serf. Quorate has no
+        // equivalents, but reports constants so that existing scripts still find the keys.
+        ("coordinate_resets", "0".to_owned()),
+        ("event_time", "1".to_owned()),
+        ("intent_queue", "0".to_owned()),
+        ("member_time", "1".to_owned()),
+        ("query_queue", "0".to_owned()),
+        ("query_time", "1".to_owned()),
+    ])
+}
+
+/// Usage statistics for each gossip encryption key, by fingerprint. Before removing a key, an
+/// operator has to know which agents still encrypt with it.
+fn keys(shown: &ShownKeys) -> Group {
+    let used = |seen: &KeyUse| {
+        let from = seen.from.ip();
+        let seconds = seen.last.elapsed().as_secs();
+        format!(
+            "accepted, decrypted {}, last {seconds}s ago from {from}",
+            seen.count
+        )
+    };
+    let mut group = Group::new();
+    for (key, seen) in &shown.accepted {
+        let text = seen
+            .as_ref()
+            .map_or_else(|| "accepted, not used".to_owned(), used);
+        group.insert(key.to_string(), text);
+    }
+    group.insert(shown.own.to_string(), "primary".to_owned());
+    group
+}
+
+fn acl(parts: &Parts) -> String {
+    let policy = parts.access.default_policy();
+    policy.map_or("disabled", |_| "enabled").to_owned()
+}
+
+fn client(parts: &Parts) -> Group {
+    group([
+        ("acl", acl(parts)),
+        ("known_servers", parts.router.servers().len().to_string()),
+        ("server", "false".to_owned()),
+    ])
+}
+
+fn server(parts: &Parts, status: &Status) -> Group {
+    let leader = status
+        .leader
+        .as_ref()
+        .map(|(_, peer)| peer.rpc_addr.to_string());
+    let known = parts.router.datacenters().map(Datacenters::listed);
+    let known = known.unwrap_or_default();
+    let silent = known
+        .iter()
+        .skip(1)
+        .filter(|datacenter| datacenter.is_silent())
+        .count();
+    let (bytes, quota) = parts
+        .router
+        .local()
+        .map(Local::size_and_quota)
+        .unwrap_or_default();
+    group([
+        ("state_bytes", bytes.to_string()),
+        ("state_quota", quota.to_string()),
+        ("acl", acl(parts)),
+        ("bootstrap", parts.config.bootstrap.to_string()),
+        ("known_datacenters", known.len().to_string()),
+        ("unreachable_datacenters", silent.to_string()),
+        // Raft keeps the role without a quorum, but alerts count the servers that really lead.
+        (
+            "leader",
+            (status.is_leader() && leader.is_some()).to_string(),
+        ),
+        ("leader_addr", leader.unwrap_or_default()),
+        ("server", "true".to_owned()),
+    ])
+}
+
+/// Reports the health of the voters, as seen by the leader. Monitoring can use this to alert on a
+/// failed voter before quorum is lost.
+fn autopilot(report: &AutopilotReport) -> Group {
+    let voters = || report.servers.iter().filter(|server| server.is_voter);
+    let healthy = voters().filter(|server| server.is_healthy).count();
+    group([
+        ("failure_tolerance", report.failure_tolerance.to_string()),
+        (
+            "healthy",
+            report
+                .servers
+                .iter()
+                .all(|server| server.is_healthy)
+                .to_string(),
+        ),
+        ("healthy_voters", healthy.to_string()),
+        ("voters", voters().count().to_string()),
+    ])
+}
+
+/// The number of agents for each reported code, and under `unknown` of those without a report.
+fn fleet(summary: &Fleet) -> Group {
+    let mut counts = group([("unknown", summary.unknown.count.to_string())]);
+    for warning in &summary.warnings {
+        counts.insert(warning.code.clone(), warning.count.to_string());
+    }
+    counts
+}
+
+/// The last verified backup. With several destinations, that of the one that is furthest behind.
+fn backup(report: &quorate_api::backups::Report) -> Option<Group> {
+    let verified = report
+        .destinations
+        .iter()
+        .flat_map(|destination| &destination.verified);
+    let oldest = verified.max_by_key(|backup| backup.age_seconds)?;
+    Some(group([
+        ("age_seconds", oldest.age_seconds.to_string()),
+        ("bytes", oldest.bytes.to_string()),
+        ("interval_seconds", report.interval_seconds.to_string()),
+    ]))
+}
+
+fn consensus(status: &Status) -> Group {
+    let servers: Vec<String> = status
+        .peers
+        .iter()
+        .map(|entry| {
+            let suffrage = if entry.is_voter { "Voter" } else { "Nonvoter" };
+            format!(
+                "{{Suffrage:{suffrage} ID:{} Address:{}}}",
+                entry.id, entry.peer.rpc_addr
+            )
+        })
+        .collect();
+    let commit = status.commit.unwrap_or(0);
+    let applied = status.applied.unwrap_or(0);
+    let (last_index, last_term) = status.last_log.unwrap_or((0, 0));
+    let (snapshot_index, snapshot_term) = status.snapshot.unwrap_or((0, 0));
+    group([
+        ("applied_index", applied.to_string()),
+        ("commit_index", commit.to_string()),
+        ("fsm_pending", commit.saturating_sub(applied).to_string()),
+        ("last_contact", last_contact(status)),
+        ("last_log_index", last_index.to_string()),
+        ("last_log_term", last_term.to_string()),
+        ("last_snapshot_index", snapshot_index.to_string()),
+        ("last_snapshot_term", snapshot_term.to_string()),
+        ("latest_configuration", format!("[{}]", servers.join(" "))),
+        (
+            "latest_configuration_index",
+            status.membership_index.unwrap_or(0).to_string(),
+        ),
+        ("num_peers", other_voters(status).to_string()),
+        ("protocol_version", "3".to_owned()),
+        ("protocol_version_max", "3".to_owned()),
+        ("protocol_version_min", "0".to_owned()),
+        ("snapshot_version_max", "1".to_owned()),
+        ("snapshot_version_min", "0".to_owned()),
+        ("state", status.state.as_str().to_owned()),
+        ("term", status.term.to_string()),
+    ])
+}
+
+/// The number of voters besides this one; 0 if this server is not a voter.
+fn other_voters(status: &Status) -> usize {
+    let votes = status.voters().any(|voter| voter.id == status.id);
+    if votes {
+        status.voters().count().saturating_sub(1)
+    } else {
+        0
+    }
+}
+
+fn last_contact(status: &Status) -> String {
+    match status.last_contact {
+        _ if status.is_leader() => "0".to_owned(),
+        Some(since) => format!("{since:.1?}"),
+        None => "never".to_owned(),
+    }
+}

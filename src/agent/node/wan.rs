@@ -1,0 +1,107 @@
+//! Connects the handlers to a server's table of datacenters, or on a client to the servers.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use quorate_api::wan::{FailedOver, Failover, Wan, translate_instance};
+use quorate_api::{ApiCaller, NodeError};
+use quorate_autojoin::peers::datacenters::Listed;
+use quorate_base::types::Member;
+use quorate_gossip::members::alive_servers;
+use quorate_server::protocol::{call, upgrade};
+
+use crate::components::{Parts, join_address};
+use crate::join::lookup::wan::server_port;
+use crate::peers::datacenters::Datacenters;
+
+impl Parts {
+    fn table(&self) -> Result<&Datacenters, NodeError> {
+        let text = "Must be a server to link datacenters over the WAN";
+        let table = self.router.datacenters();
+        table.ok_or_else(|| NodeError::Failed(text.to_owned()))
+    }
+
+    async fn join_datacenter(&self, text: &str) -> Result<(), NodeError> {
+        let table = self.table()?;
+        let address = join_address(text)?;
+        let found = self.lookup.address(&address).await;
+        let found = found.map_err(|why| {
+            NodeError::Failed(format!("failed to resolve {text}: {}", why.reason))
+        })?;
+        let mut joined = Err(NodeError::Failed(format!("{text} has no address")));
+        for addr in found.addresses {
+            let alias = address
+                .port()
+                .map_or_else(|| Some(addr.port()), |_| self.config.wan.port);
+            joined = table
+                .join(server_port(addr, alias, table.addr().port()))
+                .await;
+            if joined.is_ok() {
+                break;
+            }
+        }
+        joined
+    }
+
+    /// Lists the datacenters. If no server knows of other datacenters, a client lists only its own.
+    async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
+        let members = self.gossip.servers();
+        let is_asked = self.raft.is_some()
+            || alive_servers(&members)
+                .any(|(member, _)| upgrade::runs(upgrade::V0_4, &member.says));
+        if is_asked {
+            return self.router.ask(call::datacenters()).await;
+        }
+        let servers = members
+            .iter()
+            .filter(|member| member.says.server().is_some());
+        Ok(vec![Listed {
+            name: self.config.datacenter.clone(),
+            round_trip: Some(Duration::ZERO),
+            servers: servers.cloned().collect(),
+        }])
+    }
+}
+
+impl Wan for Parts {
+    fn translates(&self) -> bool {
+        self.config.wan.translates
+    }
+
+    fn datacenters(&self) -> BoxFuture<'_, Result<Vec<Listed>, NodeError>> {
+        self.listed().boxed()
+    }
+
+    fn servers(&self) -> Vec<Member> {
+        let listed = self.router.datacenters().map(Datacenters::listed);
+        let listed = listed.into_iter().flatten();
+        listed.flat_map(|datacenter| datacenter.servers).collect()
+    }
+
+    fn join_wan<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<(), NodeError>> {
+        self.join_datacenter(address).boxed()
+    }
+
+    fn force_leave_wan<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), NodeError>> {
+        async move { self.table()?.force_leave(name).await }.boxed()
+    }
+
+    fn fail_over(
+        &self,
+        caller: ApiCaller,
+        failover: Failover,
+    ) -> BoxFuture<'_, Result<FailedOver, NodeError>> {
+        async move {
+            let call = call::fail_over(failover);
+            let outcome = self.router.ask_for(caller.clone(), call).await;
+            self.denied_lookup.note_rate(&caller, &outcome);
+            let mut found = outcome?;
+            if self.translates() && found.datacenter.as_ref() != Some(&self.config.datacenter) {
+                found.instances.iter_mut().for_each(translate_instance);
+            }
+            Ok(found)
+        }
+        .boxed()
+    }
+}

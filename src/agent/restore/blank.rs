@@ -1,0 +1,198 @@
+//! Turns a blank server's [`Stage`] into the gate of its bootstrap, and into what it tells the others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::backups::BackupAvailability;
+use quorate_autojoin::backup::Name;
+use quorate_autojoin::backup::decide::{Cause, Stage};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::types::chain;
+use quorate_gossip::members::alive_servers;
+use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::serve::backups::Stores;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use super::advice::{Advice, unreadable, unusable};
+use super::observe::Observer;
+use super::partners::{left_out, missed_backup, partners};
+use crate::components::Parts;
+use crate::server::bootstrap::{Gate, Plan};
+
+/// The pause between two rounds. Each reads the store.
+const PAUSE: Duration = Duration::from_secs(5);
+/// How long a backup counts as verified, or as damaged, before it is downloaded again.
+const VERDICT_TTL: Duration = Duration::from_mins(2);
+
+/// The size of a backup, or what is wrong with it.
+type Verdict = Result<u64, BucketError>;
+
+/// Why the gate does not open.
+struct Wait {
+    warning: Warning,
+    /// `None` if this round has learnt nothing about the backup.
+    finding: Option<BackupAvailability>,
+}
+
+impl From<Warning> for Wait {
+    fn from(warning: Warning) -> Self {
+        Self {
+            warning,
+            finding: None,
+        }
+    }
+}
+
+/// A server that has no cluster yet.
+pub(super) struct Blank<'a> {
+    parts: &'a Parts,
+    stores: &'a Stores,
+    observer: Observer<'a>,
+    verdict: Option<(Name, Verdict, Instant)>,
+}
+
+impl<'a> Blank<'a> {
+    pub(super) const fn new(observer: Observer<'a>) -> Self {
+        Self {
+            parts: observer.parts,
+            stores: observer.stores,
+            observer,
+            verdict: None,
+        }
+    }
+
+    /// Keeps the gate up to date. The caller drops this once the server is in a cluster.
+    #[expect(clippy::infinite_loop, reason = "the caller ends it")]
+    pub(super) async fn run(mut self, gate: &watch::Sender<Gate>) {
+        let (parts, mut predecessors) = (self.parts, self.parts.membership.watch_predecessors());
+        loop {
+            let servers = parts.gossip.servers();
+            let is_joining = alive_servers(&servers).any(|(it, _)| it.says.cluster.is_some());
+            let blank = match &parts.bootstrap {
+                Some(bootstrap) if !is_joining => bootstrap.blank_servers().await,
+                _ => None,
+            };
+            let Some(blank) = blank else {
+                parts.why.warnings.set(WarningCode::RestoreWaiting, None);
+                tokio::time::sleep(PAUSE / 10).await;
+                continue;
+            };
+            let mut examining = Box::pin(self.examine());
+            let examined = if let Ok(examined) = timeout(PAUSE * 2, &mut examining).await {
+                examined
+            } else {
+                publish(parts, gate, Err(slow(parts).into())).await;
+                examining.await
+            };
+            publish(parts, gate, examined).await;
+            // Another server may not have looked into the store yet.
+            let is_settled = matches!(*gate.borrow(), Gate::Closed)
+                || gate.borrow().accepts(blank.iter().copied());
+            let pause = if is_settled { PAUSE } else { PAUSE / 5 };
+            let _changed_or_due = timeout(pause, predecessors.changed()).await;
+        }
+    }
+
+    /// Returns the open gate, or why it stays closed.
+    async fn examine(&mut self) -> Result<Gate, Wait> {
+        let parts = self.parts;
+        let (stage, observed, bucket) = self.observer.advance().await.map_err(unreadable)?;
+        let is_exclusive = self
+            .observer
+            .is_exclusive(&bucket)
+            .await
+            .map_err(unreadable)?;
+        let advice = Advice::new(&observed, &bucket.location);
+        let with_backup = |warning| Wait {
+            warning,
+            finding: Some(BackupAvailability::Backup),
+        };
+        let (backup, index, head) = match (stage, &observed.head) {
+            (Stage::Idle, _) => return Ok(Gate::Open),
+            (Stage::Restore { backup, index }, Some(head)) => (backup, index, head),
+            (Stage::Blocked(Cause::EmptyStore), _) => {
+                return Err(Wait {
+                    warning: missed_backup(parts).await,
+                    finding: Some(BackupAvailability::OutOfReach),
+                });
+            }
+            (Stage::Blocked(cause @ Cause::BackupsMissing), _) => {
+                return Err(advice.for_blank(&cause).into());
+            }
+            (Stage::Blocked(cause), _) => return Err(with_backup(advice.for_blank(&cause))),
+            _ => return Ok(Gate::Closed),
+        };
+        let verified = self.verify(&bucket, backup).await;
+        verified.map_err(|error| with_backup(unusable(&error, head.cluster)))?;
+        parts
+            .hold_clients_of(head.lineage())
+            .await
+            .map_err(|error| {
+                with_backup(Warning::new(
+                    chain(&error),
+                    "Free space on this server's disk, or repair it.",
+                ))
+            })?;
+        Ok(Gate::Restores(Arc::new(Plan {
+            partners: partners(parts).await,
+            own_machine: observed.own.machine.clone(),
+            old: head.cluster,
+            bucket,
+            backup,
+            index,
+            is_exclusive,
+        })))
+    }
+
+    async fn verify(&mut self, bucket: &Bucket, backup: Name) -> Verdict {
+        let known = self.verdict.take();
+        let known = known.filter(|it| it.0 == backup && it.2.elapsed() < VERDICT_TTL);
+        let (verdict, at) = match known {
+            Some((_, Err(BucketError::Store(_)), _)) | None => (
+                bucket.verify(backup, &self.stores.keys).await,
+                Instant::now(),
+            ),
+            Some((_, verdict, at)) => (verdict, at),
+        };
+        self.verdict = Some((backup, verdict.clone(), at));
+        verdict
+    }
+}
+
+/// Sets the gate, the warning and the finding together, so that they never disagree.
+async fn publish(parts: &Parts, sender: &watch::Sender<Gate>, examined: Result<Gate, Wait>) {
+    let warning = match &examined {
+        Ok(gate) => left_out(parts, gate),
+        Err(wait) => Some(wait.warning.clone()),
+    };
+    let (gate, finding) = match examined {
+        Ok(Gate::Open) => (Gate::Open, Some(BackupAvailability::Empty)),
+        Ok(gate) => (gate, Some(BackupAvailability::Backup)),
+        // The others have found that the old cluster is lost, and this server's fault must not hold them up.
+        Err(_) if parts.membership.predecessors().held().is_some() => (
+            Gate::Agrees(partners(parts).await),
+            Some(BackupAvailability::OutOfReach),
+        ),
+        Err(wait) => (Gate::Closed, wait.finding),
+    };
+    if let Some(finding) = finding {
+        *lock(&parts.backups.finding) = finding;
+    }
+    parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
+    sender.send_replace(gate);
+}
+
+/// The warning for a round that lasts, which the store's own time limit ends only after minutes.
+fn slow(parts: &Parts) -> Warning {
+    let url = parts.backups.first_url().unwrap_or_default();
+    Warning::new(
+        format!(
+            "reading {url}, or asking the cloud, has not finished within {} s",
+            (PAUSE * 2).as_secs()
+        ),
+        "A large backup takes a while to verify. Otherwise check that this server reaches the store \
+         and the cloud's API; it keeps trying.",
+    )
+}

@@ -1,0 +1,106 @@
+//! Finds servers and machines that the head does not list, although they may hold the cluster's data.
+//! They block a restore.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+
+use quorate_autojoin::backup::{Head, Server};
+use quorate_base::types::{Member, MemberStatus, chain, short_list};
+use quorate_providers::{Host, Instance};
+use quorate_server::serve::backups::Stores;
+use tokio::sync::watch;
+
+use crate::components::Parts;
+use crate::membership::evidence::Evidence;
+
+/// What may be a server of the head's cluster.
+pub(super) struct Leftovers {
+    /// The names of failed servers that gossip knows.
+    members: Vec<String>,
+    /// The machines that a join source lists, even stopped ones, and at which no agent answers.
+    pub(super) machines: Vec<String>,
+}
+
+impl Leftovers {
+    /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
+    /// cannot list all machines.
+    pub(super) async fn find(
+        parts: &Parts,
+        stores: &Stores,
+        head: &Head,
+        listed: &[Server],
+        known: BTreeSet<IpAddr>,
+    ) -> Result<Self, String> {
+        let (io, mut instances) = (stores.io.clone().with_stopped_machines(), Vec::new());
+        for query in &stores.queries {
+            let unread = |error: String| format!("retry_join cannot list all machines: {error}");
+            let answer = quorate_providers::resolve(query, &io).await;
+            let answer = answer.map_err(|error| unread(chain(&error)))?;
+            if let Some(gap) = answer.gaps.first() {
+                return Err(unread(chain(&gap.error)));
+            }
+            instances.extend(answer.seen.into_iter().map(|(instance, _)| instance));
+        }
+        instances.retain(|instance| {
+            let mut hosts = instance.addresses.iter().map(|address| &address.host);
+            instance.dropped.is_none()
+                && !hosts.any(|host| matches!(host, Host::Ip(ip) if known.contains(ip)))
+        });
+        let is_unlisted = |member: &&Member| {
+            let role = member.says.server();
+            // The head of a lost cluster lists only its survivors.
+            !head.is_lost()
+                && member.says.cluster == Some(head.cluster)
+                && member.status == MemberStatus::Failed
+                && role.is_some_and(|role| listed.iter().all(|known| known.raft_id != role.raft_id))
+        };
+        let members = parts.gossip.servers();
+        let unlisted = members.iter().filter(is_unlisted);
+        Ok(Self {
+            members: unlisted
+                .map(|member| member.says.name.to_string())
+                .collect(),
+            machines: instances.iter().map(Instance::label).collect(),
+        })
+    }
+
+    /// What a restore waits for, and the remedy.
+    pub(super) fn describe(&self) -> Option<(String, String)> {
+        if let Some(first) = self.members.first() {
+            let all = short_list(&self.members);
+            return Some((
+                format!("gossip knows failed servers that the store does not list: {all}"),
+                format!("{first} is gone for good, run `quorate force-leave {first}`"),
+            ));
+        }
+        let all = short_list(&self.machines);
+        (!all.is_empty()).then(|| {
+            (
+                format!(
+                    "retry_join also finds machines that do not answer, running or stopped: {all}"
+                ),
+                "they are not about to join, terminate them or remove their tag".to_owned(),
+            )
+        })
+    }
+
+    /// The words for a server that waits to restore.
+    pub(super) fn obstacle(&self) -> Option<String> {
+        let (cause, remedy) = self.describe()?;
+        Some(format!("{cause} (if {remedy})"))
+    }
+}
+
+/// The addresses at which an agent answers. One that has left or failed was once reached too.
+pub(super) fn answering(parts: &Parts, evidence: &watch::Receiver<Evidence>) -> BTreeSet<IpAddr> {
+    let (members, evidence) = (parts.gossip.members(), evidence.borrow());
+    let mut known: BTreeSet<_> = evidence.reached.iter().map(SocketAddr::ip).collect();
+    let (alive, gone): (Vec<_>, Vec<_>) = members
+        .iter()
+        .partition(|member| member.status == MemberStatus::Alive);
+    for member in gone {
+        known.remove(&member.says.gossip_addr.ip());
+    }
+    known.extend(alive.iter().map(|member| member.says.gossip_addr.ip()));
+    known
+}

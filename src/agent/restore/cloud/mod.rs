@@ -1,0 +1,157 @@
+//! Asks the cloud whether the machines of a cluster are gone.
+//!
+//! The cloud has to say so twice. The head's list may be out of date, so there must be no
+//! [`Leftovers`] either.
+
+mod forecast;
+mod leftovers;
+
+pub(super) use forecast::Forecast;
+
+use std::time::Duration;
+
+use quorate_autojoin::backup::observed::CloudReport;
+use quorate_autojoin::backup::{Head, Server};
+use quorate_autojoin::cloud::{CONFIRMATION, Report};
+use quorate_base::host::lock;
+use quorate_base::types::{chain, short_list};
+use quorate_providers::{MachineId, OwnCloud};
+use quorate_server::serve::backups::Stores;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::leftovers::{Leftovers, answering};
+use crate::cloud::report;
+use crate::components::Parts;
+use crate::membership::evidence::Evidence;
+
+/// No cloud denies a machine that has existed for this long.
+pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);
+
+/// Asks the cloud about the servers of a cluster.
+pub(super) struct Witness<'a> {
+    parts: &'a Parts,
+    stores: &'a Stores,
+    evidence: watch::Receiver<Evidence>,
+    /// The servers that were all gone in each round since that time.
+    gone: Option<(Vec<Server>, Instant)>,
+}
+
+impl<'a> Witness<'a> {
+    pub(super) fn new(
+        parts: &'a Parts,
+        stores: &'a Stores,
+        evidence: watch::Receiver<Evidence>,
+    ) -> Self {
+        Self {
+            parts,
+            stores,
+            evidence,
+            gone: None,
+        }
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.gone = None;
+        lock(&self.parts.backups.existing_machines).clear();
+    }
+
+    /// Asks about these `servers` of the head's cluster.
+    pub(super) async fn report(&mut self, head: &Head, servers: &[Server]) -> CloudReport {
+        let before = self.gone.take();
+        let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
+        let (mut lag, existing) = match Box::pin(ask_cloud(self.parts, self.stores, servers)).await
+        {
+            Ok(answer) => answer,
+            Err(why) => return CloudReport::Unknown(why),
+        };
+        lock(&self.parts.backups.existing_machines).clone_from(&existing);
+        if !existing.is_empty() {
+            let existing = short_list(existing);
+            return CloudReport::Exists(format!(
+                "these machines still exist, running or stopped: {existing}"
+            ));
+        }
+        if head.has_old_machines && servers.iter().all(|server| head.servers.contains(server)) {
+            lag = lag.saturating_sub(NEW_MACHINE_TIME);
+        }
+        let since = before.map_or_else(Instant::now, |(_, since)| since);
+        self.gone = Some((servers.to_vec(), since));
+        let left = lag.max(CONFIRMATION).saturating_sub(since.elapsed());
+        // Moved disks with a leader have their quorum here, so other machines cannot have one.
+        let has_quorum = self.parts.membership.cluster() == Some(head.cluster)
+            && self.parts.raft_view.borrow().leader.is_some();
+        if !has_quorum {
+            let listed = [servers, &head.servers].concat();
+            let known = answering(self.parts, &self.evidence);
+            let found = Leftovers::find(self.parts, self.stores, head, &listed, known);
+            let found = Box::pin(found).await;
+            if let Some(why) = found.map_or_else(Some, |found| found.obstacle()) {
+                return CloudReport::OtherMachines(why);
+            }
+        }
+        if left.is_zero() {
+            return CloudReport::Gone;
+        }
+        CloudReport::Unconfirmed {
+            is_slow: left > CONFIRMATION,
+        }
+    }
+}
+
+/// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
+async fn ask_cloud(
+    parts: &Parts,
+    stores: &Stores,
+    servers: &[Server],
+) -> Result<(Duration, Vec<String>), String> {
+    if servers.is_empty() {
+        return Ok((Duration::ZERO, Vec::new()));
+    }
+    let config = &parts.config.cloud;
+    if !config.enabled {
+        return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
+    }
+    let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
+    let cloud = OwnCloud::find(&stores.io, config.provider.as_deref(), &stores.queries).await;
+    let cloud = cloud.map_err(|error| match config.provider {
+        Some(_) => unasked(error),
+        None => "no cloud can confirm that: none was detected, cloud.provider names none, and a \
+            provider's list may be filtered"
+            .to_owned(),
+    })?;
+    let own = parts.machine.id();
+    if own.id.is_empty() {
+        return Err("this server has not learnt its own machine yet".to_owned());
+    }
+    // The answer about this running machine shows whether the cloud's answers can be trusted.
+    let mut machines = vec![own.clone()];
+    for Server { name, machine, .. } in servers {
+        let machine = machine.clone().filter(|it| it.cloud == cloud.name());
+        let it = machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
+        let (scope, id) = (it.scope, it.id);
+        machines.push(MachineId { scope, id });
+    }
+    parts.machine.take_turn().await;
+    let answers = cloud.states(&own, &machines).await;
+    let answers = answers.map_err(unasked)?;
+    let split = answers
+        .split_first()
+        .filter(|it| it.1.len() == servers.len());
+    let (own, answers) = split.ok_or("the cloud's answer is incomplete")?;
+    let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
+    for ((server, answer), machine) in servers.iter().zip(answers).zip(machines.iter().skip(1)) {
+        match (report(answer, own), answer.as_ref().and(own.as_ref())) {
+            (Report::Gone { lag }, _) => longest = longest.max(lag),
+            (Report::Exists, _) => existing.push(format!("{} ({})", server.name, machine.id)),
+            (Report::Unknown, Err(error)) => {
+                let (name, error) = (&server.name, chain(error));
+                return Err(format!("the cloud cannot tell for {name}: {error}"));
+            }
+            (Report::Unknown, Ok(_)) => {
+                return Err("the cloud also denies this server's own machine".to_owned());
+            }
+        }
+    }
+    Ok((longest, existing))
+}

@@ -1,0 +1,158 @@
+//! Keeps a server from serving while its disk has moved to another machine, or its cluster was
+//! replaced (ADR 62). Both outlast a restart.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_api::ApiCaller;
+use quorate_autojoin::backup::Machine;
+use quorate_autojoin::why::WarningCode;
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::lock;
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, chain};
+use quorate_raft::Raft;
+use quorate_server::protocol::call;
+use tokio::time::{sleep, timeout};
+
+use super::TIMEOUT;
+use super::advice;
+use crate::components::Parts;
+
+/// The record of the machine on which this data directory has last served.
+const RECORD: &str = "machine";
+/// The record of this server's cluster, once the store has shown that it was replaced.
+const FENCE: &str = "replaced";
+const PAUSE: Duration = Duration::from_millis(500);
+/// How long the metadata service may take to name this machine, before the store is asked without it.
+const MACHINE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Does blocking I/O.
+pub(crate) fn last_machine(dir: &DataDir) -> Result<Option<Machine>, DataDirError> {
+    dir.load(RECORD)
+}
+
+/// Does blocking I/O.
+pub(crate) fn fenced_cluster(dir: &DataDir) -> Result<Option<ClusterId>, DataDirError> {
+    dir.load(FENCE)
+}
+
+pub(super) async fn set_fenced(parts: &Parts, cluster: ClusterId, is_fenced: bool) {
+    parts.backups.set_fenced(is_fenced);
+    if is_fenced {
+        warn!(target: "agent.backup", cluster_id = %cluster, "the store records that this cluster was given up; no longer serving");
+    }
+    show(parts, cluster);
+    let stored = parts.dir.work(move |dir| {
+        if is_fenced {
+            dir.store(FENCE, &cluster)
+        } else {
+            dir.remove(FENCE)
+        }
+    });
+    if let Err(error) = stored.await {
+        warn!(target: "agent.backup", error = %chain(&error), "cannot record whether this cluster was replaced");
+    }
+}
+
+/// Raises or clears the warning of a hold, until the store has named a cause.
+pub(super) fn show(parts: &Parts, cluster: ClusterId) {
+    let why = "asking the other servers and the store";
+    let warning = advice::held(cluster, parts.backups.is_fenced(), &why);
+    let warning = parts.backups.may_be_replaced().then_some(warning);
+    parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
+}
+
+/// Gives the cloud a moment to name this machine, so that an ordinary restart does not look like a move.
+pub(super) async fn await_machine(parts: &Parts, cluster: ClusterId) {
+    let stayed = async {
+        while parts.backups.has_moved() && !parts.backups.is_fenced() {
+            sleep(PAUSE / 10).await;
+        }
+    };
+    drop(timeout(PAUSE, stayed).await);
+    if parts.backups.may_be_replaced() {
+        show(parts, cluster);
+    }
+    if parts.backups.has_moved() {
+        drop(timeout(MACHINE_TIMEOUT, own_machine(parts)).await);
+    }
+}
+
+/// Ends the hold of a disk that has not moved, or whose cluster serves, and then records its machine.
+pub(super) async fn run(parts: &Parts, raft: &Raft, cluster: ClusterId) {
+    if !parts.config.cloud.enabled || !parts.backups.restores {
+        return;
+    }
+    let last = parts.dir.work(last_machine).await.ok().flatten();
+    if parts.backups.has_moved() {
+        let has_stayed = async { Some(own_machine(parts).await) == last };
+        tokio::select! {
+            true = has_stayed => {}
+            () = until_member_serves(parts, raft, cluster) => {}
+        }
+        parts.backups.set_moved(false);
+        show(parts, cluster);
+    }
+    let machine = own_machine(parts).await;
+    if last.as_ref() != Some(&machine)
+        && let Err(error) = parts.dir.work(move |dir| dir.store(RECORD, &machine)).await
+    {
+        warn!(target: "agent.backup", error = %chain(&error), "cannot record this server's machine");
+    }
+}
+
+async fn own_machine(parts: &Parts) -> Machine {
+    loop {
+        if let Some(machine) = lock(&parts.backups.machine).clone() {
+            return machine;
+        }
+        sleep(PAUSE / 5).await;
+    }
+}
+
+/// A serving member is enough, so a rolling update needs no store. That member may be this server,
+/// once it has taken the head over as the leader.
+async fn until_member_serves(parts: &Parts, raft: &Raft, cluster: ClusterId) {
+    while parts.backups.has_moved() {
+        sleep(PAUSE).await;
+        let status = raft.status();
+        for other in status.peers.iter().filter(|entry| entry.id != status.id) {
+            if serves_with_this_server(parts, other.peer.rpc_addr, cluster).await == Some(true) {
+                return;
+            }
+        }
+    }
+}
+
+/// Whether the server at `addr` serves, and has this server at its present address. A copy may reach the
+/// original's servers too, but those list the original's address.
+async fn serves_with_this_server(
+    parts: &Parts,
+    addr: SocketAddr,
+    cluster: ClusterId,
+) -> Option<bool> {
+    let pool = parts.router.pool();
+    let offer = call::predecessors().send(pool, addr, TIMEOUT).await.ok()?;
+    let caller = ApiCaller {
+        is_server: true,
+        ..ApiCaller::default()
+    };
+    let asked = call::raft_configuration(true).send_for(&caller, pool, addr, TIMEOUT);
+    let listed = asked.await.ok()?.peers;
+    let own = parts.gossip.own();
+    let own = own.server()?;
+    let is_listed = listed
+        .iter()
+        .any(|peer| peer.raft_id == own.raft_id && peer.address == own.rpc_addr);
+    Some(is_listed && offer.has_leader && offer.cluster == Some(cluster))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn bytes_of_the_records_of_a_survivor_are_pinned() {
+        quorate_formats::pin::<super::Machine>("record-machine");
+        quorate_formats::pin::<crate::server::identity::HandedOver>("record-handed-over");
+    }
+}

@@ -1,0 +1,311 @@
+//! Watches the head on a server that is in a cluster, and carries out what [`decide`] says: the leader
+//! keeps the head current, a replaced server stops serving, and a survivor hands its data over.
+
+use std::time::Duration;
+
+use quorate_autojoin::backup::decide::{Cause, Stage, decide};
+use quorate_autojoin::backup::observed::{Observed, Role};
+use quorate_autojoin::backup::{Head, Name};
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::lock;
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, ExponentialBackoff, chain};
+use quorate_raft::Raft;
+use quorate_raft::view::until;
+use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::serve::backups::upload::Upload;
+use tokio::time::{Instant, timeout};
+
+use super::advice::{self, Advice};
+use super::hold;
+use super::observe::{Observer, POLL_INTERVAL, READ_INTERVAL};
+use super::partners::peers;
+use super::role::last_state;
+use crate::components::Parts;
+use crate::error::End;
+use crate::server::identity::HandedOver;
+
+/// The pause after a change in raft. It doubles, because a new server learns its machine within a moment.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+
+/// How a round has ended.
+enum Outcome {
+    Wait,
+    Repeat,
+    /// The store has this survivor's data.
+    RestartBlank,
+}
+
+/// A head, with the store from which it was read.
+struct FullRead {
+    bucket: Bucket,
+    head: Option<Head>,
+    read_at: Instant,
+    /// The leader's backup at that time. A new one may mean that the store was emptied.
+    verified: Option<Name>,
+}
+
+/// A member's task for the head.
+pub(super) struct Watcher<'a> {
+    parts: &'a Parts,
+    raft: &'a Raft,
+    cluster: ClusterId,
+    observer: Observer<'a>,
+    last_read: Option<FullRead>,
+    /// Whether `restore-waiting` is this task's.
+    is_waiting: bool,
+}
+
+impl<'a> Watcher<'a> {
+    pub(super) const fn new(observer: Observer<'a>, raft: &'a Raft, cluster: ClusterId) -> Self {
+        Self {
+            parts: observer.parts,
+            raft,
+            cluster,
+            observer,
+            last_read: None,
+            is_waiting: false,
+        }
+    }
+
+    /// Runs until raft stops.
+    pub(super) async fn run(mut self) {
+        let mut view = self.parts.raft_view.clone();
+        let mut backoff = ExponentialBackoff::new(PAUSE_MIN, POLL_INTERVAL);
+        loop {
+            let before = view.borrow_and_update().clone();
+            if !before.is_leader {
+                self.show_as_leader(None, true);
+            }
+            if before.leader.is_some() && !self.parts.backups.may_be_replaced() {
+                self.show_wait(None);
+            }
+            let mut changing = view.clone();
+            let outcome = tokio::select! {
+                biased;
+                is_running = until(&mut changing, |now| now.leader != before.leader) => {
+                    if !is_running { return }
+                    Outcome::Wait
+                }
+                outcome = Box::pin(self.round(before.is_leader)) => outcome,
+            };
+            match outcome {
+                Outcome::Repeat => continue,
+                Outcome::RestartBlank => self.restart_blank().await,
+                Outcome::Wait => {}
+            }
+            match timeout(backoff.next_pause(), view.changed()).await {
+                Ok(Ok(())) => backoff.reset(),
+                Ok(Err(_stopped)) => return,
+                Err(_due) => {}
+            }
+        }
+    }
+
+    async fn round(&mut self, is_leader: bool) -> Outcome {
+        let Parts { backups, why, .. } = self.parts;
+        let done = if is_leader || backups.restores {
+            self.try_round().await
+        } else {
+            Ok(Outcome::Wait)
+        };
+        backups.note(
+            &why.warnings,
+            None,
+            done.as_ref().err().filter(|_| is_leader),
+        );
+        if is_leader && backups.has_failed() {
+            Box::pin(self.parts.hand_over_for_store(self.raft)).await;
+        }
+        let error = match done {
+            Ok(outcome) => return outcome,
+            Err(error) => error,
+        };
+        let peers = peers(self.parts).await;
+        let roles = self.observer.roles.as_mut();
+        if roles.is_some_and(|roles| roles.is_survivor(&peers)) {
+            self.show_wait(Some(advice::survivor_waits(&error)));
+        } else if backups.may_be_replaced() {
+            self.show_wait(Some(advice::held(
+                self.cluster,
+                backups.is_fenced(),
+                &error,
+            )));
+        }
+        Outcome::Wait
+    }
+
+    async fn try_round(&mut self) -> Result<Outcome, BucketError> {
+        let parts = self.parts;
+        let (stage, observed, bucket) = self.look().await?;
+        let head = observed.head.as_ref();
+        lock(&parts.backups.head).clone_from(&observed.head);
+        match (stage, head) {
+            (Stage::Fence(is_fenced), _) => {
+                hold::set_fenced(parts, self.cluster, is_fenced).await;
+                self.is_waiting = true;
+            }
+            (Stage::Succeed(claim), Some(head)) => {
+                let recorded = parts.record(Predecessors::of(head.cluster, true)).await;
+                recorded.map_err(|error| BucketError::store(chain(&error)))?;
+                bucket.claim_by_hand(head.cluster, &claim).await?;
+            }
+            (Stage::Upload, Some(head)) => self.upload(&bucket, head).await?,
+            (Stage::HandOver, Some(head)) => return self.hand_over(&bucket, head, &observed).await,
+            (stage, _) => {
+                return self
+                    .settle(&stage, &observed, &bucket)
+                    .await
+                    .map(|()| Outcome::Wait);
+            }
+        }
+        Ok(Outcome::Repeat)
+    }
+
+    /// While neither the head nor the cluster changes, a round costs a single request.
+    async fn look(&mut self) -> Result<(Stage, Observed, Bucket), BucketError> {
+        let is_steady = |stage: &Stage| {
+            matches!(
+                stage,
+                Stage::Idle | Stage::Blocked(Cause::Replaced | Cause::SeveralClusters(_))
+            )
+        };
+        let verified = self.parts.backups.verified();
+        if let Some(last) = self.last_read.take()
+            && last.read_at.elapsed() < READ_INTERVAL
+            && last.verified == verified
+            && let number = last.head.as_ref().map_or(0, |head| head.number)
+            && last.bucket.has_head_after(number).await == Ok(false)
+        {
+            let observed = self.observer.observe(last.head.clone(), last.read_at).await;
+            let stage = decide(&observed);
+            if is_steady(&stage) {
+                let bucket = last.bucket.clone();
+                self.last_read = Some(last);
+                return Ok((stage, observed, bucket));
+            }
+        }
+        let read_at = Instant::now();
+        let (stage, observed, bucket) = self.observer.advance().await?;
+        if is_steady(&stage) {
+            self.last_read = Some(FullRead {
+                bucket: bucket.clone(),
+                head: observed.head.clone(),
+                read_at,
+                verified,
+            });
+        }
+        Ok((stage, observed, bucket))
+    }
+
+    /// Serves or waits, and says why.
+    async fn settle(
+        &mut self,
+        stage: &Stage,
+        observed: &Observed,
+        bucket: &Bucket,
+    ) -> Result<(), BucketError> {
+        let backups = &self.parts.backups;
+        let role = observed.member.as_ref().map(|member| member.role);
+        let is_leader = matches!(role, Some(Role::Leader(_)));
+        let advice = Advice::new(observed, &bucket.location);
+        let cause = match stage {
+            Stage::Blocked(cause) => Some(cause),
+            _ => None,
+        };
+        if cause.is_none() && is_leader {
+            backups.set_moved(false);
+        }
+        if cause.is_none() && self.raft.status().leader.is_some() {
+            self.observer.end_outage();
+        }
+        if backups.may_be_replaced() || role == Some(Role::Survivor) {
+            self.show_wait(cause.map(|cause| advice.for_member(cause)));
+        } else {
+            self.show_wait(None);
+        }
+        if is_leader {
+            let is_exclusive = !backups.restores || self.observer.is_exclusive(bucket).await?;
+            self.show_as_leader(Some((&advice, cause)), is_exclusive);
+        }
+        Ok(())
+    }
+
+    fn show_wait(&mut self, warning: Option<Warning>) {
+        // The warning also keeps a server that does not serve from calling itself ready.
+        if warning.is_none() && self.parts.backups.may_be_replaced() {
+            return;
+        }
+        if std::mem::replace(&mut self.is_waiting, warning.is_some()) || self.is_waiting {
+            self.parts
+                .why
+                .warnings
+                .set(WarningCode::RestoreWaiting, warning);
+        }
+    }
+
+    /// Raises the warnings of a leader that serves, or clears them.
+    fn show_as_leader(&self, found: Option<(&Advice<'_>, Option<&Cause>)>, is_exclusive: bool) {
+        let Parts { backups, why, .. } = self.parts;
+        let found = found.filter(|_| !backups.may_be_replaced());
+        let replaced = found.filter(|(_, cause)| *cause == Some(&Cause::Replaced));
+        why.warnings.set(
+            WarningCode::ClusterReplaced,
+            replaced.map(|(advice, _)| advice.replaced()),
+        );
+        why.warnings.set(
+            WarningCode::BackupsForked,
+            found.and_then(|(advice, _)| advice.fork()),
+        );
+        let is_taking_over = matches!(found, Some((_, Some(Cause::Confirming { .. }))));
+        let found = found.filter(|_| backups.restores && replaced.is_none() && !is_taking_over);
+        let obstacle = found.and_then(|(advice, _)| {
+            let in_store = advice.obstacle_to_restore(is_exclusive);
+            in_store.or_else(|| lock(&backups.forecast).clone())
+        });
+        why.warnings
+            .set(WarningCode::RestoreNeedsOperator, obstacle);
+    }
+
+    async fn upload(&self, bucket: &Bucket, head: &Head) -> Result<(), BucketError> {
+        let state = last_state(self.parts, self.raft).await;
+        let keys = &self.observer.stores.keys;
+        let upload = Upload::new(state, self.raft, self.parts.clock.now_ms(), keys).await?;
+        let mut name = Name::after(None, self.cluster, upload.position.index, rand::random());
+        name.index = name.index.max(head.index.saturating_add(1));
+        upload.store(bucket, name).await.map(drop)
+    }
+
+    /// A survivor gives its data up only for a backup that is intact.
+    async fn hand_over(
+        &self,
+        bucket: &Bucket,
+        head: &Head,
+        observed: &Observed,
+    ) -> Result<Outcome, BucketError> {
+        let (Some(best), Some(member)) = (head.backup, &observed.member) else {
+            return Ok(Outcome::Wait);
+        };
+        match bucket.verify(best.name, &self.observer.stores.keys).await {
+            Err(BucketError::Damaged(_)) if !member.position.lacks(best.position) => {
+                self.upload(bucket, head).await.map(|()| Outcome::Wait)
+            }
+            verified => verified.map(|_| Outcome::RestartBlank),
+        }
+    }
+
+    async fn restart_blank(&self) {
+        let handed_over = HandedOver {
+            cluster: self.cluster,
+            raft_id: self.raft.status().id,
+        };
+        if let Err(error) = self.parts.dir.work(move |dir| handed_over.store(dir)).await {
+            return warn!(target: "agent.backup", error = %chain(&error), "cannot set the raft data aside, will retry");
+        }
+        warn!(target: "agent.backup", cluster_id = %self.cluster,
+            "the quorum is lost for good, and the store has this server's data; restarting to restore it");
+        let _already_ending = self.parts.end.try_send(End::Restart);
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,333 @@
+//! Carries out a succession: takes the operator's command, spreads it among the servers, and moves
+//! a client to the new cluster. [`consider`] holds the rules.
+//!
+//! An agent that drops a cluster restarts itself, so that no member list, cache or blocking query
+//! of that cluster remains. Its services are on disk.
+
+mod advice;
+mod blank;
+mod cloud;
+mod command;
+pub(crate) mod hold;
+mod member;
+mod observe;
+mod partners;
+pub(crate) mod restore;
+mod role;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::backups::Replacement;
+use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
+use quorate_base::datadir::{DataDirError, Home};
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, FleetInterval, Reason, chain, short_list};
+use quorate_gossip::ConflictKind;
+use quorate_gossip::members::{alive_servers, other_servers};
+use quorate_http::NodeError;
+use quorate_server::protocol::call;
+use rand::seq::IteratorRandom as _;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::components::Parts;
+use crate::error::End;
+use crate::membership::evidence::Evidence;
+use crate::membership::{cluster_id, conflicts};
+
+/// How often an agent that does not serve looks for a successor.
+const POLL_INTERVAL: FleetInterval = FleetInterval {
+    least: Duration::from_secs(1),
+    per_second: 500,
+};
+/// How often a server that serves compares its record with those of the other servers.
+const SHARE_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the server that took the operator's command checks whether the others have it.
+const SHARED_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// A client looks for its leader twice, this far apart, so that it does not leave during an election.
+const ELECTION: Duration = Duration::from_secs(3);
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(parts: Arc<Parts>, evidence: watch::Receiver<Evidence>) {
+    // Until then, a client may not know the servers of its own cluster.
+    conflicts::sources_tried(evidence).await;
+    loop {
+        let is_ready = || parts.why.said().reason == Reason::Ready;
+        sleep(if is_ready() {
+            SHARE_INTERVAL
+        } else {
+            let fleet = parts
+                .raft
+                .as_ref()
+                .map_or_else(|| parts.peers.fleet(), |_| 0);
+            POLL_INTERVAL
+                .at(fleet)
+                .mul_f64(rand::random_range(0.75..=1.0))
+        })
+        .await;
+        let mut done = Ok(());
+        if parts.raft.is_some() {
+            done = parts.ask_own_servers().await.map(drop);
+        }
+        if !is_ready() && (parts.raft.is_none() || parts.membership.cluster().is_none()) {
+            done = done.and(parts.ask_other_cluster().await);
+        }
+        if let Err(error) = done {
+            warn!(target: "agent", error = %chain(&error), "cannot record a succession, will retry");
+            sleep(SHARE_INTERVAL).await;
+        }
+    }
+}
+
+impl Parts {
+    /// Names this server's cluster, or the one that it will bootstrap, as the successor of `old`.
+    pub(crate) async fn replace_cluster(
+        &self,
+        old: ClusterId,
+        clients_follow: bool,
+    ) -> Result<(), NodeError> {
+        self.check_replacement(old)?;
+        let restoring = self.replace_from_backup(Replacement {
+            old,
+            backup: None,
+            clients_follow,
+            is_forced: false,
+        });
+        if Box::pin(restoring).await?.is_some() {
+            return Ok(());
+        }
+        self.record_replacement(old, clients_follow).await
+    }
+
+    async fn record_replacement(
+        &self,
+        old: ClusterId,
+        clients_follow: bool,
+    ) -> Result<(), NodeError> {
+        let recorded = self.record(Predecessors::of(old, clients_follow)).await;
+        recorded.map_err(|error| NodeError::Failed(chain(&error)))?;
+        Box::pin(self.until_shared(Predecessors::of(old, clients_follow))).await
+    }
+
+    /// Waits until a majority of the voters has copied `record`, so that it outlasts this server.
+    /// A server without a cluster has no voters, and restarts now.
+    async fn until_shared(&self, record: Predecessors) -> Result<(), NodeError> {
+        let (Some(raft), Some(_)) = (&self.raft, self.membership.cluster()) else {
+            return Ok(());
+        };
+        let deadline = Instant::now() + SHARE_INTERVAL * 3;
+        loop {
+            let status = raft.status();
+            let asked = status.voters().map(async |voter| {
+                let (pool, addr) = (self.router.pool(), voter.peer.rpc_addr);
+                voter.id == status.id
+                    || (call::predecessors().send(pool, addr, TIMEOUT).await)
+                        .is_ok_and(|it| it.predecessors.merged(&record) == it.predecessors)
+            });
+            let answers = join_all(asked).await;
+            let (have, all) = (answers.iter().filter(|it| **it).count(), answers.len());
+            if have * 2 > all || all == 0 {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(NodeError::Failed(format!(
+                    "only {have} of {all} voters have recorded this, so it would be lost with this \
+                     server; the others copy it once they reach it. Repeat the command to check"
+                )));
+            }
+            sleep(SHARED_POLL_INTERVAL).await;
+        }
+    }
+
+    fn check_replacement(&self, old: ClusterId) -> Result<(), NodeError> {
+        let members = self.gossip.servers();
+        let of_old = alive_servers(&members).filter(|(it, _)| it.says.cluster == Some(old));
+        let alive = short_list(of_old.map(|(member, _)| &member.says.name));
+        let more = Predecessors::of(old, false);
+        let refusal = if self.raft.is_none() {
+            "this agent is a client; run this command against a server".to_owned()
+        } else if self.membership.cluster() == Some(old) {
+            format!("this server is in cluster {old}; see `quorate operator raft recover`")
+        } else if !alive.is_empty() {
+            format!(
+                "cluster {old} still has servers, which hold its data: {alive}; see `quorate \
+                 operator raft recover`, or wait until gossip reports them as failed"
+            )
+        } else if !self.membership.predecessors().merged(&more).contains(old) {
+            "this cluster has reached its limit of predecessors".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(NodeError::Invalid(refusal))
+    }
+
+    async fn record(&self, more: Predecessors) -> Result<(), DataDirError> {
+        let before = self.membership.predecessors();
+        if before.merged(&more) == before {
+            return Ok(());
+        }
+        self.membership.add_predecessors(more).await?;
+        let all = self.membership.predecessors();
+        warn!(target: "agent", detail = %all, "recorded the clusters that were replaced");
+        if self.membership.cluster().is_none() && all.len() > before.len() {
+            let _already_ending = self.end.try_send(End::Restart);
+        }
+        self.gossip.set_predecessors(all);
+        Ok(())
+    }
+
+    /// Takes over the records of the servers in the member list. Returns whether one that is in a
+    /// cluster has answered.
+    async fn ask_own_servers(&self) -> Result<bool, DataDirError> {
+        let members = self.gossip.servers();
+        let servers = other_servers(&members, self.gossip.own().node_id);
+        let addresses = servers.filter_map(|it| Some(it.says.server()?.rpc_addr));
+        let asked =
+            addresses.map(|addr| call::predecessors().send(self.router.pool(), addr, TIMEOUT));
+        let offers = join_all(asked).await;
+        let held = self.membership.predecessors().held();
+        if let Some((wan, held)) = self.router.datacenters().zip(held)
+            && offers
+                .iter()
+                .all(|it| it.as_ref().is_ok_and(|it| it.predecessors.contains(held)))
+        {
+            wan.note_shared_hold(held);
+        }
+        let answered = offers.iter().flatten().any(|it| it.cluster.is_some());
+        for offer in offers.into_iter().flatten() {
+            let known = self.membership.predecessors();
+            if known.merged(&offer.predecessors) != known {
+                self.take(&offer, Vec::new()).await?;
+            }
+        }
+        Ok(answered)
+    }
+
+    /// Asks an agent of another cluster whether that is a successor, and lets a server confirm it.
+    /// The first step needs the gossip key, and the second a server's certificate.
+    async fn ask_other_cluster(&self) -> Result<(), DataDirError> {
+        // Two statements: gossip publishes conflicts under its lock, which `own` takes too.
+        let seen = self.gossip.conflicts().borrow().clone();
+        let own = self.gossip.own();
+        let conflicts = seen.iter().map(|seen| &seen.conflict);
+        let others = conflicts
+            .filter(|it| {
+                matches!(
+                    it.kind,
+                    ConflictKind::Cluster | ConflictKind::AmbiguousCluster
+                )
+            })
+            .flat_map(|it| [it.ours.addr, it.theirs.addr])
+            .filter(|addr| *addr != own.gossip_addr);
+        let Some(addr) = others.choose(&mut rand::rng()) else {
+            return Ok(());
+        };
+        let Some((claimed, servers)) = self.gossip.lineage(addr).await else {
+            return Ok(());
+        };
+        let server = servers.iter().choose(&mut rand::rng());
+        let (Some((_, _, addr)), true) = (server, claimed.concerns(&self.follower().await)) else {
+            return Ok(());
+        };
+        let pool = self.router.pool().without_cluster();
+        let Ok(offer) = call::predecessors().send(&pool, *addr, TIMEOUT).await else {
+            let addresses = servers.iter().map(|(_, _, addr)| *addr);
+            self.enrol_at_successor(addresses.collect()).await;
+            return Ok(());
+        };
+        let homes = servers.iter().map(|(id, addr, _)| (*id, *addr));
+        self.take(&offer, homes.collect()).await
+    }
+
+    /// Lets an enrolled client get a certificate that the successor accepts. The next round then
+    /// gets the offer.
+    async fn enrol_at_successor(&self, servers: Vec<SocketAddr>) {
+        let (Some(joiner), Some(own)) = (&self.joiner, self.membership.cluster()) else {
+            return;
+        };
+        let before = self.led().await;
+        sleep(ELECTION).await;
+        let has_leader = before.contains(&own) || self.led().await.contains(&own);
+        Box::pin(joiner.follow(servers, has_leader)).await;
+    }
+
+    /// Acts on an offer. `homes` are servers of the cluster that made it.
+    async fn take(&self, offer: &Offer, mut homes: Vec<Home>) -> Result<(), DataDirError> {
+        let mut decision = self.decide(offer).await;
+        if matches!(decision, Succession::Follow(_)) {
+            sleep(ELECTION).await;
+            decision = self.decide(offer).await;
+        }
+        let next = match decision {
+            Succession::Record(more) => return self.record(more).await,
+            Succession::Follow(next) => next,
+        };
+        let predecessors = offer.predecessors.clone();
+        self.membership.add_predecessors(predecessors).await?;
+        let stored = self.dir.work(move |dir| {
+            // Keep the other clients, in case these servers move before the restart.
+            let mut others = dir.peers()?;
+            others.retain(|(_, addr)| homes.iter().all(|(_, server)| server != addr));
+            homes.extend(others);
+            dir.store_peers(&homes)?;
+            dir.store(cluster_id::RECORD, &next)
+        });
+        stored.await?;
+        warn!(target: "agent", cluster_id = %next, "following the successor of this client's cluster");
+        let _already_ending = self.end.try_send(End::Restart);
+        std::future::pending().await
+    }
+
+    async fn decide(&self, offer: &Offer) -> Succession {
+        let (agent, led) = (self.follower().await, self.led().await);
+        consider(&Follower { led, ..agent }, offer)
+    }
+
+    /// This agent as the rules see it, before it has looked for leaders.
+    async fn follower(&self) -> Follower {
+        let mut heard = self.gossip.heard_of();
+        heard.extend(
+            self.gossip
+                .members()
+                .iter()
+                .filter_map(|it| it.says.cluster),
+        );
+        if let Some(bootstrap) = &self.bootstrap {
+            heard.extend(bootstrap.clusters().await);
+        }
+        Follower {
+            is_server: self.raft.is_some(),
+            cluster: self.membership.cluster(),
+            heard,
+            led: BTreeSet::new(),
+        }
+    }
+
+    /// The clusters of which a known server names a leader. Failed servers are asked too, because
+    /// gossip may be blocked while the server port works.
+    async fn led(&self) -> BTreeSet<ClusterId> {
+        let members = self.gossip.servers();
+        let asked = members.iter().map(|member| async move {
+            let addr = member.says.server()?.rpc_addr;
+            let offer = call::predecessors()
+                .send(self.router.pool(), addr, TIMEOUT)
+                .await;
+            if let Ok(offer) = offer {
+                return offer.cluster.filter(|_| offer.has_leader);
+            }
+            // A server of an earlier version knows only this request.
+            call::leader()
+                .send(self.router.pool(), addr, TIMEOUT)
+                .await
+                .ok()??;
+            self.membership.cluster().or(member.says.cluster)
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,308 @@
+//! Collects what [`decide`] needs, and carries out the stages that need only the store and the cloud.
+
+use std::time::Duration;
+
+use quorate_autojoin::backup::decide::{Cause, Stage, decide};
+use quorate_autojoin::backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
+use quorate_autojoin::backup::{Backup, Head, Server};
+use quorate_autojoin::why::Warning;
+use quorate_base::host::lock;
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, RaftId};
+use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::serve::backups::Stores;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::cloud::Witness;
+use super::partners::{missed_backup, peers};
+use super::role::Roles;
+use crate::components::Parts;
+use crate::membership::evidence::Evidence;
+
+/// How often a server looks for a new head.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a leader has to object. That allows for an election, a poll, and a request that times out.
+pub(super) const OBJECTION_TIME: Duration = Duration::from_secs(20);
+/// How often the store is read in full, and tested for conditional writes if it lacks them.
+pub(super) const READ_INTERVAL: Duration = Duration::from_mins(1);
+/// A round needs at most four writes, unless other servers get ahead of it.
+const WRITES_MAX: usize = 8;
+
+/// One server's view of its store, with what it has to remember from one round to the next.
+pub(super) struct Observer<'a> {
+    pub(super) parts: &'a Parts,
+    pub(super) stores: &'a Stores,
+    raft_id: RaftId,
+    /// `None` on a blank server.
+    pub(super) roles: Option<Roles<'a>>,
+    witness: Witness<'a>,
+    challenges: Challenges,
+    /// Whether the store has conditional writes, and when that was tested.
+    exclusive: Option<(bool, Instant)>,
+}
+
+impl<'a> Observer<'a> {
+    pub(super) fn new(
+        parts: &'a Parts,
+        stores: &'a Stores,
+        raft_id: RaftId,
+        roles: Option<Roles<'a>>,
+        evidence: watch::Receiver<Evidence>,
+    ) -> Self {
+        Self {
+            parts,
+            stores,
+            raft_id,
+            roles,
+            witness: Witness::new(parts, stores, evidence),
+            challenges: Challenges::default(),
+            exclusive: None,
+        }
+    }
+
+    /// Returns the first stage that is left to the caller, with the store that it has opened.
+    pub(super) async fn advance(&mut self) -> Result<(Stage, Observed, Bucket), BucketError> {
+        let advanced = Box::pin(self.try_advance()).await;
+        if advanced.is_err() {
+            // The fault may also keep a leader from objecting.
+            self.challenges.standing = None;
+        }
+        advanced
+    }
+
+    async fn try_advance(&mut self) -> Result<(Stage, Observed, Bucket), BucketError> {
+        let bucket = self.stores.first().await?;
+        let mut asked = None;
+        for _ in 0..WRITES_MAX {
+            let read_at = Instant::now();
+            let head = bucket.head().await?;
+            let mut observed = self.observe(head, read_at).await;
+            match self.decide(&bucket, &mut observed, &mut asked).await? {
+                Stage::Write(next) => {
+                    log_change(observed.head.as_ref(), &next);
+                    let is_first = next.number == 0;
+                    bucket.propose_head(observed.head.as_ref(), *next).await?;
+                    if is_first {
+                        self.parts.backups.head_created.notify_waiters();
+                    }
+                }
+                stage => {
+                    self.challenges.note(&stage, &observed);
+                    return Ok((stage, observed, bucket));
+                }
+            }
+        }
+        Err(bucket.contended())
+    }
+
+    /// Decides, and fetches what the decision asks for. `asked` saves the cloud a second call in one round.
+    async fn decide(
+        &mut self,
+        bucket: &Bucket,
+        observed: &mut Observed,
+        asked: &mut Option<(Vec<Server>, CloudReport)>,
+    ) -> Result<Stage, BucketError> {
+        loop {
+            match (decide(observed), &observed.head) {
+                (Stage::ListBackups, Some(head)) => {
+                    observed.stored = Some(self.list(bucket, head).await?);
+                }
+                (Stage::AskCloud(servers), Some(head)) => {
+                    let report = match asked.take().filter(|(known, _)| *known == servers) {
+                        Some((_, report)) => report,
+                        None => Box::pin(self.witness.report(head, &servers)).await,
+                    };
+                    observed.cloud = Some(report.clone());
+                    *asked = Some((servers, report));
+                }
+                (stage, _) => return Ok(stage),
+            }
+        }
+    }
+
+    /// Adds what the servers know to a head that was current at `read_at`.
+    pub(super) async fn observe(&mut self, head: Option<Head>, read_at: Instant) -> Observed {
+        let parts = self.parts;
+        let answer = self.challenges.answer(head.as_ref(), read_at);
+        let own = parts.as_server(self.raft_id);
+        let view = parts.raft_view.borrow().clone();
+        let only_follows =
+            view.leader.is_some() && !view.is_leader && !parts.backups.may_be_replaced();
+        let peers = if only_follows {
+            Vec::new()
+        } else {
+            peers(parts).await
+        };
+        let member = match &mut self.roles {
+            Some(roles) => Some(roles.member(head.as_ref(), &own, &peers).await),
+            None => None,
+        };
+        let bootstrap_obstacle = match &parts.bootstrap {
+            Some(bootstrap) if view.leader.is_none() => bootstrap
+                .obstacle_once_blank(&peers.iter().map(|peer| peer.server.raft_id).collect()),
+            _ => None,
+        };
+        Observed {
+            member,
+            bootstrap_obstacle,
+            head,
+            answer,
+            ..blank_with_empty_store(parts, self.stores, own, peers)
+        }
+    }
+
+    async fn list(&mut self, bucket: &Bucket, head: &Head) -> Result<Stored, BucketError> {
+        let backups = bucket.backups(head.cluster).await?;
+        let mut newest = backups.last().copied().map(Backup::named);
+        // An operator may have chosen another backup because the newest cannot be read.
+        let is_chosen = head.order().is_some_and(|order| order.backup.is_some());
+        if let Some(backup) = &mut newest
+            && !is_chosen
+            && (head.backup.is_none() || backup.name.index > head.index)
+        {
+            *backup = bucket.describe(backup.name).await?;
+        }
+        let opened = match head.source(newest) {
+            Some(source) => {
+                bucket
+                    .check_start(&source.name.to_string(), &self.stores.keys)
+                    .await
+            }
+            None => Ok(()),
+        };
+        Ok(Stored {
+            backups,
+            newest,
+            newest_of_predecessor: bucket.newest_of_predecessor(head).await?,
+            has_other_key: matches!(opened, Err(BucketError::OtherKey(_))),
+            is_exclusive: self.is_exclusive(bucket).await?,
+        })
+    }
+
+    /// Whether the store has conditional writes.
+    pub(super) async fn is_exclusive(&mut self, bucket: &Bucket) -> Result<bool, BucketError> {
+        if let Some((is_exclusive, tested_at)) = self.exclusive
+            && (is_exclusive || tested_at.elapsed() < READ_INTERVAL)
+        {
+            return Ok(is_exclusive);
+        }
+        let is_exclusive = bucket.refuses_second_create().await?;
+        self.exclusive = Some((is_exclusive, Instant::now()));
+        Ok(is_exclusive)
+    }
+
+    /// What the cloud and the leaders have said in one outage says nothing about the next.
+    pub(super) fn end_outage(&mut self) {
+        self.witness.forget();
+        self.challenges = Challenges::default();
+    }
+}
+
+/// Asks [`decide`] whether a server without data may go on, after it has found no head.
+pub(super) async fn check_empty_store(
+    parts: &Parts,
+    stores: &Stores,
+    raft_id: RaftId,
+) -> Result<(), Warning> {
+    let peers = peers(parts).await;
+    let own = parts.as_server(raft_id);
+    if decide(&blank_with_empty_store(parts, stores, own, peers)) == Stage::Idle {
+        return Ok(());
+    }
+    Err(missed_backup(parts).await)
+}
+
+/// What a server without data observes if it finds no head.
+fn blank_with_empty_store(
+    parts: &Parts,
+    stores: &Stores,
+    own: Server,
+    peers: Vec<Peer>,
+) -> Observed {
+    let predecessors = parts.membership.predecessors();
+    let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
+    let (released, held) = predecessors.clusters().into_iter().partition(is_released);
+    Observed {
+        own,
+        member: None,
+        peers,
+        sources: stores.sources(),
+        addresses: stores.addresses.clone(),
+        held,
+        released,
+        knew_of_backup: lock(&parts.backups.finding).knows_of_backup(),
+        bootstrap_obstacle: None,
+        head: None,
+        answer: Answer::Pending,
+        stored: None,
+        cloud: None,
+    }
+}
+
+fn log_change(old: Option<&Head>, next: &Head) {
+    let Some(old) = old else { return };
+    let cluster_id = next.cluster.to_string();
+    if next.is_lost() && !old.is_lost() {
+        warn!(target: "agent.backup", cluster_id, "no leader has objected; declaring the cluster lost");
+    } else if next.challenge.is_some() && old.challenge.is_none() {
+        info!(target: "agent.backup", cluster_id, "announcing a takeover in the store");
+    } else if next.challenge.is_none() && old.challenge.is_some() && !next.is_lost() {
+        warn!(target: "agent.backup", cluster_id, "answering a takeover in the store: this cluster has a leader");
+    }
+}
+
+/// Times the head's challenge by this server's own clock, and notices objections.
+#[derive(Default)]
+struct Challenges {
+    /// The number of the challenge, and since when the store has shown it without an error.
+    standing: Option<(u64, Instant)>,
+    /// The servers whose answer this server waits for.
+    awaited: Option<Vec<Server>>,
+    /// The servers whose leader has objected.
+    objectors: Option<Vec<Server>>,
+}
+
+impl Challenges {
+    fn answer(&mut self, head: Option<&Head>, read_at: Instant) -> Answer {
+        let number = head.and_then(|head| Some(head.challenge.as_ref()?.number));
+        let known = self.standing.filter(|(known, _)| Some(*known) == number);
+        self.standing = known.or_else(|| Some((number?, Instant::now())));
+        let Some(head) = head else {
+            return Answer::Pending;
+        };
+        if number.is_none() && self.awaited.is_some() {
+            self.objectors = self.awaited.take().filter(|_| !head.is_lost());
+        }
+        if self.objectors.as_ref() == Some(&head.servers) && head.order().is_none() {
+            Answer::Objection
+        } else if known.is_some_and(|(_, since)| read_at >= since + OBJECTION_TIME) {
+            Answer::Silence
+        } else {
+            Answer::Pending
+        }
+    }
+
+    /// Only an objection to a takeover that this server wanted counts against it.
+    fn note(&mut self, stage: &Stage, observed: &Observed) {
+        let is_waiting = matches!(stage, Stage::Blocked(Cause::Confirming { .. }))
+            || matches!(observed.cloud, Some(CloudReport::OtherMachines(_)));
+        if let Some(head) = &observed.head
+            && is_waiting
+            && head.challenge.is_some()
+        {
+            self.awaited = Some(head.servers.clone());
+        }
+    }
+}
+
+impl Parts {
+    /// This server as the store's records describe it.
+    pub(super) fn as_server(&self, raft_id: RaftId) -> Server {
+        Server {
+            raft_id,
+            name: self.config.node_name.to_string(),
+            machine: lock(&self.backups.machine).clone(),
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! The restore at bootstrap (ADR 62). New servers form the successor of a lost cluster while its
+//! clients are held. Their leader then restores the backup, and only after that do they serve.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use quorate_api::backups::BackupAvailability;
+use quorate_autojoin::backup::Restored;
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::datadir::DataDirError;
+use quorate_base::host::{chunked, lock, propagate_panic};
+use quorate_base::log::{info, warn};
+use quorate_base::types::{ClusterId, chain, short_list};
+use quorate_raft::{Raft, Status};
+use quorate_server::bucket::BucketError;
+use quorate_server::protocol::cluster_version::cluster_version;
+use quorate_server::protocol::upgrade;
+use quorate_server::serve::backups::Stores;
+use quorate_state::{Applied, Command, RestoreStep, SessionsOf, State};
+use rand::seq::IteratorRandom as _;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use super::advice::unusable;
+use super::blank::Blank;
+use super::cloud::Forecast;
+use super::hold;
+use super::member::Watcher;
+use super::observe::{Observer, check_empty_store};
+use super::role::Roles;
+use crate::components::Parts;
+use crate::membership::conflicts;
+use crate::membership::evidence::Evidence;
+use crate::server::bootstrap::Gate;
+use crate::server::identity::HandedOver;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a leader fails to restore before it lets another server try.
+const PATIENCE: Duration = Duration::from_secs(10);
+const ERROR_TTL: Duration = Duration::from_mins(1);
+/// As in a restore through the API.
+const CHUNK_BYTES: usize = 512 << 10;
+
+/// Runs until the agent stops.
+pub(crate) async fn run(
+    parts: Arc<Parts>,
+    gate: watch::Sender<Gate>,
+    evidence: watch::Receiver<Evidence>,
+) {
+    let (Some(stores), Some(raft)) = (&parts.stores, &parts.raft) else {
+        return parts.backups.set_successor(false);
+    };
+    let observer = |roles| Observer::new(&parts, stores, raft.status().id, roles, evidence.clone());
+    let blank = async {
+        let has_handed_over = parts.dir.work(HandedOver::take).await.unwrap_or_default();
+        // This server has restarted itself, which may have followed a call to the cloud.
+        if has_handed_over || parts.membership.predecessors().held().is_some() {
+            parts.machine.take_turn().await;
+        }
+        conflicts::sources_tried(evidence.clone()).await;
+        Blank::new(observer(None)).run(&gate).await;
+    };
+    let mut cluster = parts.membership.watch();
+    let cluster = tokio::select! {
+        biased;
+        Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
+        () = Box::pin(blank), if stores.config.restores => None,
+        else => None,
+    };
+    let Some(cluster) = cluster else { return };
+    let restore = async {
+        if !parts.backups.is_successor() {
+            return;
+        }
+        if holds_clients(&parts).await {
+            let successor = Successor {
+                parts: &parts,
+                stores,
+                raft,
+                cluster,
+            };
+            successor.run().await;
+        }
+        parts.backups.set_successor(false);
+        hold::show(&parts, cluster);
+        parts.services.look_again();
+    };
+    let watch = async {
+        hold::await_machine(&parts, cluster).await;
+        let roles = Roles::new(&parts, raft, cluster);
+        Watcher::new(observer(Some(roles)), raft, cluster)
+            .run()
+            .await;
+    };
+    tokio::join!(
+        Box::pin(restore),
+        Box::pin(hold::run(&parts, raft, cluster)),
+        Box::pin(watch),
+        Box::pin(Forecast::new(&parts, stores, raft, evidence.clone()).run())
+    );
+}
+
+/// Whether the cluster that this server has just entered holds the clients of another. A server that
+/// joins during the restore learns that only from a member.
+async fn holds_clients(parts: &Parts) -> bool {
+    let is_held = || parts.membership.predecessors().held().is_some();
+    while !is_held() && !parts.raft_view.borrow().is_leader {
+        if parts.ask_own_servers().await.is_ok_and(|answered| answered) {
+            break;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    is_held()
+}
+
+/// A server of a cluster whose clients are held.
+struct Successor<'a> {
+    parts: &'a Parts,
+    stores: &'a Stores,
+    raft: &'a Raft,
+    cluster: ClusterId,
+}
+
+impl Successor<'_> {
+    async fn run(&self) {
+        let (warnings, mut is_claimed) = (&self.parts.why.warnings, false);
+        // When the last step has failed, and when the present series of failures began.
+        let (mut failed_at, mut sound_at) = (None::<Instant>, Instant::now());
+        loop {
+            // The hold has its own warning.
+            while self.parts.backups.may_be_replaced() {
+                sleep(POLL_INTERVAL).await;
+            }
+            match self.step(&mut is_claimed).await {
+                Ok(true) => return,
+                Ok(false) => {
+                    // A server that has handed over keeps showing its error.
+                    if failed_at.is_none_or(|it| it.elapsed() > ERROR_TTL) {
+                        let warning = Warning::new(
+                            "the leader is restoring the backup, and no server answers until then",
+                            "If this lasts, `quorate info -why` at the leader says why.",
+                        );
+                        warnings.set(WarningCode::RestoreWaiting, Some(warning));
+                    }
+                    sleep(POLL_INTERVAL).await;
+                    sound_at = Instant::now();
+                }
+                Err(error) => {
+                    let old = self.parts.membership.predecessors().held();
+                    let warning = unusable(&error, old.unwrap_or(self.cluster));
+                    warnings.set(WarningCode::RestoreWaiting, Some(warning));
+                    failed_at = Some(Instant::now());
+                    if sound_at.elapsed() > PATIENCE && !matches!(error, BucketError::Damaged(_)) {
+                        self.hand_over().await;
+                    }
+                    sleep(RETRY_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Lets another server try, if this one leads: the fault may be its own. The choice is random, so
+    /// that two faulty servers do not take turns.
+    async fn hand_over(&self) -> Option<()> {
+        let status = Some(self.raft.status()).filter(Status::is_leader)?;
+        let others = status.voters().filter(|it| it.id != status.id);
+        let to = others.choose(&mut rand::rng())?;
+        warn!(target: "agent.backup", to = to.peer.name, "handing leadership over: cannot restore");
+        self.raft.transfer_leader(Some(to.id)).await.ok()
+    }
+
+    /// Returns whether nothing is left to do.
+    async fn step(&self, is_claimed: &mut bool) -> Result<bool, BucketError> {
+        // A follower that cannot reach the store learns from the others that the restore is done.
+        let is_held = self.parts.membership.predecessors().held().is_some();
+        if !is_held && !self.parts.backups.awaits_restore(self.raft) {
+            return Ok(true);
+        }
+        if !*is_claimed {
+            let Some(head) = self.stores.first().await?.head().await? else {
+                let checked =
+                    check_empty_store(self.parts, self.stores, self.raft.status().id).await;
+                return checked
+                    .map(|()| true)
+                    .map_err(|missed| BucketError::store(missed.line));
+            };
+            // Without a claim, an operator holds the clients in order to restore by hand.
+            *is_claimed = head.backup.is_some() && head.lineage().contains(&self.cluster);
+            if *is_claimed {
+                *lock(&self.parts.backups.finding) = BackupAvailability::Backup;
+            }
+            return Ok(!*is_claimed);
+        }
+        if !self.parts.backups.awaits_restore(self.raft) {
+            let held = self.parts.membership.predecessors().clusters();
+            let released = self.parts.record(all(held, true)).await;
+            return released
+                .map(|()| true)
+                .map_err(|it| BucketError::store(chain(&it)));
+        }
+        if self.parts.raft_view.borrow().is_leader {
+            self.restore().await?;
+        }
+        Ok(false)
+    }
+
+    async fn restore(&self) -> Result<(), BucketError> {
+        let bucket = self.stores.first().await?;
+        let head = bucket
+            .head()
+            .await?
+            .filter(|head| head.cluster == self.cluster);
+        let missing =
+            || BucketError::store(format!("{} has lost this cluster's claim", bucket.location));
+        let head = head.ok_or_else(missing)?;
+        if !head.is_led_by(self.cluster) {
+            let mut destinations = self.parts.backups.report().destinations.into_iter();
+            let error = destinations.next().and_then(|it| it.error);
+            return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
+        }
+        let name = head.backup.ok_or_else(missing)?.name;
+        let (index, is_complete) = (head.index, head.complete_backup == Some(name));
+        let (name, mut told) = (name.to_string(), Instant::now());
+        let url = bucket.location.below(&name).to_string();
+        info!(target: "agent.backup", url, "restoring the backup");
+        let progress = &mut |bytes: u64, _| {
+            if told.elapsed() > RETRY_INTERVAL {
+                told = Instant::now();
+                info!(target: "agent.backup", downloaded_mib = bytes >> 20, "restoring the backup");
+            }
+        };
+        let (packed, _) = bucket
+            .fetch(&name, &self.stores.keys, Vec::new(), progress)
+            .await?;
+        let decoding = spawn_blocking(move || {
+            let mut state = quorate_http::archive::load(packed.as_slice())?.state.0;
+            state.advance_to(index);
+            std::io::Result::Ok(state)
+        });
+        let Some(state) = propagate_panic(decoding.await) else {
+            return Ok(());
+        };
+        let state = state.map_err(|error| BucketError::Damaged(format!("{url}: {error}")))?;
+        let mut sessions = state.sessions(&SessionsOf::All);
+        sessions.retain(|entry| entry.session.ttl.is_none());
+        let (header, ..) = bucket.header(&name).await?;
+        let restored = Restored {
+            backup_taken_ms: header.taken_ms,
+            at_ms: self.parts.clock.now_ms(),
+            sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
+        };
+        if !is_complete {
+            bucket.set_restored(self.cluster, &restored).await?;
+        }
+        let replicated = self.replicate(state).await;
+        let is_leading = self.raft.status().is_leader() && self.raft.contact().leader.is_some();
+        if replicated.is_err() && !is_leading {
+            warn!(target: "agent.backup", "lost leadership during the restore; the next leader repeats it");
+            return Ok(());
+        }
+        replicated.map_err(|error| BucketError::store(format!("cannot replicate it: {error}")))?;
+        if is_complete {
+            info!(target: "agent.backup", url, sessions_without_ttl = restored.sessions_without_ttl,
+                "restored the backup; the old servers had stopped in order, so no write is lost");
+        } else {
+            warn!(target: "agent.backup", url, "restored the backup; later writes, if any, are lost");
+        }
+        Ok(())
+    }
+
+    async fn replicate(&self, state: State) -> Result<(), String> {
+        let id = rand::random();
+        let write = async |step| match self.raft.write(Command::Restore { id, step }).await {
+            Ok(Applied::Refused(why)) => Err(why),
+            written => written.map(drop).map_err(|it| it.to_string()),
+        };
+        // Another leader may have restored during the download. From here on, only one upload can end.
+        write(RestoreStep::Begin).await?;
+        let local = self.parts.router.local();
+        let Some(local) = local.filter(|_| self.parts.backups.awaits_restore(self.raft)) else {
+            return write(RestoreStep::Abort).await;
+        };
+        // A leader without the setting may have added an older server.
+        if cluster_version(self.raft, &self.parts.gossip) < upgrade::V0_5 {
+            return Err(
+                "not all servers are known to run 0.5; upgrade or remove the others".into(),
+            );
+        }
+        let mut chunks = chunked(CHUNK_BYTES, move |mut to| state.export(&mut to));
+        while let Some(chunk) = chunks.next().await {
+            write(RestoreStep::Append(chunk.map_err(|it| it.to_string())?)).await?;
+        }
+        match local.finish_restore(id).await {
+            Ok(Applied::Refused(why)) => Err(why),
+            finished => finished.map(drop).map_err(|it| it.to_string()),
+        }
+    }
+}
+
+fn all(clusters: impl IntoIterator<Item = ClusterId>, clients_follow: bool) -> Predecessors {
+    let each = clusters
+        .into_iter()
+        .map(|it| Predecessors::of(it, clients_follow));
+    each.fold(Predecessors::default(), |all, it| all.merged(&it))
+}
+
+impl Parts {
+    /// Makes this blank server's cluster the successor of `lost`, which serves only after its restore.
+    pub(super) async fn hold_clients_of(
+        &self,
+        lost: BTreeSet<ClusterId>,
+    ) -> Result<(), DataDirError> {
+        self.record(all(lost, false)).await
+    }
+}

@@ -1,0 +1,163 @@
+//! Finds out from raft whether a member leads, follows, or has outlived its quorum.
+
+use std::time::Duration;
+
+use quorate_autojoin::backup::observed::{Leader, Member, Peer, Role};
+use quorate_autojoin::backup::{Head, Machine, Server};
+use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, chain};
+use quorate_raft::{Freshness, PeerStatus, Raft, offline};
+use quorate_server::serve::backups::upload::position;
+use quorate_state::State;
+use tokio::time::Instant;
+
+use super::cloud::NEW_MACHINE_TIME;
+use crate::components::Parts;
+
+/// How long a server has no leader before it counts as a survivor. An election takes less.
+const ELECTION: Duration = Duration::from_secs(3);
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// What a member remembers about its roles.
+pub(super) struct Roles<'a> {
+    parts: &'a Parts,
+    raft: &'a Raft,
+    cluster: ClusterId,
+    leaderless_since: Option<Instant>,
+    /// The last term that this server has led.
+    term: Option<(u64, Leader)>,
+    /// The head's servers, and since when it has listed just these.
+    listed: Option<(Vec<Server>, Instant)>,
+}
+
+impl<'a> Roles<'a> {
+    pub(super) const fn new(parts: &'a Parts, raft: &'a Raft, cluster: ClusterId) -> Self {
+        Self {
+            parts,
+            raft,
+            cluster,
+            leaderless_since: None,
+            term: None,
+            listed: None,
+        }
+    }
+
+    /// Call this after reading `head`, so that a former leader cannot overwrite the next one's record.
+    pub(super) async fn member(
+        &mut self,
+        head: Option<&Head>,
+        own: &Server,
+        peers: &[Peer],
+    ) -> Member {
+        let Self {
+            parts,
+            raft,
+            cluster,
+            ..
+        } = *self;
+        let before = raft.status();
+        let role = if self.is_survivor(peers) {
+            Role::Survivor
+        } else if before.is_leader()
+            && raft.read_barrier(Freshness::Quorum).await.is_ok()
+            && raft.status().term == before.term
+        {
+            Role::Leader(self.leader(head, before.term))
+        } else {
+            Role::Follower
+        };
+        let position = if head.is_some_and(|head| head.awaits_survivor(cluster, own)) {
+            position(&last_state(parts, raft).await, raft)
+        } else {
+            position(&raft.shared_state(), raft)
+        };
+        let mut servers = raft.status().peers;
+        servers.retain(|server| server.is_voter || role != Role::Survivor);
+        Member {
+            cluster,
+            role,
+            servers: servers
+                .iter()
+                .map(|server| describe(raft, server))
+                .collect(),
+            position,
+            has_moved: parts.backups.has_moved(),
+            is_fenced: parts.backups.is_fenced(),
+            restores: parts.backups.restores,
+        }
+    }
+
+    /// Whether the quorum is lost, and a restore could bring it back.
+    pub(super) fn is_survivor(&mut self, peers: &[Peer]) -> bool {
+        let status = self.raft.status();
+        if status.leader.is_some() {
+            self.leaderless_since = None;
+            return false;
+        }
+        let since = self.leaderless_since.get_or_insert_with(Instant::now);
+        let answers = |voter: &&PeerStatus| {
+            voter.id == status.id || peers.iter().any(|peer| peer.server.raft_id == voter.id)
+        };
+        self.parts.backups.restores
+            && self.parts.config.cloud.enabled
+            && since.elapsed() >= ELECTION
+            && status.voters().filter(answers).count() * 2 <= status.voters().count()
+    }
+
+    fn leader(&mut self, head: Option<&Head>, term: u64) -> Leader {
+        self.term.take_if(|(known, _)| *known != term);
+        let (_, leader) = self.term.get_or_insert_with(|| {
+            let leader = Leader {
+                id: rand::random(),
+                elected: position(&self.raft.shared_state(), self.raft),
+                recorded_in: None,
+                has_old_machines: false,
+                day: 0,
+            };
+            (term, leader)
+        });
+        leader.day = self.parts.clock.now_ms() / DAY_MS;
+        if let Some(head) = head {
+            leader.note(head, self.cluster);
+            self.listed.take_if(|(servers, _)| *servers != head.servers);
+            let (_, since) = self
+                .listed
+                .get_or_insert_with(|| (head.servers.clone(), Instant::now()));
+            leader.has_old_machines = since.elapsed() >= NEW_MACHINE_TIME;
+        }
+        *leader
+    }
+}
+
+/// A survivor's state after its whole log, whose last entries the lost leader may have acknowledged.
+pub(super) async fn last_state(parts: &Parts, raft: &Raft) -> State {
+    let own = raft.status().id;
+    let replayed = parts
+        .dir
+        .work(move |dir| dir.location().map(|path| offline::last_state(path, own)));
+    match replayed.await.transpose() {
+        Ok(replayed) => replayed.unwrap_or_else(|| raft.state()),
+        Err(error) => {
+            warn!(target: "agent.backup", error = %chain(&error), "cannot replay the log; using the committed state");
+            raft.state()
+        }
+    }
+}
+
+/// A server with the machine from its entry in the catalog, in case the head lacks it.
+fn describe(raft: &Raft, server: &PeerStatus) -> Server {
+    let state = raft.shared_state();
+    let meta = |name| {
+        state
+            .node_meta(server.peer.node_id, name)
+            .map(str::to_owned)
+    };
+    let scope = meta(META_SCOPE).unwrap_or_default();
+    let machine = meta(META_CLOUD).zip(meta(META_INSTANCE));
+    Server {
+        raft_id: server.id,
+        name: server.peer.name.clone(),
+        machine: machine.map(|(cloud, id)| Machine { cloud, scope, id }),
+    }
+}

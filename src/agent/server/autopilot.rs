@@ -1,0 +1,60 @@
+//! Converts the member list and raft's status to the facts that autopilot takes.
+
+use std::time::Duration;
+
+use quorate_autojoin::autopilot::{Peer as AutopilotPeer, Server, Zones};
+use quorate_base::types::Member;
+use quorate_raft::{Raft, Status};
+
+/// A peer that responded to raft within this time (about ten heartbeats) counts as alive,
+/// regardless of its gossip status.
+pub(crate) const ANSWERING: Duration = Duration::from_secs(2);
+
+/// The zones of the servers in the raft configuration, from the entry `tag` of their nodes' metadata.
+/// So every leader decides alike, whatever its own settings. With an empty tag, none has a zone.
+pub(crate) fn zones(raft: &Raft, tag: &str) -> Zones {
+    let state = raft.shared_state();
+    let zone = |entry: &quorate_raft::PeerStatus| {
+        Some((
+            entry.id,
+            state.node_meta(entry.peer.node_id, tag)?.to_owned(),
+        ))
+    };
+    Zones {
+        of: raft.status().peers.iter().filter_map(zone).collect(),
+    }
+}
+
+/// The servers of the member list.
+pub(crate) fn servers(members: &[Member]) -> Vec<Server> {
+    members.iter().filter_map(as_server).collect()
+}
+
+fn as_server(member: &Member) -> Option<Server> {
+    let role = member.says.server()?;
+    Some(Server {
+        raft_id: role.raft_id,
+        node_id: member.says.node_id,
+        name: member.says.name.clone(),
+        addr: role.rpc_addr,
+        cluster: member.says.cluster,
+        status: member.status,
+    })
+}
+
+/// The raft configuration in the form that autopilot uses.
+pub(crate) fn peers(status: &Status) -> Vec<AutopilotPeer> {
+    let answers = |ago: Option<Duration>| ago.is_some_and(|ago| ago <= ANSWERING);
+    let peers = status.peers.iter();
+    peers
+        .map(|entry| AutopilotPeer {
+            raft_id: entry.id,
+            name: entry.peer.name.clone(),
+            addr: entry.peer.rpc_addr,
+            is_voter: entry.is_voter,
+            matched: entry.matched.unwrap_or(0),
+            is_answering: answers(entry.last_answer),
+            last_answer: entry.last_answer,
+        })
+        .collect()
+}

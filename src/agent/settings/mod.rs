@@ -1,0 +1,330 @@
+//! Reloads the settings without a restart, as far as possible.
+//!
+//! An invalid configuration changes nothing. Settings that need a restart raise a warning,
+//! whereas Consul ignores them silently.
+
+pub(crate) mod auto_reload;
+pub(crate) mod moving;
+
+use std::fmt;
+use std::sync::Arc;
+
+use quorate_api::warnings::Warnings;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::open_regular;
+use quorate_base::log::{error, info, warn};
+use quorate_base::tls::{ClusterSecret, Tls};
+use quorate_config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use quorate_gossip::{Gossip, Keys};
+use quorate_server::enrol::{Issuer, Rules};
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::membership::gossip_keys;
+
+/// The callbacks that a running agent uses to reload its configuration and change the log level.
+pub struct Reload {
+    /// Reads all configuration sources again. The error lists every problem found.
+    pub load: Box<dyn Fn() -> Result<Config, String> + Send + Sync>,
+    /// Sets the log level.
+    pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
+}
+
+impl fmt::Debug for Reload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reload").finish_non_exhaustive()
+    }
+}
+
+/// Like [`Reload`], with all settings.
+pub struct Reloader {
+    pub load: Box<dyn Fn() -> Result<AgentConfig, String> + Send + Sync>,
+    pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
+}
+
+impl From<Reload> for Reloader {
+    fn from(
+        Reload {
+            load,
+            set_log_level,
+        }: Reload,
+    ) -> Self {
+        Self {
+            load: Box::new(move || load().map(AgentConfig::from)),
+            set_log_level,
+        }
+    }
+}
+
+/// Maximum number of queued reload requests. It slightly exceeds the number of API connections that
+/// one client address may open. A single reload serves all requests that are waiting.
+pub(crate) const RELOAD_QUEUE_MAX: usize = 256;
+
+/// A reload request, with the channel for its result.
+pub(crate) type ReloadRequest = oneshot::Sender<Result<(), String>>;
+
+/// The current settings, and the queue of reload requests.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    now: watch::Sender<Arc<AgentConfig>>,
+    reload_requests: mpsc::Sender<ReloadRequest>,
+    tls: Tls,
+    /// The certificates of the API.
+    https: Tls,
+    gossip: Gossip,
+    warnings: Warnings,
+    /// Set on a server.
+    issuer: Option<Arc<Issuer>>,
+}
+
+impl Settings {
+    /// Creates the settings and the receiver for reload requests. `tls` holds the certificates of
+    /// the server port, and `https` those of the API.
+    pub(crate) fn new(
+        config: AgentConfig,
+        tls: Tls,
+        https: Tls,
+        gossip: Gossip,
+        warnings: Warnings,
+        issuer: Option<Arc<Issuer>>,
+    ) -> (Self, mpsc::Receiver<ReloadRequest>) {
+        let (reload_requests, receiver) = mpsc::channel(RELOAD_QUEUE_MAX);
+        warn_of_unmet_needs(&warnings, &config);
+        let now = watch::Sender::new(Arc::new(config));
+        let settings = Self {
+            now,
+            reload_requests,
+            tls,
+            https,
+            gossip,
+            warnings,
+            issuer,
+        };
+        (settings, receiver)
+    }
+
+    /// The current settings.
+    pub(crate) fn now(&self) -> Arc<AgentConfig> {
+        Arc::clone(&self.now.borrow())
+    }
+
+    /// The certificates of the API.
+    pub(crate) const fn https(&self) -> &Tls {
+        &self.https
+    }
+
+    /// Subscribes to changes of the settings.
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<AgentConfig>> {
+        self.now.subscribe()
+    }
+
+    /// Requests a reload and waits for its result.
+    ///
+    /// # Errors
+    /// If the settings are invalid, too many requests are queued, or the program that embeds this
+    /// agent does not support reloading.
+    pub(crate) async fn request_reload(&self) -> Result<(), String> {
+        let (done, result) = oneshot::channel();
+        let unsupported = || "this agent was started by a program that does not reload".to_owned();
+        self.reload_requests
+            .try_send(done)
+            .map_err(|error| match error {
+                TrySendError::Full(_) => "busy: too many pending reloads, try again".to_owned(),
+                TrySendError::Closed(_) => unsupported(),
+            })?;
+        result.await.map_err(|_ended| unsupported())?
+    }
+
+    /// Reads the settings again and applies those that do not need a restart. Certificates are
+    /// always read again, even if their settings have not changed.
+    ///
+    /// # Errors
+    /// If the settings are invalid or a file cannot be used. Nothing is applied then.
+    pub(crate) fn reload(&self, reload: &Reloader) -> Result<(), String> {
+        let applied = self.apply(reload);
+        let warning = applied.as_ref().err().map(|problems| {
+            let problems = problems.split_whitespace().collect::<Vec<_>>().join(" ");
+            Warning::new(
+                format!("the last reload changed nothing: {problems}"),
+                "Correct the settings, and reload the agent (`systemctl reload quorate`). A restart may fail until then.",
+            )
+        });
+        self.warnings.set(WarningCode::ReloadFailed, warning);
+        applied
+    }
+
+    fn apply(&self, reload: &Reloader) -> Result<(), String> {
+        let Loaded {
+            next,
+            keys,
+            rpc,
+            https,
+            rules,
+        } = self.read(reload).inspect_err(|problems| {
+            error!(target: "agent", error = problems, "settings not reloaded, keeping the previous settings");
+        })?;
+        let before = self.now();
+        let toggles_encryption = gossip_keys::toggles_encryption(&before, &next);
+        let is_applied =
+            |one: &&'static Setting| one.is_reloaded && !(toggles_encryption && is_key(one));
+        let changed = before.differences(&next);
+        let (applied, need_restart): (Vec<&Setting>, Vec<_>) =
+            changed.into_iter().partition(is_applied);
+        let has_new_keys = applied.iter().any(|one| is_key(one));
+        if let Some(keys) = keys.filter(|_| has_new_keys) {
+            self.gossip.configure_keys(keys).inspect_err(|error| {
+                error!(target: "agent", error, "settings not reloaded: cannot update the keyring");
+            })?;
+        }
+        self.tls.take(&rpc);
+        self.https.take(&https);
+        let mut need_restart: Vec<&str> = need_restart.iter().map(|it| it.key).collect();
+        if self.has_other_secret(&next) {
+            need_restart.push("the content of the secret file");
+        }
+        let need_restart = need_restart.join(", ");
+        if !need_restart.is_empty() {
+            warn!(target: "agent", settings = need_restart.as_str(), "changed settings need a restart");
+        }
+        let warning = (!need_restart.is_empty()).then(|| {
+            Warning::new(
+                format!("a reload cannot change {need_restart}"),
+                "Restart the agent, or undo the change and reload it (`systemctl reload quorate`).",
+            )
+        });
+        self.warnings.set(WarningCode::RestartNeeded, warning);
+        warn_of_unmet_needs(&self.warnings, &next);
+        (reload.set_log_level)(next.log_level);
+        let next = Arc::new(reloaded(&before, next, has_new_keys));
+        if let Some(issuer) = &self.issuer {
+            issuer.reload(next.enrolment.clone(), rules);
+        }
+        self.now.send_replace(next);
+        info!(target: "agent", settings = names(&applied), "settings reloaded");
+        Ok(())
+    }
+
+    /// Whether the secret file differs from the one that this server has started with. An unusable
+    /// one only raises a warning, because the running server does not need it.
+    fn has_other_secret(&self, next: &AgentConfig) -> bool {
+        let Some((path, used)) = next.secret.file.as_ref().zip(self.tls.secret()) else {
+            return false;
+        };
+        let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
+        let read = file.and_then(ClusterSecret::read);
+        let warning = read.as_ref().err().map(|why| {
+            Warning::new(
+                format!(
+                    "a restart would fail: the secret file {} {why}",
+                    path.display()
+                ),
+                "Put a copy of the file there, and run `quorate reload`. To keep the file off the \
+                 disk, use `secure_join.secret_command`.",
+            )
+        });
+        self.warnings.set(WarningCode::SecretFileUnusable, warning);
+        read.is_ok_and(|it| it != *used)
+    }
+
+    /// Reads and validates everything, without applying it.
+    fn read(&self, reload: &Reloader) -> Result<Loaded, String> {
+        let (mut next, before) = ((reload.load)()?, self.now());
+        if next.enrolment.secure_join.takes_name && before.enrolment.secure_join.takes_name {
+            next.node_name.clone_from(&before.node_name);
+        }
+        let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
+        let https = next.load_https();
+        let https = https.map_err(|error| error.to_string())?;
+        let rpc = Tls::load_signed(&next.tls_of_rpc(), self.tls.signed());
+        let rpc = rpc.map_err(|error| error.to_string())?;
+        Ok(Loaded {
+            rules: Rules::new(&next)?,
+            next,
+            keys,
+            rpc,
+            https,
+        })
+    }
+}
+
+fn warn_of_unmet_needs(warnings: &Warnings, config: &AgentConfig) {
+    let advice = "Add what is missing, or remove what has no effect. Then reload the agent (`systemctl reload quorate`); it warns if it needs a restart.";
+    let lines = &config.without_effect;
+    let warning = (!lines.is_empty()).then(|| Warning::new(lines.join("; "), advice));
+    warnings.set(WarningCode::SettingWithoutEffect, warning);
+}
+
+/// Takes the settings that are marked `is_reloaded` from `next`. Keep both in sync.
+fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> AgentConfig {
+    let (mut enrolment, admits) = (before.enrolment.clone(), next.enrolment);
+    enrolment.secure_join.rules = admits.secure_join.rules;
+    enrolment.secure_join.allow_tokens = admits.secure_join.allow_tokens;
+    enrolment.secure_join.certificate_ttl = admits.secure_join.certificate_ttl;
+    enrolment.auto_encrypt.allow_tls = admits.auto_encrypt.allow_tls;
+    enrolment.auto_config.authorization = admits.auto_config.authorization;
+    let without_effect = next.without_effect;
+    let (dns_cache, rates, acl, next) = (next.dns_cache, next.rates, next.acl, next.base);
+    let acl = AclConfig {
+        tokens: acl.tokens,
+        ..before.acl.clone()
+    };
+    let mut base = Config {
+        log_level: next.log_level,
+        node_meta: next.node_meta,
+        definitions: next.definitions,
+        tls: next.tls,
+        tls_extras: next.tls_extras,
+        discard_check_output: next.discard_check_output,
+        enable_agent_tls_for_checks: next.enable_agent_tls_for_checks,
+        dns: DnsConfig {
+            addrs: before.dns.addrs.clone(),
+            port: before.dns.port,
+            domain: before.dns.domain.clone(),
+            alt_domain: before.dns.alt_domain.clone(),
+            ..next.dns
+        },
+        http: HttpConfig {
+            max_conns_per_client: next.http.max_conns_per_client,
+            ..before.http.clone()
+        },
+        ..before.base.clone()
+    };
+    if has_new_keys {
+        (base.encrypt, base.encrypt_accept) = (next.encrypt, next.encrypt_accept);
+    }
+    AgentConfig {
+        base,
+        has_retry_interval: before.has_retry_interval,
+        dns_cache,
+        gossip_lan: before.gossip_lan,
+        acl,
+        secret: before.secret.clone(),
+        wan: before.wan.clone(),
+        rates,
+        audit: before.audit.clone(),
+        cloud: before.cloud.clone(),
+        backup: before.backup.clone(),
+        enrolment,
+        without_effect,
+        lacks_interface: before.lacks_interface,
+    }
+}
+
+/// A reloaded configuration, together with its gossip keys and TLS certificates.
+struct Loaded {
+    next: AgentConfig,
+    keys: Option<Keys>,
+    rpc: Tls,
+    https: Tls,
+    rules: Rules,
+}
+
+/// Whether this setting is a gossip key.
+fn is_key(setting: &Setting) -> bool {
+    matches!(setting.key, "encrypt" | "encrypt_accept")
+}
+
+fn names(settings: &[&'static Setting]) -> String {
+    let names: Vec<&str> = settings.iter().map(|setting| setting.key).collect();
+    names.join(", ")
+}

@@ -1,0 +1,196 @@
+//! The backup of a server that stops. The server stores its whole log, unless a leader goes on without
+//! it and reaches the store. That leader has every acknowledged write, and does the same in its turn.
+//!
+//! Each server also notes its stop in the head, from which the next start tells whether a write is lost.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_autojoin::backup::stop::Stop;
+use quorate_autojoin::backup::{Head, Location, Position};
+use quorate_base::log::warn;
+use quorate_base::types::duration::millis;
+use quorate_base::types::{ClusterId, chain};
+use quorate_raft::{Raft, Status, offline};
+use quorate_server::bucket::BucketError;
+use quorate_server::protocol::call;
+use quorate_server::serve::backups::Stores;
+use quorate_server::serve::backups::upload::{Upload, position};
+use quorate_state::State;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::components::Parts;
+
+/// The time for a step whose failure costs only a needless backup or a needless warning.
+const STEP_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The time for the last backup. Kubernetes grants 30 s for the whole stop.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A server whose raft has shut down, so that its log is final.
+struct Stopped<'a> {
+    parts: &'a Parts,
+    raft: &'a Raft,
+    stores: &'a Stores,
+    cluster: ClusterId,
+    /// Raft's status just before the shutdown.
+    before: &'a Status,
+    /// When a quorum last confirmed this server, if it has stopped as the leader.
+    led_until_ms: Option<u64>,
+    /// The log's last entry; `None` if the log is empty, or cannot be read.
+    last_entry: Option<offline::EntryId>,
+    deadline: Instant,
+}
+
+impl Parts {
+    /// Call this once raft has shut down. `before` is its status from just before that.
+    pub(crate) async fn take_last_backup(&self, before: &Status, before_ms: u64) {
+        let (Some(raft), Some(stores), Some(cluster)) =
+            (&self.raft, &self.stores, self.membership.cluster())
+        else {
+            return;
+        };
+        let deadline = Instant::now() + BACKUP_TIMEOUT;
+        let quorum_age = before.last_contact.filter(|_| before.is_leader());
+        let storing = async {
+            let stopped = Stopped {
+                parts: self,
+                raft,
+                stores,
+                cluster,
+                before,
+                led_until_ms: quorum_age.map(|age| before_ms.saturating_sub(millis(age))),
+                last_entry: self.last_entry().await,
+                deadline,
+            };
+            if timeout(STEP_TIMEOUT, stopped.leader_goes_on()).await == Ok(true) {
+                let _noted_or_not = timeout(STEP_TIMEOUT, stopped.note_stop(None)).await;
+                return Ok(());
+            }
+            stopped.store().await
+        };
+        let error = match timeout_at(deadline, Box::pin(storing)).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("it takes more than {} s", BACKUP_TIMEOUT.as_secs()),
+        };
+        warn!(target: "agent.backup", error, "cannot take a last backup before the stop");
+    }
+
+    async fn last_entry(&self) -> Option<offline::EntryId> {
+        let read = self.dir.work(|dir| dir.location().map(offline::last_entry));
+        read.await?.unwrap_or_else(|error| {
+            warn!(target: "agent.backup", error = %chain(&error), "cannot read the log for a last backup");
+            None
+        })
+    }
+}
+
+impl Stopped<'_> {
+    /// Whether the leader reaches the store, and has a quorum without this server.
+    async fn leader_goes_on(&self) -> bool {
+        let Status { id, leader, .. } = self.before;
+        let Some((_, leader)) = leader.as_ref().filter(|(leader, _)| leader != id) else {
+            return false;
+        };
+        let (pool, addr) = (self.parts.router.pool(), leader.rpc_addr);
+        self.parts.reaches_store(addr, STEP_TIMEOUT).await
+            && call::stopping(*id)
+                .send(pool, addr, STEP_TIMEOUT)
+                .await
+                .is_ok()
+    }
+
+    async fn store(&self) -> Result<(), BucketError> {
+        let Self {
+            parts,
+            raft,
+            stores,
+            ..
+        } = *self;
+        let (state, term) = match self.last_entry {
+            Some((index, term)) => (self.state_after(index).await?, term),
+            // Only a leader has applied all that was acknowledged.
+            None if self.before.is_leader() => (raft.state(), self.before.term),
+            None => return Ok(()),
+        };
+        if !parts
+            .backups
+            .may_back_up(&state, &parts.membership.predecessors())
+        {
+            return Ok(());
+        }
+        let mut upload = Upload::new(state, raft, parts.clock.now_ms(), &stores.keys).await?;
+        let mut committed = position(&raft.shared_state(), raft);
+        (upload.position.term, committed.term) = (Some(term), Some(term));
+        upload.committed = (committed != upload.position).then_some(committed);
+        let locations = stores.config.locations().enumerate();
+        let each = locations.map(|(at, location)| self.keep_trying(&upload, location, at == 0));
+        let results = join_all(each.collect::<Vec<_>>()).await;
+        results.into_iter().collect()
+    }
+
+    /// The leader may have acknowledged the last entries without telling this server.
+    async fn state_after(&self, last_index: u64) -> Result<State, BucketError> {
+        // A replay loads a second copy of the state.
+        if *self.raft.applied().borrow() == last_index {
+            return Ok(self.raft.state());
+        }
+        let own = self.before.id;
+        let replayed = (self.parts.dir)
+            .work(move |dir| dir.location().map(|path| offline::last_state(path, own)));
+        match replayed.await.transpose() {
+            Ok(state) => Ok(state.unwrap_or_else(|| self.raft.state())),
+            Err(error) => Err(BucketError::store(chain(&error))),
+        }
+    }
+
+    async fn keep_trying(
+        &self,
+        upload: &Upload<'_>,
+        location: &Location,
+        has_head: bool,
+    ) -> Result<(), BucketError> {
+        let attempt = async || {
+            let bucket = self.stores.open(location).await?;
+            let stored = upload.store_last(&bucket, self.cluster, self.led_until_ms, has_head);
+            let backup = stored.await?;
+            if has_head {
+                self.note_stop(Some(backup)).await?;
+            }
+            Ok(())
+        };
+        loop {
+            match attempt().await {
+                Err(BucketError::Store(error))
+                    if Instant::now() + RETRY_PAUSE * 4 < self.deadline =>
+                {
+                    warn!(target: "agent.backup", %error, "cannot take a last backup, will retry");
+                    sleep(RETRY_PAUSE).await;
+                }
+                done => return done,
+            }
+        }
+    }
+
+    /// Only a restore at bootstrap reads the note. A disk that may be a copy must not speak for its original.
+    async fn note_stop(&self, backup: Option<Position>) -> Result<(), BucketError> {
+        let is_needed = self.stores.config.restores && !self.parts.backups.may_be_replaced();
+        let Some((index, term)) = self.last_entry.filter(|_| is_needed) else {
+            return Ok(());
+        };
+        let stop = Stop {
+            server: self.before.id,
+            term,
+            index,
+            voters: self.raft.status().voters().map(|voter| voter.id).collect(),
+            backup,
+        };
+        let note = |head: &mut Head| head.note_stop(self.cluster, &stop);
+        self.stores
+            .first()
+            .await?
+            .change_head(self.cluster, note)
+            .await
+    }
+}

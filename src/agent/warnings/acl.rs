@@ -1,0 +1,234 @@
+//! Warns when the servers refuse the agent's own work, and when ACLs are not enforced yet, differ
+//! between servers, or are not copied from the primary datacenter.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::fleet::REPORT_INTERVAL;
+use quorate_api::{AccessControl as _, ErrorKind, Resolution};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, Secret, TokenSetting};
+use quorate_base::host::every;
+use quorate_base::log::warn;
+use quorate_base::types::{Reason, join_with, short_list};
+use quorate_raft::Status;
+use quorate_server::serve::acl::agreement;
+use tokio::time::sleep;
+
+use crate::components::Parts;
+use crate::error::{AgentError, End};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(parts: Arc<Parts>) {
+    let mut tick = every(POLL_INTERVAL);
+    tick.reset();
+    loop {
+        tick.tick().await;
+        let warnings = &parts.why.warnings;
+        let sync = Box::pin(sync_denied(&parts)).await;
+        warnings.set(WarningCode::AclSyncDenied, sync);
+        let advice = "Remove that cause on a server. This agent tries again by itself.";
+        let refused = parts.services.refused().map(|it| Warning::new(it, advice));
+        warnings.set(WarningCode::SyncRefused, refused);
+        warnings.set(WarningCode::NodeNameHeld, name_held(&parts));
+        warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
+        warnings.set(
+            WarningCode::DnsRateLimited,
+            parts.denied_lookup.rate_warning(),
+        );
+        let is_waiting = parts
+            .router
+            .local()
+            .is_some_and(|it| it.guard().awaits_bootstrap());
+        let waiting = is_waiting.then(|| {
+            Warning::new(
+                "acl.enabled is set, but tokens are ignored, as they were in this cluster before",
+                "Run `quorate acl bootstrap`, or set `acl.default_policy` to deny.",
+            )
+        });
+        warnings.set(WarningCode::AclNotEnforced, waiting);
+        let replication = parts.router.local().map(|it| it.replica().warnings());
+        for (code, warning) in replication.into_iter().flatten() {
+            warnings.set(code, warning);
+        }
+        compare_policies(&parts).await;
+    }
+}
+
+/// A service that has lost its grant stays in the catalog until it changes. So this also asks what the
+/// next write would need.
+async fn sync_denied(parts: &Parts) -> Option<Warning> {
+    let tokens = &parts.access.tokens;
+    let issued = tokens.issued();
+    let of_files = tokens.now().config_file.clone();
+    let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
+    let joiner = parts.joiner.as_ref().filter(|_| has_grant);
+    let mut ungranted = parts.services.ungranted();
+    if !ungranted.is_empty() {
+        let caller = parts
+            .access
+            .identify(&ApiCaller::of(TokenSetting::ConfigFile));
+        let rights = parts.access.authorizer(caller, Resolution::Quick).await;
+        ungranted.retain(|rule| {
+            rights
+                .as_ref()
+                .is_ok_and(|it| !it.allows(rule.resource, rule.level, &rule.name))
+        });
+    }
+    let (line, advice) = parts.services.denied(&ungranted, |services| {
+        let flags = join_with(services.iter().map(|name| format!("-service={name}")), " ");
+        joiner?.grant_advice(&format!("services = {services:?}"), &flags)
+    })?;
+    Some(Warning::new(line, advice))
+}
+
+/// Warns of tokens that this agent will need, but that the servers do not know. It asks about one
+/// token at a time, so that the load on the servers does not grow with the number of services.
+pub(crate) async fn watch_tokens(parts: Arc<Parts>) {
+    let mut unknown: HashSet<Secret> = HashSet::new();
+    for turn in 0_usize.. {
+        sleep(REPORT_INTERVAL.at(parts.peers.fleet())).await;
+        let default = parts.access.tokens.now().default.clone();
+        let default = default.map(|token| ("acl.tokens.default".to_owned(), token));
+        let mut in_use = parts.services.tokens_of_checks();
+        in_use.extend(default);
+
+        // Without a leader, the question would only add to the load.
+        if parts.why.said().reason == Reason::Ready
+            && let Some((_, token)) = in_use.get(turn % in_use.len().max(1))
+        {
+            let caller = ApiCaller::with_token(token.expose());
+            let rights = parts.access.authorizer(caller, Resolution::Confirmed).await;
+            if rights.is_err_and(|error| error.kind() == ErrorKind::UnknownToken) {
+                unknown.insert(token.clone());
+            } else {
+                unknown.remove(token);
+            }
+        }
+        in_use.retain(|(_, token)| unknown.contains(token));
+        let warning = (!in_use.is_empty()).then(|| {
+            let names = short_list(in_use.iter().map(|(name, _)| name));
+            Warning::new(
+                format!("the servers do not know {names}"),
+                "The token is mistyped, has expired or was deleted. Register a check again with a \
+                 valid token, or its next change cannot reach the catalog. Replace a default token \
+                 in the settings and reload the agent (`systemctl reload quorate`), or use \
+                 `quorate acl set-agent-token default`.",
+            )
+        });
+        parts
+            .why
+            .warnings
+            .set(WarningCode::AclTokenUnknown, warning);
+        unknown = in_use.into_iter().map(|(_, token)| token).collect();
+    }
+}
+
+fn name_held(parts: &Parts) -> Option<Warning> {
+    let address = parts.services.name_holder()?;
+    let name = parts.gossip.own().name;
+    Some(Warning::new(
+        format!(
+            "waiting for the name {name}, which the catalog lists for an earlier node at {address}"
+        ),
+        format!(
+            "The leader removes that node within seconds, unless it has sessions with a TTL. Then it \
+             waits until they end, or until the cloud confirms that the machine is gone. If you know \
+             that it is gone, send `PUT /v1/catalog/deregister` with the body \
+             `{{\"Node\": \"{name}\"}}`, which also releases its locks."
+        ),
+    ))
+}
+
+/// Warns about servers with another default policy, and stops a server that would open its cluster.
+async fn compare_policies(parts: &Parts) -> Option<()> {
+    let guard = parts.router.local()?.guard();
+    let found = guard.compare(&parts.gossip, parts.router.pool()).await?;
+    if found.must_stop {
+        // If the record cannot be written, the next start ends here too.
+        drop(parts.dir.work(agreement::remember_deny).await);
+        let end = End::Failed(AgentError::AclPolicyMissing.to_string());
+        let _already_ending = parts.end.try_send(end);
+    }
+    if found.must_not_lead {
+        hand_over(parts).await;
+    }
+    let words = |policy| match policy {
+        None => "enforces no ACLs",
+        Some(DefaultPolicy::Allow) => "allows by default",
+        Some(DefaultPolicy::Deny) => "denies by default",
+    };
+    let others = found.different.iter();
+    let others: Vec<_> = others
+        .map(|server| format!("{} {}", server.name, words(server.policy)))
+        .collect();
+    let warning = (!others.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "this server {}, but {}",
+                words(found.own),
+                others.join(", ")
+            ),
+            "Give all servers the same `acl.enabled` and `acl.default_policy`. Until then, the \
+             most permissive one serves its copy of the data.",
+        )
+    });
+    let warnings = &parts.why.warnings;
+    warnings.set(WarningCode::AclPoliciesDiffer, warning);
+    Some(())
+}
+
+/// If this server leads, hands the leadership to a voter that enforces ACLs.
+async fn hand_over(parts: &Parts) -> Option<()> {
+    let (raft, guard) = (parts.raft.as_ref()?, parts.router.local()?.guard());
+    let status = Some(raft.status()).filter(Status::is_leader)?;
+    let to = status.voters().find(|it| {
+        it.last_answer.is_some_and(|ago| ago < POLL_INTERVAL)
+            && guard.is_enforced_at(it.peer.node_id) == Some(true)
+    })?;
+    warn!(target: "agent.acl", to = to.peer.name,
+        "handing leadership over: the cluster denies by default, but this server enforces no ACLs");
+    raft.transfer_leader(Some(to.id)).await.ok()
+}
+
+async fn dns(parts: &Parts) -> Option<Warning> {
+    let selection = parts.denied_lookup.recently_emptied()?;
+    let caller = parts.access.identify(&ApiCaller::of(TokenSetting::Dns));
+    let tokens = &parts.access.tokens;
+    let is_enrolled = parts.joiner.is_some() && tokens.issued().is_some();
+    let token = if is_enrolled && tokens.now().dns.is_none() {
+        "this node's token is not used, because it may not read `node_prefix \"\"` and \
+         `query_prefix \"\"`; the default or anonymous token"
+    } else {
+        "acl.tokens.dns"
+    };
+    let why = match parts.access.authorizer(caller, Resolution::Confirmed).await {
+        Err(error) if error.is_refusal() => format!("{token} is refused: {error}"),
+        Err(_no_server) => return None,
+        Ok(authorizer) => {
+            // With access to the service, what is missing is access to its nodes.
+            let nodes = || {
+                (!authorizer.reads_all(Resource::Node))
+                    .then(|| Rule::new(Resource::Node, "", Level::Read))
+            };
+            let missing = selection
+                .check_visible(&authorizer)
+                .err()
+                .map(|denial| denial.missing);
+            format!("{token} needs the rule {}", missing.or_else(nodes)?)
+        }
+    };
+    let joiner = parts.joiner.as_ref().filter(|_| is_enrolled);
+    let advice = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
+    Some(Warning::new(
+        format!("a DNS lookup found nothing because of ACLs: {why}"),
+        advice.as_deref().unwrap_or(
+            "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
+             it with `quorate acl set-agent-token dns`, and as `acl.tokens.dns` for the next start.",
+        ),
+    ))
+}

@@ -1,0 +1,103 @@
+//! Compares this machine's clock with those of the servers: tells [`Clock`](quorate_base::host::Clock) the
+//! time of the other voters, and warns of clocks that disagree.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::CLOCK_TOLERANCE_MS;
+use quorate_base::log::warn;
+use quorate_base::types::short_list;
+use quorate_raft::Status;
+use quorate_server::protocol::{Time, call};
+use tokio::time::{Instant, sleep};
+
+use crate::components::Parts;
+
+/// How often an agent looks at its own clock, and a server asks the other voters.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// A client asks its own server this rarely, because there may be thousands. It also asks when its own
+/// clock has jumped.
+const CLIENT_EVERY: Duration = Duration::from_mins(5);
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(parts: Arc<Parts>) {
+    let (mut last, mut due) = (parts.own_origin(), Instant::now());
+    loop {
+        let own = parts.own_origin();
+        if let Some(detail) = difference(own, std::mem::replace(&mut last, own)) {
+            warn!(target: "agent", detail = format!("it is {detail} where it was"), "the clock has jumped");
+            due = Instant::now();
+        }
+        let warn = |warning| parts.why.warnings.set(WarningCode::WrongClock, warning);
+        if let Some(raft) = &parts.raft {
+            warn(parts.compare_with_voters(&raft.status()).await);
+        } else if Instant::now() >= due
+            && let Some(server) = parts.peers.table(|table, _| table.servers().next())
+        {
+            let agreed = parts.ask_origin(server.addr, |time| time.agreed_ms).await;
+            warn(agreed.and_then(|agreed| parts.check_own_clock(agreed)));
+            due = Instant::now() + CLIENT_EVERY.mul_f64(rand::random_range(0.75..=1.0));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+impl Parts {
+    fn own_origin(&self) -> u64 {
+        self.clock.origin(self.clock.wall_ms())
+    }
+
+    async fn ask_origin(&self, server: SocketAddr, of: fn(Time) -> u64) -> Option<u64> {
+        let asked = Instant::now();
+        let time = call::time().send(self.router.pool(), server, TIMEOUT).await;
+        // If this process was paused meanwhile, the answer is old.
+        let time = time.ok().filter(|_| asked.elapsed() < POLL_INTERVAL)?;
+        Some(self.clock.origin(of(time)))
+    }
+
+    async fn compare_with_voters(&self, status: &Status) -> Option<Warning> {
+        status.peer(status.id)?;
+        let others = || status.voters().filter(|voter| voter.id != status.id);
+        let asked = others().map(|it| self.ask_origin(it.peer.rpc_addr, |time| time.wall_ms));
+        let origins = join_all(asked).await;
+        self.clock.set_voters(origins.clone());
+        let agreed = self.clock.origin(self.clock.now_ms());
+        self.check_own_clock(agreed).or_else(|| {
+            let mut known = others().zip(origins);
+            let (name, how) = known
+                .find_map(|(it, origin)| Some((&it.peer.name, difference(origin?, agreed)?)))?;
+            let own = self.config.node_name.as_str();
+            let line = format!("the clock of {name} is {how} that of {own}");
+            Some(Warning::new(line, advice(&short_list([name, own]))))
+        })
+    }
+
+    fn check_own_clock(&self, agreed: u64) -> Option<Warning> {
+        let name = self.config.node_name.as_str();
+        let how = difference(self.own_origin(), agreed)?;
+        let line = format!("the clock of {name} is {how} the servers' time");
+        Some(Warning::new(line, advice(name)))
+    }
+}
+
+pub(crate) fn advice(names: &str) -> String {
+    format!("Check the time on {names} (`date -u`), and keep it right with NTP.")
+}
+
+/// How a clock differs from another, if they disagree. It is rounded so that the words stay the same.
+pub(crate) fn difference(one: u64, other: u64) -> Option<String> {
+    let apart_ms = one.abs_diff(other);
+    let minutes = apart_ms.saturating_add(30_000) / 60_000;
+    let amount = match minutes {
+        0..120 => format!("{minutes} min"),
+        120..2_880 => format!("{} h", (minutes + 30) / 60),
+        _ => format!("{} days", (minutes + 720) / 1_440),
+    };
+    let side = if one > other { "ahead of" } else { "behind" };
+    (apart_ms > CLOCK_TOLERANCE_MS).then(|| format!("{amount} {side}"))
+}

@@ -1,0 +1,112 @@
+//! On a server, connects once to the advertised address of every member, and warns of those that
+//! cannot be reached. The member in turn notices if no such connection arrives.
+//!
+//! Gossip does not find these members: one that can connect to others refutes every suspicion.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::{Member, MemberStatus, NodeId, short_list};
+use quorate_gossip::Roster;
+use tokio::time::{Instant, timeout};
+
+use super::every;
+use crate::why::Inputs;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Allows for one lost SYN.
+const TIMEOUT: Duration = Duration::from_secs(2);
+const AT_ONCE: usize = 64;
+/// After the second failure, a member is tried only this often.
+const RETRY_EVERY: Duration = Duration::from_secs(5);
+/// An unreachable member alternates between alive and failed. It is reported this long after the
+/// last attempt.
+const REPORTED_FOR: Duration = Duration::from_secs(15);
+
+/// A member that has not been reached yet.
+#[derive(Default)]
+struct Attempts {
+    failures: u32,
+    last: Option<Instant>,
+}
+
+impl Attempts {
+    fn is_due(&self) -> bool {
+        self.failures < 2 || self.last.is_none_or(|at| at.elapsed() >= RETRY_EVERY)
+    }
+
+    fn is_recent(&self) -> bool {
+        self.last.is_some_and(|at| at.elapsed() < REPORTED_FOR)
+    }
+}
+
+/// Runs until the agent stops. Returns at once on a client.
+pub(super) async fn run(inputs: &Inputs) {
+    let mut tick = every(POLL_INTERVAL);
+    let own = inputs.gossip.own().node_id;
+    let (mut members, mut open) = (Roster::default(), BTreeMap::new());
+    while inputs.raft.is_some() {
+        tick.tick().await;
+        let before = std::mem::replace(&mut members, inputs.gossip.roster());
+        add_new(&mut open, &before, &members);
+        let alive = |id: &NodeId| members.get(*id).filter(|it| is_alive(it));
+        open.retain(|id, it| *id != own && (alive(id).is_some() || it.is_recent()));
+        let due: Vec<(NodeId, SocketAddr)> = open
+            .iter()
+            .filter(|(_, attempts)| attempts.is_due())
+            .filter_map(|(id, _)| Some((*id, alive(id)?.says.gossip_addr)))
+            .collect();
+        let attempts = stream::iter(due).map(|(id, addr)| async move {
+            let connected = timeout(TIMEOUT, inputs.host.connect(addr)).await;
+            (id, matches!(connected, Ok(Ok(_))))
+        });
+        for (id, is_reached) in attempts.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
+            if let Some(before) = open.remove(&id).filter(|_| !is_reached) {
+                let (failures, last) = (before.failures.saturating_add(1), Some(Instant::now()));
+                open.insert(id, Attempts { failures, last });
+            }
+        }
+        let unreachable = open
+            .iter()
+            .filter(|(_, it)| it.failures > 1 && it.is_recent());
+        let names = unreachable
+            .filter_map(|(id, _)| members.get(*id))
+            .map(|it| format!("{} at {}", it.says.name, it.says.gossip_addr));
+        let warning = warning(&short_list(names));
+        inputs
+            .why
+            .warnings
+            .set(WarningCode::MemberUnreachable, warning);
+    }
+}
+
+/// Adds the members that have started or returned.
+fn add_new(open: &mut BTreeMap<NodeId, Attempts>, before: &Roster, now: &Roster) {
+    for (old, new) in now.changes_since(before) {
+        let Some(new) = new else { continue };
+        let old = old.filter(|it| it.says.generation == new.says.generation);
+        if old.is_none() {
+            open.remove(&new.says.node_id);
+        }
+        if is_alive(new) && !old.is_some_and(is_alive) {
+            open.entry(new.says.node_id).or_default();
+        }
+    }
+}
+
+fn is_alive(member: &Member) -> bool {
+    member.status == MemberStatus::Alive
+}
+
+fn warning(names: &str) -> Option<Warning> {
+    (!names.is_empty()).then(|| {
+        Warning::new(
+            format!("this server cannot connect to the advertised address of {names}"),
+            "Correct `advertise_addr` of the named agents, or allow incoming TCP and UDP to these \
+             addresses in every firewall on the way.",
+        )
+    })
+}

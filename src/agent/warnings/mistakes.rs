@@ -1,0 +1,347 @@
+//! Warns of mistakes in the settings that show in the member list, in refused joins or in
+//! certificates.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::tls::Tls;
+use quorate_base::types::{Announcement, Member, MemberStatus, Reason, short_list};
+use quorate_gossip::members::alive_servers;
+use quorate_gossip::{ConflictKind, Roster, SeenConflict};
+use quorate_server::enrol::Issuer;
+use quorate_server::protocol::cluster_version::Versions;
+use quorate_server::protocol::upgrade;
+
+use super::{every, strangers};
+use crate::membership::conflicts::FRESH;
+use crate::why::Inputs;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(super) async fn run(inputs: &Inputs) {
+    let mut tick = every(POLL_INTERVAL);
+    loop {
+        tick.tick().await;
+        let (own, members) = (inputs.gossip.own(), inputs.gossip.roster());
+        let other_file = other_secret_file(inputs);
+        // Its advice is for a planned change of the CA.
+        let lacking = lacking_ca(inputs).filter(|_| other_file.is_none());
+        let of_issuer =
+            |ask: fn(&Issuer) -> Option<Warning>| inputs.issuer.as_deref().and_then(ask);
+        for (code, warning) in [
+            (
+                WarningCode::SameAddress,
+                same_address(inputs, &own, &members),
+            ),
+            (
+                WarningCode::OtherCluster,
+                other_cluster(inputs, &own, &members)
+                    .or_else(|| other_datacenter(inputs, &own, &members))
+                    .or_else(|| enrolling_stranger(inputs)),
+            ),
+            (
+                WarningCode::SeveralBootstrap,
+                several_bootstrap(members.servers()),
+            ),
+            (WarningCode::Unencrypted, unencrypted(inputs, &own)),
+            (WarningCode::CertificateExpiring, expiring(inputs, &own)),
+            (WarningCode::CaExpiring, ca_expiring(inputs)),
+            (WarningCode::OtherSecretFile, other_file),
+            (WarningCode::NodesLackCa, lacking),
+            (
+                WarningCode::NodesWithoutRule,
+                of_issuer(Issuer::missing_rule_warning),
+            ),
+            (
+                WarningCode::NodesOutsideRule,
+                of_issuer(Issuer::review_warning),
+            ),
+            (
+                WarningCode::MachineListFailed,
+                of_issuer(Issuer::list_warning),
+            ),
+            (WarningCode::ManyEnrolled, of_issuer(Issuer::crowding)),
+            (
+                WarningCode::SecureJoinDiffers,
+                of_issuer(Issuer::difference_warning),
+            ),
+            (
+                WarningCode::EnrolmentRefused,
+                of_issuer(Issuer::refusal_warning),
+            ),
+            (WarningCode::MachinesCannotJoin, strangers::warning(inputs)),
+            (WarningCode::DuplicateAgents, strangers::duplicates(inputs)),
+            (WarningCode::ClientsHeld, held_clients(inputs, &own)),
+            (WarningCode::ServerTooOld, too_old(inputs, &members)),
+        ] {
+            inputs.why.warnings.set(code, warning);
+        }
+    }
+}
+
+/// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
+fn held_clients(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
+    own.server()?;
+    let old = inputs.membership.predecessors().held();
+    let old = old.filter(|_| !inputs.backups.is_successor())?;
+    Some(Warning::new(
+        format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
+        format!(
+            "Restore the backup, and then run `quorate operator raft replace-cluster {old}` here."
+        ),
+    ))
+}
+
+/// Such a server reports only that it waits to be added.
+fn too_old(inputs: &Inputs, members: &Roster) -> Option<Warning> {
+    let required = Versions::observe(inputs.raft.as_ref()?, &inputs.gossip).required();
+    let older = alive_servers(members.servers())
+        .map(|(member, _)| &member.says)
+        .filter(|says| !upgrade::runs(required, says));
+    let older = short_list(older.map(|says| format!("{} ({})", says.name, says.build)));
+    (!older.is_empty()).then(|| {
+        Warning::new(
+            format!("this cluster needs version {required} on its servers, so it refuses {older}"),
+            format!(
+                "Upgrade {older} to {required} or later. In a scaling group, also update the image \
+                 from which servers start."
+            ),
+        )
+    })
+}
+
+fn same_address(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
+    let (node_id, at) = inputs.gossip.same_address()?;
+    let other = &members.get(node_id)?.says;
+    let (name, addr) = (&own.name, own.gossip_addr);
+    (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
+        let other = &other.name;
+        Warning::new(
+            format!("{other} advertises {addr}, which is also the address of {name}"),
+            format!(
+                "Set `advertise_addr` of {name} and of {other} to the address at which the others \
+                 reach each of them, and restart them."
+            ),
+        )
+    })
+}
+
+/// An agent of another cluster that was met recently, or that a join source still leads to.
+fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
+    // `restore-waiting` has the advice for a disk that may be outdated.
+    let ours = own.cluster.filter(|_| !inputs.backups.may_be_replaced())?;
+    let sources = inputs.why.sources();
+    let is_listed = |addr: SocketAddr| {
+        let mut refused = sources.iter().flat_map(|source| &source.refused);
+        refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
+    };
+    let is_current = |seen: &&SeenConflict| {
+        let addr = seen.conflict.theirs.addr;
+        let Some(theirs) = seen.conflict.theirs.cluster else {
+            return false;
+        };
+        // The clients of a replaced cluster also tell of its lost members, who never call again.
+        let is_replaced = inputs.membership.predecessors().clients_follow(theirs) == Some(true);
+        let fresh = if is_replaced { FRESH / 2 } else { FRESH };
+        seen.conflict.kind == ConflictKind::Cluster
+            && theirs != ours
+            && (seen.last_seen.elapsed() < fresh || is_listed(addr))
+            && !has_live_member_at(members, addr)
+    };
+    let seen = inputs.gossip.conflicts().borrow().clone();
+    // The oldest, so that the line stays the same while several agents retry.
+    let other = &seen
+        .iter()
+        .filter(is_current)
+        .min_by_key(|it| it.first_seen)?
+        .conflict
+        .theirs;
+    let theirs = other.cluster?;
+    let line = format!(
+        "{other} at {} belongs to another cluster, {theirs}",
+        other.addr
+    );
+    if inputs.membership.predecessors().clients_follow(theirs) == Some(true) {
+        let advice = "This cluster is already named as its successor, so its clients follow, and this \
+                      warning ends by itself. Only if one of its servers still runs, stop that and move \
+                      its data directory aside.";
+        return Some(Warning::new(line, advice.to_owned()));
+    }
+    if inputs.membership.predecessors().contains(theirs) {
+        let advice = "This cluster is named as its successor, and holds its clients until the backup \
+                      is restored. See the warning clients-held or restore-waiting.";
+        return Some(Warning::new(line, advice));
+    }
+    if own
+        .server()
+        .is_some_and(|role| role.bootstrap || role.expect == Some(1))
+    {
+        let advice = format!(
+            "Each server with `-bootstrap` or `bootstrap_expect = 1` may create a cluster of its own. \
+             If two clusters are intended, give each its own tag or list in `retry_join`. If one is, \
+             only one server's data can stay: keep that server, and on each other one stop the agent, \
+             move the data directory aside, set `bootstrap_expect` to the number of servers, and start \
+             it. If that cluster is lost, and this one replaces it, run `quorate operator raft \
+             replace-cluster {theirs}` here."
+        );
+        return Some(Warning::new(line, advice));
+    }
+    let command = "quorate operator raft replace-cluster";
+    let after_recovery = match own.server() {
+        Some(_) => format!(
+            "Run `quorate info` on that agent. If it lists {ours} under `replaces`, as after a \
+             recovery, this server's data is outdated: stop it, and move its data directory aside. \
+             If instead this cluster replaces that one, run `{command} {theirs}` here: its clients \
+             then follow and lose sight of its data."
+        ),
+        None => format!("If that cluster replaces this one, run `{command} {ours}` on its server."),
+    };
+    let advice = format!(
+        "If two clusters are intended, give each its own tag or list in `retry_join`. Otherwise one \
+         may replace the other. {after_recovery}"
+    );
+    Some(Warning::new(line, advice))
+}
+
+/// A server's join source leads to another datacenter. Enough servers with the same wrong
+/// `datacenter` form a cluster and are ready, so the reason `wrong-datacenter` no longer shows.
+fn other_datacenter(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
+    own.server().and(own.cluster)?;
+    let sources = inputs.why.sources();
+    let mut refusals = sources.iter().flat_map(|source| &source.refused);
+    let refusal = refusals.find(|refusal| {
+        refusal.reason == Reason::WrongDatacenter
+            && !refusal
+                .address
+                .parse()
+                .is_ok_and(|addr| has_live_member_at(members, addr))
+    })?;
+    let name = &own.name;
+    Some(Warning::new(
+        format!("retry_join leads to another datacenter: {}", refusal.error),
+        format!(
+            "If both datacenters are intended, give each its own tag or list in `retry_join`, and \
+             link them with `retry_join_wan`. If {name} belongs in the other one, its servers have \
+             formed a cluster by mistake: stop them, correct `datacenter`, move their data \
+             directories aside, and start them. Otherwise correct `datacenter` at {}.",
+            refusal.address
+        ),
+    ))
+}
+
+fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
+    members
+        .iter()
+        .any(|member| member.says.gossip_addr == addr && member.status == MemberStatus::Alive)
+}
+
+fn enrolling_stranger(inputs: &Inputs) -> Option<Warning> {
+    let theirs = inputs.issuer.as_ref()?.other_cluster(FRESH)?;
+    Some(Warning::new(
+        format!("a client that asks to enrol says that it belongs to another cluster, {theirs}"),
+        format!(
+            "If this cluster replaces that one, run `quorate operator raft replace-cluster \
+             {theirs}` here. Otherwise correct that client's join addresses; the leader's log \
+             names it."
+        ),
+    ))
+}
+
+fn several_bootstrap(members: &[Member]) -> Option<Warning> {
+    let alone = alive_servers(members).filter(|(_, role)| role.bootstrap);
+    let names: Vec<_> = alone.map(|(member, _)| &member.says.name).collect();
+    (names.len() > 1).then(|| {
+        Warning::new(
+            format!(
+                "more than one server may create a cluster alone: {}",
+                short_list(names)
+            ),
+            "On these servers, replace `-bootstrap` or `bootstrap_expect = 1` with \
+             `bootstrap_expect` and the number of servers.",
+        )
+    })
+}
+
+/// TLS that is introduced only halfway.
+fn unencrypted(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
+    let name = &own.name;
+    (inputs.tls.takes_tls() && !inputs.tls.dials_tls()).then(|| {
+        Warning::new(
+            format!("{name} has a certificate, but connects to servers without TLS"),
+            format!(
+                "Once all servers have certificates, set `verify_outgoing` on {name} and reload."
+            ),
+        )
+    })
+}
+
+/// Every secret file leaves its management token in the data, and a rotated file remembers its earlier
+/// tokens. So any further one is that of an unrelated file. It is not deleted, because that file may
+/// be the right one.
+fn other_secret_file(inputs: &Inputs) -> Option<Warning> {
+    let file = inputs.tls.secret()?;
+    let state = inputs.raft.as_ref()?.shared_state();
+    let acls = state.acls();
+    let known: Vec<_> = file
+        .backup_secrets()
+        .filter_map(|secret| Some(&acls.by_secret(secret.expose())?.id))
+        .collect();
+    let accessors = acls.tokens_of_secret_files().map(|token| &token.id);
+    let others = short_list(accessors.filter(|accessor| !known.contains(accessor)));
+    (!others.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "this cluster's data was used with an unrelated secret file, whose management token \
+                 still works; its accessor id is {others}"
+            ),
+            "If the file was replaced by mistake, put the earlier one back on all servers, and restart \
+             them. Clients that enrolled under the other file cannot reach the servers, and its backups \
+             need that file. If the present file is the right one, run `quorate acl token delete \
+             -accessor-id=ID`, and enrol such clients again. All other tokens and the gossip key stay \
+             valid when a file is replaced; `quorate keyring` changes that key.",
+        )
+    })
+}
+
+fn lacking_ca(inputs: &Inputs) -> Option<Warning> {
+    let names = inputs.issuer.as_ref()?.nodes_lacking();
+    (!names.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "enrolled nodes lack a CA that this server trusts: {}",
+                short_list(names)
+            ),
+            "Wait with any further step of a change of the CA. These nodes get it once the \
+             leader has it; if they do not, `quorate info -why` on them says why. `quorate \
+             secure-join status` also shows the nodes that do not run.",
+        )
+    })
+}
+
+fn expiring(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
+    let mut expiries = [&inputs.tls, &inputs.https]
+        .into_iter()
+        .filter_map(Tls::expiry);
+    let line = expiries.find_map(|it| it.warning(inputs.host.now_ms()))?;
+    let advice = format!(
+        "Renew the certificate of {}, and reload it (`systemctl reload quorate`). \
+         An agent that has enrolled \
+         renews by itself, and logs why it cannot.",
+        own.name
+    );
+    Some(Warning::new(line, advice))
+}
+
+fn ca_expiring(inputs: &Inputs) -> Option<Warning> {
+    let mut expiries = [&inputs.tls, &inputs.https]
+        .into_iter()
+        .filter_map(Tls::ca_expiry);
+    let line = expiries.find_map(|it| it.warning(inputs.host.now_ms()))?;
+    let advice = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
+                  `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \
+                  Agents go on trusting an expired CA, but other programs refuse it.";
+    Some(Warning::new(line, advice))
+}

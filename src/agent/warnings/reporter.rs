@@ -1,0 +1,110 @@
+//! Sends this agent's warnings to the leader, because nobody logs in to a client (ADR 66).
+//!
+//! A report bypasses the router. Its retries would add load during an outage, and a failure would make
+//! a client change its server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::fleet::{NodeReport, REPORT_INTERVAL};
+use quorate_autojoin::why::{ListedWarning, WarningCode};
+use quorate_base::types::{FleetInterval, Reason};
+use quorate_server::protocol::{call, upgrade};
+use tokio::time::{Instant, sleep};
+
+use crate::route::Router;
+use crate::status::Why;
+use crate::why::Inputs;
+
+/// The pause between two attempts to report a change.
+const CHANGE_INTERVAL: FleetInterval = FleetInterval {
+    least: Duration::from_secs(1),
+    per_second: 500,
+};
+/// Longer than a follower waits for the leader.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// An agent that is not ready for a shorter time is only starting, or waiting for an election.
+const NOT_READY_FOR: Duration = Duration::from_secs(5);
+/// Until it is ready, a process that is younger counts as unknown, because its warnings are about to end.
+const STARTING_FOR: Duration = Duration::from_secs(10);
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(inputs: Inputs, router: Arc<Router>) {
+    let mut delivered = None;
+    let started = Instant::now();
+    let mut repeat_at = started;
+    loop {
+        let fleet = if inputs.raft.is_some() {
+            1
+        } else {
+            inputs.peers.fleet()
+        };
+        sleep(
+            CHANGE_INTERVAL
+                .at(fleet)
+                .mul_f64(rand::random_range(0.5..1.0)),
+        )
+        .await;
+        if started.elapsed() < STARTING_FOR && inputs.why.said().reason != Reason::Ready {
+            continue;
+        }
+        let own = inputs.gossip.own();
+        let report = NodeReport {
+            node_id: own.node_id,
+            name: own.name,
+            generation: own.generation,
+            warnings: problems(&inputs.why),
+        };
+        // Only a server knows the leader. A new one learns a client's report when that is repeated.
+        let current = Some((report.clone(), inputs.raft_view.borrow().leader));
+        if (current != delivered || Instant::now() >= repeat_at)
+            && Box::pin(send(&inputs, &router, report)).await
+        {
+            delivered = current;
+            repeat_at = Instant::now() + REPORT_INTERVAL.at(fleet);
+        }
+    }
+}
+
+async fn send(inputs: &Inputs, router: &Router, report: NodeReport) -> bool {
+    let is_worth_trying = match router.local() {
+        Some(local) if local.leader().is_some() => return local.deliver_report(report).await,
+        // There may be a leader that cannot reach this server.
+        Some(_) => !report.warnings.is_empty() && inputs.membership.cluster().is_some(),
+        None => matches!(&*inputs.peers.reason().borrow(), Some(Ok(server)) if server.has_leader()),
+    };
+    let preferred = inputs.peers.table(|table, _| table.servers().next());
+    let Some(server) = preferred.filter(|_| is_worth_trying) else {
+        return false;
+    };
+    let call = call::report(report.bounded());
+    !upgrade::has_server_before(upgrade::V0_7, &inputs.gossip.servers())
+        && call.send(&inputs.pool, server.addr, TIMEOUT).await.is_ok()
+}
+
+/// The reason why the agent is not ready, and its warnings.
+fn problems(why: &Why) -> Vec<ListedWarning> {
+    let mut warnings = why.warnings.now();
+    let mut all = Vec::new();
+    let shown = why.report();
+    if !matches!(shown.said.reason, Reason::Ready | Reason::Leaving)
+        && shown.held >= NOT_READY_FOR
+        && let Some(finding) = why.findings().first()
+    {
+        let problem = &finding.problem;
+        let reason = problem.said.reason.code();
+        warnings.retain(|code, _| Some(*code) != problem.cause);
+        all.push(ListedWarning {
+            code: problem.cause.map_or(reason, WarningCode::as_str).to_owned(),
+            line: format!("not ready: {}", problem.said.line),
+            advice: problem.advice(),
+        });
+    }
+    all.extend(
+        warnings
+            .into_iter()
+            .map(|(code, warning)| ListedWarning::new(code, warning)),
+    );
+    all
+}
