@@ -14,6 +14,7 @@ use quorate_gossip::Gossip;
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
 use quorate_server::serve::backups::{BackupStatus, Stores};
+use quorate_server::serve::local::Local;
 use quorate_services::Services;
 use tokio::sync::{mpsc, watch};
 
@@ -25,6 +26,7 @@ use crate::join::{enrol_and_join, failures};
 use crate::machine::OwnMachine;
 use crate::membership::cluster_id::Membership;
 use crate::membership::conflicts;
+use crate::membership::evidence::Evidence;
 use crate::peers::Peers;
 use crate::route::Router;
 use crate::server::bootstrap::BootstrapDriver;
@@ -41,18 +43,19 @@ pub(crate) struct Parts {
     pub(crate) router: Arc<Router>,
     pub(crate) access: Access,
     pub(crate) denied_lookup: DeniedLookup,
-    pub(crate) raft: Option<Raft>,
+    /// `None` on a client.
+    pub(crate) server: Option<ServerParts>,
+    /// On a client it stays empty.
     pub(crate) raft_view: watch::Receiver<RaftView>,
-    pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
     pub(crate) lookup: Lookup,
+    /// What the join sources have listed.
+    pub(crate) evidence: watch::Receiver<Evidence>,
     /// Set on a client that gets its certificate from the servers.
     pub(crate) joiner: Option<Arc<quorate_server::enrol::Joiner>>,
     /// The services registered with this agent.
     pub(crate) services: Services,
     /// Where the machine is, and whether it is about to end.
     pub(crate) machine: Arc<OwnMachine>,
-    /// Set on a server that takes backups.
-    pub(crate) stores: Option<Stores>,
     pub(crate) backups: Arc<BackupStatus>,
     /// Whether this node is in the catalog.
     pub(crate) registered: watch::Receiver<bool>,
@@ -72,7 +75,38 @@ pub(crate) struct Parts {
     pub(crate) clock: Arc<Clock>,
 }
 
+/// The components that only a server has.
+#[derive(Debug, Clone)]
+pub(crate) struct ServerParts {
+    pub(crate) raft: Raft,
+    pub(crate) bootstrap: Arc<BootstrapDriver>,
+    /// Answers requests from this server's own state and log.
+    pub(crate) local: Local,
+    /// Set if the server takes backups.
+    pub(crate) stores: Option<Stores>,
+}
+
 impl Parts {
+    pub(crate) const fn is_server(&self) -> bool {
+        self.server.is_some()
+    }
+
+    /// `None` on a client.
+    pub(crate) fn raft(&self) -> Option<&Raft> {
+        self.server.as_ref().map(|server| &server.raft)
+    }
+
+    /// `None` on a client.
+    pub(crate) fn bootstrap(&self) -> Option<&BootstrapDriver> {
+        self.server.as_ref().map(|server| &*server.bootstrap)
+    }
+
+    /// Raft and the places for backups, on a server that takes backups.
+    pub(crate) fn raft_and_stores(&self) -> Option<(&Raft, &Stores)> {
+        let server = self.server.as_ref()?;
+        Some((&server.raft, server.stores.as_ref()?))
+    }
+
     /// Returns the bootstrap state for `quorate info`, as a code such as `formed`. The code is
     /// derived from the agent's readiness status, so the two always agree.
     ///
@@ -82,7 +116,7 @@ impl Parts {
         let conflict =
             conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
         let code = match self.why.said().reason {
-            _ if self.raft.is_none() && conflict.is_none() => "client",
+            _ if !self.is_server() && conflict.is_none() => "client",
             Reason::Ready => Reason::Formed.code(),
             reason => reason.code(),
         };

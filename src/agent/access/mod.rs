@@ -25,7 +25,6 @@ use quorate_base::acl::{
 use quorate_base::host::{Host, lock};
 use quorate_config::{AclConfig, AgentConfig, DownPolicy};
 use quorate_server::protocol::call;
-use quorate_server::serve::acl::Link;
 use quorate_server::serve::local::Local;
 use tokio::time::{Instant, timeout};
 

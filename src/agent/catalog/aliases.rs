@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
 use quorate_api::{AccessControl, Resolution};
 use quorate_base::acl::{Authorizer, DefaultPolicy, Grant, Holder};
 

@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 pub(super) async fn run(parts: &Parts) {
     let mut tick = every(INTERVAL);
     let mut earlier = BTreeSet::new();
-    while let Some(raft) = &parts.raft {
+    while let Some(raft) = parts.raft() {
         tick.tick().await;
         let mut lacking = BTreeSet::new();
         if raft.status().is_leader() {

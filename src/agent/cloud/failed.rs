@@ -58,7 +58,7 @@ struct Sweeper<'a> {
 /// Runs on every server, so that a new leader knows since when a member is failed.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
-    let Some(raft) = &parts.raft else { return };
+    let Some(raft) = parts.raft() else { return };
     let mut sweeper = Sweeper {
         parts,
         raft,

@@ -36,7 +36,7 @@ pub(super) async fn learn_place(parts: &Parts, io: &Io, no_cloud: &str) {
         .collect();
     if let Some(joiner) = &parts.joiner {
         follow_enrolment(parts, joiner, no_cloud).await;
-    } else if parts.raft.is_some() && !queries.is_empty() {
+    } else if parts.is_server() && !queries.is_empty() {
         find_server(parts, io, &queries).await;
     } else if !parts.config.enrolment.secure_join.lists_machines() {
         // A server with such a rule needs the setting to remove terminated clients.

@@ -132,11 +132,7 @@ impl Notices<'_> {
                 compare_at = now + COMPARE_EVERY.at(parts.peers.fleet());
                 parts.services.look_again();
             }
-            let may_leave = is_ending
-                && parts
-                    .raft
-                    .as_ref()
-                    .is_none_or(|it| is_replaceable(parts, it));
+            let may_leave = is_ending && parts.raft().is_none_or(|it| is_replaceable(parts, it));
             parts.machine.is_ending.store(may_leave, Ordering::Relaxed);
             if stage > Stage::Serve && !self.withdraw(stage == Stage::Leave && may_leave).await {
                 sleep(RETRY_DELAY).await;
@@ -147,7 +143,7 @@ impl Notices<'_> {
     /// A lifecycle hook may give a machine's programs many minutes, in which they need DNS and the
     /// API. So a client that is told no time leaves only at SIGTERM.
     fn leaves_by_itself(&self, notice: &Announced) -> bool {
-        notice.is_final && (notice.has_time || self.parts.raft.is_some())
+        notice.is_final && (notice.has_time || self.parts.is_server())
     }
 
     fn stage(&self, notice: &Announced, now: Duration) -> Stage {
@@ -221,7 +217,7 @@ impl Notices<'_> {
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
     async fn withdraw(&self, leaves: bool) -> bool {
         let parts = self.parts;
-        if let Some(raft) = &parts.raft
+        if let Some(raft) = parts.raft()
             && raft.status().is_leader()
             && let Err(error) = parts.pass_leadership(raft, Outlook::Drains).await
             && !matches!(error, TransferError::NoTarget)

@@ -26,7 +26,7 @@ impl JoinDriver {
         let Some(Entry::Remembered(peers)) = entry else {
             return entry;
         };
-        let members = self.gossip.members();
+        let members = self.inputs.gossip.members();
         let has_left = |addr: &SocketAddr| {
             let mut here = members
                 .iter()
@@ -41,12 +41,15 @@ impl JoinDriver {
 
     /// Addresses at which this agent itself is reached.
     pub(super) fn own(&self) -> BTreeSet<SocketAddr> {
-        BTreeSet::from([self.gossip.local_addr(), self.gossip.own().gossip_addr])
+        BTreeSet::from([
+            self.inputs.gossip.local_addr(),
+            self.inputs.gossip.own().gossip_addr,
+        ])
     }
 
     /// Gossip addresses of the live members.
     pub(super) fn alive(&self) -> BTreeSet<SocketAddr> {
-        let members = self.gossip.members();
+        let members = self.inputs.gossip.members();
         alive(&members)
             .map(|member| member.says.gossip_addr)
             .collect()
@@ -55,16 +58,17 @@ impl JoinDriver {
     /// The number of agents by which a provider's pace is divided. Servers go first, so they count
     /// only each other.
     pub(super) fn sharing_quota(&self) -> usize {
-        match self.raft {
+        match self.inputs.raft {
             Some(_) => self.servers_before + 1,
-            None => self.gossip.roster().alive(),
+            None => self.inputs.gossip.roster().alive(),
         }
     }
 
     /// Tells the engine of a client how many members would pass on what they find.
     pub(super) fn check_fleet(&mut self, members: &Roster) {
         // An agent that has met two clusters does not gossip, so it is on its own.
-        let is_torn = self.membership.cluster().is_none() && ambiguity(&self.gossip).is_some();
+        let is_torn =
+            self.inputs.membership.cluster().is_none() && ambiguity(&self.inputs.gossip).is_some();
         let count = if is_torn { 1 } else { members.alive() };
         let actions = self.engine.set_members(count);
         if !actions.is_empty() {
@@ -74,7 +78,7 @@ impl JoinDriver {
 
     pub(super) fn check_members(&mut self, members: &Roster) {
         self.check_fleet(members);
-        let own = self.gossip.own().node_id;
+        let own = self.inputs.gossip.own().node_id;
         let is_alone = members.is_alone(own);
         if is_alone != self.was_alone {
             self.was_alone = is_alone;
@@ -95,7 +99,7 @@ impl JoinDriver {
     /// Returns how many other servers must be alive. Below this number, the agent starts joining
     /// again. A server needs all other voters, and a client needs one server.
     fn servers_min(&self) -> usize {
-        match &self.raft {
+        match &self.inputs.raft {
             Some(raft) => raft.status().voters().count().saturating_sub(1),
             None => 1,
         }
@@ -108,10 +112,10 @@ impl JoinDriver {
     }
 
     pub(super) fn check_leader(&mut self) {
-        let has_leader = if self.raft.is_some() {
-            self.raft_view.borrow().leader.is_some()
+        let has_leader = if self.inputs.raft.is_some() {
+            self.inputs.raft_view.borrow().leader.is_some()
         } else {
-            let has_server = self.membership.cluster().is_some() && self.servers_before > 0;
+            let has_server = self.inputs.membership.cluster().is_some() && self.servers_before > 0;
             has_server && !self.server_reports_no_leader()
         };
         match (has_leader, self.leaderless) {
@@ -131,7 +135,7 @@ impl JoinDriver {
     /// Returns `true` if this client asked a server for its status, and the server reported no
     /// leader. The client may then find a working cluster at other addresses.
     fn server_reports_no_leader(&self) -> bool {
-        let reported = self.server_status.borrow();
+        let reported = self.inputs.server_status.borrow();
         let said = reported
             .as_ref()
             .and_then(|reported| reported.as_ref().ok());

@@ -126,22 +126,12 @@ struct Detail {
 
 /// Joins other agents, and looks for them again whenever needed, until the agent stops.
 pub(crate) struct JoinDriver {
+    inputs: Inputs,
     engine: Engine,
     sources: Sources,
-    lookup: Lookup,
-    gossip: Gossip,
-    joiner: Option<Arc<Joiner>>,
-    raft: Option<Raft>,
-    membership: Arc<Membership>,
-    dir: DataDir,
-    host: Arc<dyn Host>,
     evidence: watch::Sender<Evidence>,
-    end: mpsc::Sender<End>,
     work: FuturesUnordered<BoxFuture<'static, Done>>,
     files: Files,
-    settings: watch::Receiver<Arc<AgentConfig>>,
-    server_status: watch::Receiver<ServerReason>,
-    raft_view: watch::Receiver<RaftView>,
     tracker: StatusTracker,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
     /// The address sources, such as `retry_join` entries, that have led to a successful join. Only
@@ -197,19 +187,8 @@ impl JoinDriver {
             engine,
             memory: StoredAddresses::default(),
             files: Files::new(&inputs.lookup, sources.of_files()),
-            settings: inputs.settings,
-            raft_view: inputs.raft_view,
-            server_status: inputs.server_status,
             sources,
-            lookup: inputs.lookup,
-            gossip: inputs.gossip,
-            joiner: inputs.joiner,
-            raft: inputs.raft,
-            membership: inputs.membership,
-            dir: inputs.dir,
-            host: inputs.host,
             evidence,
-            end: inputs.end,
             work: FuturesUnordered::new(),
             tracker: StatusTracker::default(),
             source_statuses,
@@ -220,13 +199,14 @@ impl JoinDriver {
             retry_after: None,
             recheck_at: None,
             rechecks: 0,
+            inputs,
         }
     }
 
     /// Runs until the agent stops.
     pub(crate) async fn run(mut self) {
-        let mut members = self.gossip.watch_roster();
-        let mut cluster = self.membership.watch();
+        let mut members = self.inputs.gossip.watch_roster();
+        let mut cluster = self.inputs.membership.watch();
         log::start(&self.sources);
         self.handle(Event::Started);
         loop {
@@ -241,13 +221,13 @@ impl JoinDriver {
                     self.note(done.detail);
                     self.tracker.note_lookup(&done.event);
                     self.handle(done.event);
-                    self.check_fleet(&self.gossip.roster());
+                    self.check_fleet(&self.inputs.gossip.roster());
                 }
                 Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
                 // After a configuration reload, query the join sources again, so that the operator
                 // sees the effect at once.
-                Ok(()) = self.settings.changed() => {
-                    self.lookup.clear_auth_errors();
+                Ok(()) = self.inputs.settings.changed() => {
+                    self.inputs.lookup.clear_auth_errors();
                     self.handle(Event::Asked);
                 }
                 changed = members.changed() => {
@@ -258,8 +238,8 @@ impl JoinDriver {
                     self.check_members(&list);
                     self.remember(&list).await;
                 }
-                Ok(()) = self.raft_view.changed() => self.check_leader(),
-                Ok(()) = self.server_status.changed() => self.check_leader(),
+                Ok(()) = self.inputs.raft_view.changed() => self.check_leader(),
+                Ok(()) = self.inputs.server_status.changed() => self.check_leader(),
                 Ok(()) = cluster.changed() => self.check_leader(),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     self.check_leader();
@@ -284,10 +264,10 @@ impl JoinDriver {
             }
             // All waiting clients see a server return at the same moment, and know its address.
             if detail.has_answered
-                && self.raft.is_none()
+                && self.inputs.raft.is_none()
                 && let Some(Entry::Retry(entry)) = self.sources.entry(source)
             {
-                self.lookup.reuse(entry);
+                self.inputs.lookup.reuse(entry);
             }
             self.tracker.note(source, detail);
         }
@@ -313,7 +293,7 @@ impl JoinDriver {
                     self.tracker.note_start(source);
                     let entry = self.without_left_members(self.sources.entry(source).cloned());
                     let agents = self.sharing_quota();
-                    let lookup = self.lookup.clone();
+                    let lookup = self.inputs.lookup.clone();
                     let resolve = work::resolve(entry, lookup, agents, self.own(), token);
                     self.work.push(Box::pin(resolve));
                 }
@@ -333,7 +313,7 @@ impl JoinDriver {
                     // In a large fleet, gossip tells of a server's return.
                     let probed = token.source().filter(|_| !self.engine.shares_lookups());
                     let silent = self.tracker.silent(probed);
-                    let sleep = pause::sleep(token, pause, silent, Arc::clone(&self.host));
+                    let sleep = pause::sleep(token, pause, silent, Arc::clone(&self.inputs.host));
                     self.work.push(Box::pin(sleep));
                 }
                 Action::Notice(notice) => self.report(notice),
@@ -348,7 +328,7 @@ impl JoinDriver {
     }
 
     fn warned_about(&self) -> Vec<SourceId> {
-        status::warned_about(&self.source_statuses.borrow(), self.raft.is_some())
+        status::warned_about(&self.source_statuses.borrow(), self.inputs.raft.is_some())
     }
 
     fn plan_recheck(&mut self) {
@@ -380,13 +360,13 @@ impl JoinDriver {
     fn join(&self, source: SourceId, token: Token, addresses: Vec<Address>, spare_members: bool) {
         // One member tells a restarted client of all others. A server contacts all its few stored
         // addresses at once, because the election waits for it.
-        let needs_one = self.raft.is_none() && self.sources.is_stored(source);
+        let needs_one = self.inputs.raft.is_none() && self.sources.is_stored(source);
         let skipped = if spare_members || needs_one {
             self.alive()
         } else {
             BTreeSet::new()
         };
-        let through = (self.gossip.clone(), self.joiner.clone());
+        let through = (self.inputs.gossip.clone(), self.inputs.joiner.clone());
         let join = work::join(through, source, token, addresses, skipped, needs_one);
         self.work.push(Box::pin(join));
     }
@@ -400,16 +380,21 @@ impl JoinDriver {
             }
         };
         error!(target: "agent", error = %why, "join failed");
-        let _already_ending = self.end.try_send(End::Failed(why));
+        let _already_ending = self.inputs.end.try_send(End::Failed(why));
     }
 
     /// Persists the members' addresses for the next start, if a write is due.
     async fn remember(&mut self, members: &Roster) {
-        let own = self.gossip.own().node_id;
+        let own = self.inputs.gossip.own().node_id;
         let Some(list) = self.memory.due_in(members, own) else {
             return;
         };
-        match self.dir.work(move |dir| dir.store_peers(&list)).await {
+        match self
+            .inputs
+            .dir
+            .work(move |dir| dir.store_peers(&list))
+            .await
+        {
             Ok(()) => self.memory.mark_stored(),
             Err(error) => {
                 warn!(target: "agent", error = %chain(&error),

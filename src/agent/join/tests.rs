@@ -32,14 +32,10 @@ impl World {
         let (evidence, seen) = watch::channel(Evidence::default());
         let (source_statuses, shown) = watch::channel(Vec::new());
         let (end, ends) = mpsc::channel(1);
-        let mut driver = JoinDriver {
+        let inputs = Inputs {
             joiner: None,
-            engine: Engine::new(Policy::default(), Vec::<Kind>::new()),
-            memory: StoredAddresses::default(),
-            files: Files::new(&lookup, std::iter::empty()),
             settings: watch::channel(config).1,
             server_status,
-            sources: Sources::default(),
             lookup,
             gossip: client(),
             raft: None,
@@ -47,19 +43,10 @@ impl World {
             membership: Arc::new(Membership::new(dir.clone(), Some(ClusterId::new(7)))),
             dir,
             host,
-            evidence,
             end,
-            work: FuturesUnordered::new(),
-            tracker: StatusTracker::default(),
-            source_statuses,
-            joined: BTreeSet::new(),
-            leaderless: Some(Instant::now()),
-            was_alone: true,
-            retry_after: None,
-            recheck_at: None,
-            rechecks: 0,
-            servers_before: 0,
         };
+        let mut driver = JoinDriver::new(inputs, Sources::default(), evidence, source_statuses);
+        driver.engine = Engine::new(Policy::default(), Vec::<Kind>::new());
         driver.handle(Event::Started);
         Self {
             driver,
@@ -181,7 +168,7 @@ async fn join_round_starts_after_ten_seconds_without_leader() {
 async fn stored_addresses_of_left_members_are_skipped() {
     let world = World::new();
     let (stays, leaves) = (client_of(1), client_of(2));
-    let own = &world.driver.gossip;
+    let own = &world.driver.inputs.gossip;
     for other in [&stays, &leaves] {
         assert!(own.join(&[other.local_addr()]).await.failed.is_empty());
     }

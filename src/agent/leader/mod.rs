@@ -6,7 +6,7 @@
 
 mod catalog;
 mod checks;
-pub(crate) mod health;
+mod health;
 pub(crate) mod member_nodes;
 pub(crate) mod stale_nodes;
 
@@ -14,28 +14,23 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::warnings::Warnings;
 use quorate_autojoin::autopilot::{Cause, Duty, Handover, Server, Stability, View};
 use quorate_autojoin::peers::{Probe, Question};
 use quorate_autojoin::why::WarningCode;
 use quorate_base::log::{info, warn};
-use quorate_base::tls::Tls;
 use quorate_base::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
-use quorate_gossip::Gossip;
 use quorate_gossip::members::{expected, holder};
-use quorate_raft::view::{RaftView, until};
+use quorate_raft::view::until;
 use quorate_raft::{MembershipError, Peer, Raft, Status};
 use quorate_server::protocol::cluster_version::Versions;
 use quorate_server::protocol::upgrade;
-use quorate_server::serve::acl::AclAdmin;
-use quorate_server::serve::backups::BackupStatus;
-use quorate_server::serve::session_timers::{SessionTimers, sessions};
-use quorate_server::serve::stopping::{StoppingServers, draining_servers};
+use quorate_server::serve::local::Local;
+use quorate_server::serve::session_timers::sessions;
+use quorate_server::serve::stopping::draining_servers;
 use quorate_state::{Command, SessionsOf};
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::peers::Peers;
+use crate::components::{Parts, ServerParts};
 use crate::server::autopilot::{ANSWERING, peers, servers, zones};
 
 use catalog::Catalog;
@@ -57,47 +52,54 @@ const WITHOUT_GOSSIP_MAX: Duration = Duration::from_secs(10);
 /// Carries out a leader's duties while this server leads.
 #[derive(Debug)]
 pub(crate) struct Reconciler {
-    pub(crate) raft: Raft,
-    pub(crate) raft_view: watch::Receiver<RaftView>,
-    pub(crate) gossip: Gossip,
-    pub(crate) health: Health,
-    pub(crate) peers: Arc<Peers>,
-    pub(crate) tls: Tls,
-    pub(crate) acls: Arc<AclAdmin>,
-    pub(crate) backups: Arc<BackupStatus>,
-    pub(crate) stopping_servers: Arc<StoppingServers>,
-    pub(crate) session_timers: Arc<SessionTimers>,
-    pub(crate) warnings: Warnings,
-    /// The autopilot settings to use until a leader has stored settings in the replicated state.
-    pub(crate) initial: AutopilotConfig,
+    parts: Arc<Parts>,
+    raft: Raft,
+    local: Local,
+    health: Health,
 }
 
 impl Reconciler {
+    pub(crate) fn new(parts: Arc<Parts>, server: &ServerParts) -> Self {
+        Self {
+            health: Health::new(Arc::clone(&parts.host), server.local.report()),
+            raft: server.raft.clone(),
+            local: server.local.clone(),
+            parts,
+        }
+    }
+
     /// Runs until the agent stops.
-    pub(crate) async fn run(self, cluster: impl Fn() -> Option<ClusterId>) {
-        let mut view = self.raft_view.clone();
+    pub(crate) async fn run(self) {
+        let mut view = self.parts.raft_view.clone();
         while until(&mut view, |view| view.is_leader).await {
             info!(target: "agent.server", "cluster leadership acquired");
-            self.lead(&cluster).await;
+            self.lead().await;
             self.health.forget();
-            self.warnings.set(WarningCode::ClientsOnConsul, None);
+            self.parts
+                .why
+                .warnings
+                .set(WarningCode::ClientsOnConsul, None);
             info!(target: "agent.server", "cluster leadership lost");
         }
     }
 
-    async fn lead(&self, cluster: &impl Fn() -> Option<ClusterId>) {
+    async fn lead(&self) {
         let mut stability = Stability::default();
         let mut catalog = Catalog::default();
-        let mut checks = Checks::new(self.raft.clone(), self.gossip.clone());
-        let mut members = self.gossip.watch_roster();
-        let mut view = self.raft_view.clone();
+        let mut checks = Checks::new(self.raft.clone(), self.parts.gossip.clone());
+        let mut members = self.parts.gossip.watch_roster();
+        let mut view = self.parts.raft_view.clone();
         let (mut is_start, mut had_gossip) = (true, Instant::now());
         loop {
             members.borrow_and_update();
             self.yield_without_gossip(&mut had_gossip).await;
             checks.collect();
-            let cluster = cluster().filter(|_| self.raft.status().is_leader());
-            if cluster.is_some() && self.acls.maintain(is_start).await {
+            let cluster = self
+                .parts
+                .membership
+                .cluster()
+                .filter(|_| self.raft.status().is_leader());
+            if cluster.is_some() && self.local.acls().maintain(is_start).await {
                 is_start = false;
             }
             // A new cluster records its ACL policy before autopilot's settings: see `Guard`.
@@ -108,12 +110,12 @@ impl Reconciler {
                 self.prune_replaced_servers();
                 self.mark_removed_servers_left(&mut checks);
                 catalog
-                    .sweep(&self.raft, &self.gossip, |node| checks.is_gone(node))
+                    .sweep(&self.raft, &self.parts.gossip, |node| checks.is_gone(node))
                     .await;
                 self.keep_clients_on_consul(&catalog.stale_nodes);
             }
             tokio::select! {
-                _ = timeout(self.poll_interval(), self.stopping_servers.announced()) => {}
+                _ = timeout(self.poll_interval(), self.local.stopping_servers.announced()) => {}
                 () = checks.next() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
@@ -124,14 +126,16 @@ impl Reconciler {
     /// Warns of the clients that still run Consul, and renews their sessions. The holder of a lock
     /// there would not learn that its session has ended here.
     fn keep_clients_on_consul(&self, nodes: &StaleNodes) {
-        self.warnings
+        self.parts
+            .why
+            .warnings
             .set(WarningCode::ClientsOnConsul, nodes.warning());
         if nodes.on_consul.is_empty() {
             return;
         }
         for session in sessions(&self.raft, SessionsOf::All) {
             if nodes.on_consul.contains(&session.node.to_ascii_lowercase()) {
-                self.session_timers.renew(&session);
+                self.local.timers().renew(&session);
             }
         }
     }
@@ -148,7 +152,7 @@ impl Reconciler {
     /// answer over raft. Such a leader notices neither new members nor failed ones.
     async fn yield_without_gossip(&self, had_gossip: &mut Instant) {
         let status = self.raft.status();
-        let mut failed = answering_voters(&status, &self.gossip.servers());
+        let mut failed = answering_voters(&status, &self.parts.gossip.servers());
         failed.retain(|it| it.status == MemberStatus::Failed);
         if failed.len() * 2 <= status.voters().count() {
             *had_gossip = Instant::now();
@@ -163,7 +167,7 @@ impl Reconciler {
     /// Records a higher cluster version once all servers run it. The same task adds servers, so no
     /// older one can be added in between.
     async fn raise_version(&self) {
-        let Some(version) = Versions::observe(&self.raft, &self.gossip).to_record() else {
+        let Some(version) = Versions::observe(&self.raft, &self.parts.gossip).to_record() else {
             return;
         };
         match self.raft.write(Command::RaiseVersion(version)).await {
@@ -179,7 +183,7 @@ impl Reconciler {
         if let Some(entry) = self.raft.state().autopilot().entry() {
             return entry.config.clone();
         }
-        let config = self.initial.clone();
+        let config = self.parts.config.autopilot.clone();
         let command = Command::SetAutopilot {
             config: config.clone(),
             cas: Some(0),
@@ -194,12 +198,15 @@ impl Reconciler {
     /// Applies every raft configuration change that autopilot currently calls for.
     async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability, checks: &mut Checks) {
         let _timing = quorate_base::telemetry::series::LEADER_RECONCILE.time();
-        let _waiting_servers = self.stopping_servers.begin_round();
+        let _waiting_servers = self.local.stopping_servers.begin_round();
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
         // pending changes.
-        for _ in 0..=(self.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
-            let mut stopping = self.stopping_servers.ids(&self.gossip.servers());
+        for _ in 0..=(self.parts.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
+            let mut stopping = self
+                .local
+                .stopping_servers
+                .ids(&self.parts.gossip.servers());
             stopping.extend(draining_servers(&self.raft));
             let Some(mut view) = self.view(cluster, &config, stability, &stopping) else {
                 return;
@@ -234,7 +241,7 @@ impl Reconciler {
     /// given up its vote under the previous leader.
     async fn admit_returned(&self, view: &mut View) {
         for peer in view.returned(|id| self.raft.has_been_voter(id)) {
-            if self.peers.stays(peer.raft_id, peer.addr).await {
+            if self.parts.peers.stays(peer.raft_id, peer.addr).await {
                 view.stable.push(peer.raft_id);
             }
         }
@@ -243,7 +250,7 @@ impl Reconciler {
     /// The update for a server that has kept its raft data under a new node id. Raft's entry would
     /// otherwise go on pointing to the failed member with the old id.
     fn new_node_id(&self, view: &View) -> Option<Duty> {
-        let (status, members) = (self.raft.status(), self.gossip.servers());
+        let (status, members) = (self.raft.status(), self.parts.gossip.servers());
         status.peers.iter().find_map(|entry| {
             let member = holder(&members, entry.id, Some(&entry.peer.name))?;
             let node_id = member.says.node_id;
@@ -277,7 +284,7 @@ impl Reconciler {
         let Duty::Remove { raft_id, cause } = duty else {
             return None;
         };
-        let members = self.gossip.servers();
+        let members = self.parts.gossip.servers();
         let listed = holder(&members, *raft_id, self.name_of(*raft_id).as_deref());
         let node = match listed {
             Some(member) => member.says.node_id,
@@ -285,7 +292,7 @@ impl Reconciler {
         };
         // A node that is back with another raft id would pass the check for its lost disk.
         let is_back =
-            self.gossip.roster().get(node).map(|it| it.status) == Some(MemberStatus::Alive);
+            self.parts.gossip.roster().get(node).map(|it| it.status) == Some(MemberStatus::Alive);
         (*cause != Cause::Removed && !is_back).then_some(node)
     }
 
@@ -293,17 +300,18 @@ impl Reconciler {
     /// needs its entry.
     fn prune_replaced_servers(&self) {
         let status = self.raft.status();
-        for old in servers(&self.gossip.servers()) {
+        for old in servers(&self.parts.gossip.servers()) {
             let is_successor = |it: &Member| it.status == MemberStatus::Alive;
             if matches!(old.status, MemberStatus::Failed | MemberStatus::Left)
                 && (status.peer(old.raft_id)).is_none_or(|it| it.peer.node_id != old.node_id)
                 && self
+                    .parts
                     .gossip
                     .named(old.name.as_str())
                     .iter()
                     .any(is_successor)
             {
-                self.gossip.prune(old.node_id);
+                self.parts.gossip.prune(old.node_id);
             }
         }
     }
@@ -312,16 +320,16 @@ impl Reconciler {
     /// them. A restore would otherwise wait for them. They may still rejoin.
     fn mark_removed_servers_left(&self, checks: &mut Checks) {
         // After a revert of all disks, such servers may be the ones with the newer data.
-        if self.backups.may_be_replaced() {
+        if self.parts.backups.may_be_replaced() {
             return;
         }
         let status = self.raft.status();
-        for server in servers(&self.gossip.servers()) {
+        for server in servers(&self.parts.gossip.servers()) {
             if server.status == MemberStatus::Failed
                 && status.peer(server.raft_id).is_none()
                 && checks.is_gone(server.node_id)
             {
-                self.gossip.mark_left(server.node_id);
+                self.parts.gossip.mark_left(server.node_id);
             }
         }
     }
@@ -351,7 +359,7 @@ impl Reconciler {
             heartbeat: self.raft.heartbeat(),
         };
         // A stalled server is not healthy, however few entries it lacks.
-        let stalled = self.peers.table(|table, _| table.stalled());
+        let stalled = self.parts.peers.table(|table, _| table.stalled());
         for peer in &mut view.peers {
             if peer.raft_id != status.id && stalled.contains(&peer.raft_id) {
                 peer.matched = 0;
@@ -368,21 +376,21 @@ impl Reconciler {
     /// the TLS handshake, is left out unless it is already a raft peer. A peer that was pruned from the
     /// member list counts as one that has left.
     fn eligible_servers(&self, status: &Status) -> Vec<Member> {
-        let required = Versions::observe(&self.raft, &self.gossip).required();
+        let required = Versions::observe(&self.raft, &self.parts.gossip).required();
         let is_eligible = |member: &&Member| {
             let Some(role) = member.says.server() else {
                 return false;
             };
             // A new server would serve, and the others would take that as proof that they may.
-            if self.backups.may_be_replaced() && status.peer(role.raft_id).is_none() {
+            if self.parts.backups.may_be_replaced() && status.peer(role.raft_id).is_none() {
                 return false;
             }
-            let fails_tls = self.tls.dials_tls() && self.fails_tls(role.raft_id);
+            let fails_tls = self.parts.tls.dials_tls() && self.fails_tls(role.raft_id);
             status.peer(role.raft_id).is_some()
                 || (upgrade::runs(required, &member.says) && !fails_tls)
         };
-        let (listed, peers) = (self.gossip.servers(), status.peers.iter());
-        let pruned = peers.filter_map(|entry| self.gossip.pruned(entry.peer.node_id));
+        let (listed, peers) = (self.parts.gossip.servers(), status.peers.iter());
+        let pruned = peers.filter_map(|entry| self.parts.gossip.pruned(entry.peer.node_id));
         listed
             .iter()
             .filter(is_eligible)
@@ -392,7 +400,9 @@ impl Reconciler {
     }
 
     fn fails_tls(&self, server: RaftId) -> bool {
-        self.peers.table(|table, now| table.fails_tls(server, now))
+        self.parts
+            .peers
+            .table(|table, now| table.fails_tls(server, now))
     }
 
     /// Probes a new server before it is added to raft. Returns `false` if the TLS handshake fails,
@@ -402,11 +412,14 @@ impl Reconciler {
     /// A server with a bad certificate can still be a gossip member, because gossip checks only the
     /// gossip encryption key.
     async fn may_add(&self, server: &Server) -> bool {
-        if !self.tls.dials_tls() {
+        if !self.parts.tls.dials_tls() {
             return true;
         }
         let (to, addr, question) = (server.raft_id, server.addr, Question::Reason);
-        self.peers.probe(vec![Probe { to, addr, question }]).await;
+        self.parts
+            .peers
+            .probe(vec![Probe { to, addr, question }])
+            .await;
         !self.fails_tls(to)
     }
 

@@ -107,10 +107,7 @@ pub(super) async fn follow_keys(parts: Arc<Parts>) {
 pub(super) async fn drop_removed_keys(parts: Arc<Parts>) {
     loop {
         let before = parts.gossip.keys().filter(|it| it.all().count() > 1);
-        let fleet = parts
-            .raft
-            .as_ref()
-            .map_or_else(|| parts.peers.fleet(), |_| 0);
+        let fleet = parts.raft().map_or_else(|| parts.peers.fleet(), |_| 0);
         sleep(REMOVAL_CHECK.at(fleet)).await;
         // An operator who changes the keys by reloads does so on one agent after the other.
         if let Some(own) = before.filter(|_| parts.settings.now().encrypt_accept.is_empty())
@@ -135,7 +132,7 @@ async fn keys_of_servers(parts: &Parts) -> Option<Keys> {
         gossip_keys::of_offer(&offer)
             .filter(|_| gossip_keys::outranks(&offer, parts.membership.cluster()))
     };
-    if parts.raft.is_none() {
+    if !parts.is_server() {
         return keys_of(parts.router.ask(call::gossip_keys()).await.ok()?);
     }
     let others = other_servers(&members, parts.gossip.own().node_id);

@@ -35,7 +35,7 @@ impl Agent {
 impl Internals {
     /// The raft node; `None` on a client.
     pub fn raft(&self) -> Option<&Raft> {
-        self.parts.raft.as_ref()
+        self.parts.raft()
     }
 
     /// Answers a DNS message as if it had come over TCP, even if no DNS port is open.

@@ -153,7 +153,7 @@ impl Agent {
         }
         self.tasks.stop().await;
         let mut before = None;
-        if let Some(raft) = &self.parts.raft {
+        if let Some(raft) = self.parts.raft() {
             rejoin_age::note(&self.parts.dir, self.parts.clock.latest_ms()).await;
             before = Some((raft.status(), self.parts.clock.now_ms()));
             raft.shutdown().await;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use quorate_api::{AccessControl, NodeError};
+use quorate_api::NodeError;
 use quorate_base::acl::{ApiCaller, Secret};
 use quorate_server::protocol::{Request, Response};
 use quorate_server::serve::acl::Link;

@@ -1,4 +1,5 @@
-//! Opens the server-only components: the RPC listener, the bootstrap record and raft.
+//! The server's half of a start. The RPC listener, the bootstrap record and raft are opened before
+//! gossip starts, and the other components are built afterwards.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -9,20 +10,27 @@ use quorate_autojoin::bootstrap::{Predecessors, Safety};
 use quorate_base::acl::DefaultPolicy;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Volume;
-use quorate_base::tls::Tls;
 use quorate_base::types::{RaftId, ServerRole};
 use quorate_config::{AclConfig, AgentConfig, BootstrapSafety, Config};
-use quorate_gossip::Gossip;
 use quorate_raft::{Raft, RaftConfig};
+use quorate_server::enrol::{Issuer, Policy, Rules};
+use quorate_server::protocol::generations::Generations;
 use quorate_server::protocol::transport::RpcTransport;
 use quorate_server::rpc::{Limits, Listener};
 use quorate_server::serve::acl::agreement;
+use quorate_server::serve::backups::Stores;
+use quorate_server::serve::local::Local;
+use tokio::sync::watch;
 
-use super::start::Base;
+use super::start::{Base, Network};
+use crate::components::ServerParts;
 use crate::error::AgentError;
+use crate::join::Sources;
 use crate::membership::cluster_id::Membership;
 use crate::membership::duplicate;
+use crate::membership::evidence::Evidence;
 use crate::peers::datacenters::{self, Datacenters};
+use crate::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
 use crate::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
 use crate::server::identity::Starting;
 use crate::server::{recover, rejoin_age, removed};
@@ -32,33 +40,96 @@ const RAFT_DIR: &str = "raft";
 
 /// The server-only components, opened but not yet running.
 pub(crate) struct Server {
-    pub(crate) raft: Raft,
-    pub(crate) listener: Listener,
-    pub(crate) bootstrap_settings: BootstrapSettings,
-    pub(crate) ledger_store: LedgerStore,
+    raft: Raft,
+    listener: Listener,
+    bootstrap_settings: BootstrapSettings,
+    ledger_store: LedgerStore,
     pub(crate) role: ServerRole,
 }
 
-/// Loads a server's table of datacenters; `None` on a client.
-pub(super) async fn datacenters(
-    role: Option<&ServerRole>,
-    config: &AgentConfig,
-    base: &Base,
-    gossip: &Gossip,
-    tls: &Tls,
-) -> Result<Option<Arc<Datacenters>>, AgentError> {
-    let Some(role) = role else { return Ok(None) };
-    let inputs = datacenters::Inputs {
-        gossip: gossip.clone(),
-        membership: Arc::clone(&base.membership),
-        pool: base.pool.clone(),
-        tls: tls.clone(),
-        dir: base.dir.clone(),
-        host: Arc::clone(&base.host),
-    };
-    Ok(Some(
-        Datacenters::open(config, role.rpc_addr, inputs).await?,
-    ))
+/// What a server's tasks take over, because only one of them may have it.
+pub(super) struct TaskResources {
+    pub(super) listener: Listener,
+    pub(super) generations: Generations,
+    pub(super) datacenters: Arc<Datacenters>,
+    /// Holds the bootstrap while a restore may be due.
+    pub(super) gate: watch::Sender<Gate>,
+}
+
+impl Server {
+    /// Builds the components that need gossip.
+    pub(super) async fn connect(
+        self,
+        config: &AgentConfig,
+        base: &Base,
+        network: &Network,
+        rules: Rules,
+        evidence: watch::Receiver<Evidence>,
+        sources: &Sources,
+    ) -> Result<(ServerParts, TaskResources), AgentError> {
+        let (raft, gossip) = (self.raft, &network.gossip);
+        let inputs = datacenters::Inputs {
+            gossip: gossip.clone(),
+            membership: Arc::clone(&base.membership),
+            pool: base.pool.clone(),
+            tls: base.tls.clone(),
+            dir: base.dir.clone(),
+            host: Arc::clone(&base.host),
+        };
+        let datacenters = Datacenters::open(config, self.role.rpc_addr, inputs).await?;
+        let settings = config.enrolment.clone();
+        let issuer = Issuer::new(
+            Policy { settings, rules },
+            base.io.clone(),
+            raft.clone(),
+            gossip.clone(),
+            Arc::clone(&base.clock),
+            base.tls.clone(),
+            base.membership.watch_predecessors(),
+        )?;
+        let local = Local::new(
+            raft.clone(),
+            issuer,
+            base.pool.clone(),
+            gossip.clone(),
+            Arc::clone(&base.clock),
+            network.tasks.stopping(),
+            config,
+        );
+        let (gate, seen_gate) = watch::channel(Gate::Open);
+        if config.backup.restores {
+            gate.send_replace(Gate::Closed);
+        }
+        let dependencies = Dependencies {
+            raft: raft.clone(),
+            gossip: gossip.clone(),
+            pool: base.pool.clone(),
+            peers: Arc::clone(&network.peers),
+            raft_view: raft.view(),
+            membership: Arc::clone(&base.membership),
+            evidence,
+            host: Arc::clone(&base.host),
+            gate: seen_gate,
+            end: network.end.clone(),
+        };
+        let bootstrap =
+            BootstrapDriver::new(self.bootstrap_settings, dependencies, self.ledger_store);
+        let queries: Vec<_> = sources.queries().cloned().collect();
+        let stores = Stores::new(config, &base.io, &queries);
+        let server = ServerParts {
+            raft,
+            bootstrap: Arc::new(bootstrap),
+            local,
+            stores: stores.map(|stores| stores.with_addresses(sources.addresses())),
+        };
+        let resources = TaskResources {
+            listener: self.listener,
+            generations: base.generations.clone(),
+            datacenters,
+            gate,
+        };
+        Ok((server, resources))
+    }
 }
 
 /// Opens the server port, the bootstrap record and raft.

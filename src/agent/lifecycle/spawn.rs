@@ -2,23 +2,20 @@
 
 use std::sync::Arc;
 
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_raft::Raft;
-use quorate_raft::view::RaftView;
-use quorate_server::protocol::generations::Generations;
-use quorate_server::rpc::Listener;
 use quorate_server::serve::backups::Backups;
 use quorate_server::serve::{limits, session_timers};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::enrolled::ca_file;
+use super::replica_link::ReplicaLink;
+use super::server::TaskResources;
 use crate::catalog::AgentCatalog;
 use crate::components::Parts;
+use crate::components::ServerParts;
 use crate::error::End;
 use crate::join::lookup::wan::WanLookup;
 use crate::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::leader::Reconciler;
-use crate::leader::health::Health;
 use crate::listeners::server_port::ServerPort;
 use crate::membership::cluster_id;
 use crate::membership::evidence::Evidence;
@@ -33,13 +30,14 @@ use crate::settings::auto_reload;
 use crate::shutdown::removal;
 use crate::status::Publisher;
 use crate::tasks::Tasks;
+use crate::warnings;
 use crate::warnings::{acl, clocks};
 use crate::why;
 use crate::{catalog, restore};
 
 /// Starts the tasks that run on both servers and clients.
-pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
-    let (gossip, membership) = (&parts.gossip, &parts.membership);
+pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks) {
+    let (gossip, membership, evidence) = (&parts.gossip, &parts.membership, &parts.evidence);
     limits(parts, tasks);
     services(parts, tasks);
     if parts.config.auto_reload_config {
@@ -75,30 +73,129 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         duplicate::run(
             gossip.clone(),
             evidence.clone(),
-            parts.raft.clone(),
+            parts.raft().cloned(),
             parts.dir.clone(),
             is_id_configured,
             parts.joiner.clone(),
             end,
         ),
     );
-    if parts.raft.is_none() {
-        let correction = adopt::restart_when_corrected(
-            gossip.clone(),
-            Arc::clone(membership),
-            evidence.clone(),
-            parts.dir.clone(),
-            parts.end.clone(),
-        );
-        tasks.spawn("correction", correction);
-        let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence);
-        tasks.spawn("adopt", adoption);
-        let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));
-        tasks.spawn("lost-cluster", warning);
-    }
 }
 
-/// Starts the tasks that keep the rates and, on a server, the quota up to date.
+/// Starts the tasks that run only on clients.
+pub(super) fn client(parts: &Parts, tasks: &Tasks, prober: Prober) {
+    let (gossip, membership, evidence) = (&parts.gossip, &parts.membership, &parts.evidence);
+    let correction = adopt::restart_when_corrected(
+        gossip.clone(),
+        Arc::clone(membership),
+        evidence.clone(),
+        parts.dir.clone(),
+        parts.end.clone(),
+    );
+    tasks.spawn("correction", correction);
+    let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence.clone());
+    tasks.spawn("adopt", adoption);
+    let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));
+    tasks.spawn("lost-cluster", warning);
+    tasks.spawn("prober", prober.run_client(parts.registered.clone()));
+}
+
+/// Starts the tasks that run only on servers.
+pub(super) fn server(
+    parts: &Arc<Parts>,
+    server: &ServerParts,
+    tasks: &Tasks,
+    prober: Prober,
+    resources: TaskResources,
+) {
+    let ServerParts { raft, local, .. } = server;
+    let warnings = &parts.why.warnings;
+    let (failing, end) = (raft.clone(), parts.end.clone());
+    tasks.spawn("raft-failure", async move {
+        let reason = failing.failed().await;
+        let _already_ending = end.try_send(End::Failed(format!("raft failed: {reason}")));
+    });
+    let link = ReplicaLink(Arc::downgrade(parts));
+    local.replica().connect(Box::new(link));
+    tasks.spawn(
+        "reconcile",
+        Reconciler::new(Arc::clone(parts), server).run(),
+    );
+    let sessions = session_timers::run(raft.clone(), parts.raft_view.clone(), local.timers());
+    tasks.spawn("sessions", sessions);
+    let servers = parts.gossip.watch_servers();
+    let addresses = addresses::run(servers, raft.clone(), parts.raft_view.clone());
+    tasks.spawn("addresses", addresses);
+    if parts.config.acl.enabled {
+        tasks.spawn("acl-replication", Arc::clone(local.replica()).run());
+        let watch = secondaries::watch(Arc::clone(&parts.router), warnings.clone());
+        tasks.spawn("acl-secondaries", watch);
+    }
+    let reviewer = local.clone();
+    tasks.spawn("enrolled-nodes", async move {
+        reviewer.issuer().run(&reviewer).await
+    });
+    tasks.spawn("quota", limits::watch(local.clone(), warnings.clone()));
+    tasks.spawn("removed", removal::run(Arc::clone(parts)));
+    let clock = Arc::clone(&parts.clock);
+    tasks.spawn("age", rejoin_age::run(parts.dir.clone(), clock));
+    tasks.spawn("bootstrap", Arc::clone(&server.bootstrap).run());
+    let port = Arc::new(ServerPort {
+        parts: Arc::clone(parts),
+        server: server.clone(),
+        generations: resources.generations,
+    });
+    let listener = resources.listener.with_enrolments(Arc::new(local.clone()));
+    tasks.spawn_to_end(
+        "rpc",
+        listener.dispatch(port, tasks.stopping().cancelled_owned()),
+    );
+    tasks.spawn(
+        "prober",
+        prober.run_server(raft.clone(), parts.membership.watch()),
+    );
+    datacenters(parts, tasks, resources.datacenters);
+    backups(parts, tasks, resources.gate);
+}
+
+/// Starts a server's scheduled backups, and its restore at bootstrap.
+fn backups(parts: &Arc<Parts>, tasks: &Tasks, gate: watch::Sender<Gate>) {
+    let Some((raft, stores)) = parts.raft_and_stores() else {
+        return;
+    };
+    let restore = restore::restore::run(Arc::clone(parts), gate, parts.evidence.clone());
+    tasks.spawn("restore", Box::pin(restore));
+    let backups = Backups {
+        stores: stores.clone(),
+        raft: raft.clone(),
+        status: Arc::clone(&parts.backups),
+        raft_view: parts.raft_view.clone(),
+        cluster: parts.membership.watch(),
+        predecessors: parts.membership.watch_predecessors(),
+        gossip: parts.gossip.clone(),
+        pool: parts.router.pool().clone(),
+        clock: Arc::clone(&parts.clock),
+        warnings: parts.why.warnings.clone(),
+    };
+    tasks.spawn("backups", backups.run());
+}
+
+/// Starts the tasks that find, probe and store the other datacenters.
+fn datacenters(parts: &Parts, tasks: &Tasks, table: Arc<Datacenters>) {
+    let lookup = WanLookup::new(&parts.config, &parts.lookup, Arc::clone(&table));
+    tasks.spawn("wan-lookup", lookup.run(parts.why.warnings.clone()));
+    tasks.spawn("datacenters-record", Arc::clone(&table).keep_stored());
+    tasks.spawn("datacenters", table.run(parts.why.warnings.clone()));
+}
+
+/// Starts the tasks that determine whether the agent is ready, and that raise and report warnings.
+pub(super) fn why(parts: &Arc<Parts>, tasks: &Tasks, publisher: Publisher) {
+    tasks.spawn("monitor", warnings::run(Arc::clone(parts)));
+    tasks.spawn("reporter", warnings::reporter::run(Arc::clone(parts)));
+    tasks.spawn("why", why::run(Arc::clone(parts), publisher));
+}
+
+/// Starts the tasks that keep the rates up to date.
 fn limits(parts: &Parts, tasks: &Tasks) {
     let (limiter, mut settings) = (Arc::clone(&parts.router.limiter), parts.settings.watch());
     limiter.configure(settings.borrow_and_update().rates);
@@ -112,9 +209,6 @@ fn limits(parts: &Parts, tasks: &Tasks) {
         "refusals",
         limits::warn_of_refusals(refusals, parts.why.warnings.clone()),
     );
-    if let Some(local) = parts.router.local().cloned() {
-        tasks.spawn("quota", limits::watch(local, parts.why.warnings.clone()));
-    }
 }
 
 /// Starts the tasks that run health checks and sync this agent's services to the catalog.
@@ -151,195 +245,6 @@ pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
             super::gossip::drop_removed_keys(Arc::clone(parts)),
         );
     }
-    if let Some(local) = parts.router.local().cloned() {
-        tasks.spawn(
-            "enrolled-nodes",
-            async move { local.issuer().run(&local).await },
-        );
-    }
-}
-
-/// Starts the tasks that run only on servers.
-pub(super) fn server(
-    parts: &Arc<Parts>,
-    tasks: &Tasks,
-    listener: Listener,
-    generations: Generations,
-) {
-    let (Some(raft), Some(bootstrap), Some(local)) =
-        (&parts.raft, &parts.bootstrap, parts.router.local())
-    else {
-        return;
-    };
-    local
-        .replica()
-        .connect(Box::new(super::replica_link::ReplicaLink(Arc::downgrade(
-            parts,
-        ))));
-    let (initial, gossip) = (parts.config.autopilot.clone(), parts.gossip.clone());
-    let health = Health::new(Arc::clone(&parts.host), local.report());
-    let duties = Reconciler {
-        raft: raft.clone(),
-        gossip,
-        health,
-        initial,
-        raft_view: parts.raft_view.clone(),
-        peers: Arc::clone(&parts.peers),
-        tls: parts.tls.clone(),
-        acls: local.acls(),
-        backups: Arc::clone(&parts.backups),
-        stopping_servers: Arc::clone(&local.stopping_servers),
-        session_timers: local.timers(),
-        warnings: parts.why.warnings.clone(),
-    };
-    let membership = Arc::clone(&parts.membership);
-    tasks.spawn("reconcile", duties.run(move || membership.cluster()));
-    let sessions = session_timers::run(raft.clone(), parts.raft_view.clone(), local.timers());
-    tasks.spawn("sessions", sessions);
-    tasks.spawn(
-        "addresses",
-        addresses::run(
-            parts.gossip.watch_servers(),
-            raft.clone(),
-            parts.raft_view.clone(),
-        ),
-    );
-    if parts.config.acl.enabled {
-        tasks.spawn("acl-replication", Arc::clone(local.replica()).run());
-        let watch = secondaries::watch(Arc::clone(&parts.router), parts.why.warnings.clone());
-        tasks.spawn("acl-secondaries", watch);
-    }
-    tasks.spawn("removed", removal::run(Arc::clone(parts)));
-    let clock = Arc::clone(&parts.clock);
-    tasks.spawn("age", rejoin_age::run(parts.dir.clone(), clock));
-    tasks.spawn("bootstrap", Arc::clone(bootstrap).run());
-    let port = Arc::new(ServerPort {
-        raft: raft.clone(),
-        gossip: parts.gossip.clone(),
-        router: Arc::clone(&parts.router),
-        bootstrap: Arc::clone(bootstrap),
-        generations,
-        clock: Arc::clone(&parts.clock),
-        membership: Arc::clone(&parts.membership),
-        peers: Arc::clone(&parts.peers),
-        why: parts.why.clone(),
-        tls: parts.tls.clone(),
-        datacenter: parts.config.datacenter.clone(),
-        stores: parts.stores.clone(),
-    });
-    let (stopping, listener) = (
-        tasks.stopping(),
-        listener.with_enrolments(Arc::new(local.clone())),
-    );
-    tasks.spawn_to_end("rpc", listener.dispatch(port, stopping.cancelled_owned()));
-}
-
-/// Starts a server's scheduled backups, and its restore at bootstrap.
-pub(super) fn backups(
-    parts: &Arc<Parts>,
-    tasks: &Tasks,
-    gate: watch::Sender<Gate>,
-    evidence: watch::Receiver<Evidence>,
-) {
-    let ignored = parts.config.backup.ignored.first();
-    let warning = ignored.map(|why| {
-        Warning::new(
-            why,
-            "Correct or remove that block, and restart this server.",
-        )
-    });
-    parts
-        .why
-        .warnings
-        .set(WarningCode::BackupSettingIgnored, warning);
-    let (Some(stores), Some(raft)) = (parts.stores.clone(), parts.raft.clone()) else {
-        return;
-    };
-    let restore = restore::restore::run(Arc::clone(parts), gate, evidence);
-    tasks.spawn("restore", Box::pin(restore));
-    let backups = Backups {
-        stores,
-        raft,
-        status: Arc::clone(&parts.backups),
-        raft_view: parts.raft_view.clone(),
-        cluster: parts.membership.watch(),
-        predecessors: parts.membership.watch_predecessors(),
-        gossip: parts.gossip.clone(),
-        pool: parts.router.pool().clone(),
-        clock: Arc::clone(&parts.clock),
-        warnings: parts.why.warnings.clone(),
-    };
-    tasks.spawn("backups", backups.run());
-}
-
-/// Starts the tasks that find, probe and store the other datacenters.
-pub(super) fn datacenters(parts: &Parts, tasks: &Tasks, table: Arc<Datacenters>) {
-    let lookup = WanLookup::new(&parts.config, &parts.lookup, Arc::clone(&table));
-    tasks.spawn("wan-lookup", lookup.run(parts.why.warnings.clone()));
-    tasks.spawn("datacenters-record", Arc::clone(&table).keep_stored());
-    tasks.spawn("datacenters", table.run(parts.why.warnings.clone()));
-}
-
-/// Watches raft's status on a server, and shuts the agent down if raft fails.
-pub(super) fn raft_view(
-    raft: Option<Raft>,
-    end: mpsc::Sender<End>,
-    tasks: &Tasks,
-) -> watch::Receiver<RaftView> {
-    let Some(raft) = raft else {
-        return watch::channel(RaftView::default()).1;
-    };
-    let view = raft.view();
-    tasks.spawn("raft-failure", async move {
-        let reason = raft.failed().await;
-        let _already_ending = end.try_send(End::Failed(format!("raft failed: {reason}")));
-    });
-    view
-}
-
-/// Starts the task that probes other servers and fills the table of peers.
-pub(super) fn prober(parts: &Parts, tasks: &Tasks, prober: Prober) {
-    match parts.raft.clone() {
-        Some(raft) => tasks.spawn("prober", prober.run_server(raft, parts.membership.watch())),
-        None => tasks.spawn("prober", prober.run_client(parts.registered.clone())),
-    }
-}
-
-/// Starts the task that determines whether the agent is ready, and if not, why.
-pub(super) fn why(
-    parts: &Parts,
-    tasks: &Tasks,
-    publisher: Publisher,
-    evidence: watch::Receiver<Evidence>,
-) {
-    let inputs = why::Inputs {
-        why: parts.why.clone(),
-        pool: parts.router.pool().clone(),
-        evidence,
-        gossip: parts.gossip.clone(),
-        raft: parts.raft.clone(),
-        raft_view: parts.raft_view.clone(),
-        membership: Arc::clone(&parts.membership),
-        bootstrap: parts.bootstrap.clone(),
-        peers: Arc::clone(&parts.peers),
-        tls: parts.tls.clone(),
-        https: parts.settings.https().clone(),
-        registered: parts.registered.clone(),
-        host: Arc::clone(&parts.host),
-        bootstrap_expect: parts.config.bootstrap_expect,
-        backups: Arc::clone(&parts.backups),
-        joiner: parts.joiner.clone(),
-        issuer: parts.router.local().map(|it| Arc::clone(it.issuer())),
-    };
-    tasks.spawn(
-        "monitor",
-        crate::warnings::run(inputs.clone(), parts.dir.clone(), parts.services.clone()),
-    );
-    tasks.spawn(
-        "reporter",
-        crate::warnings::reporter::run(inputs.clone(), Arc::clone(&parts.router)),
-    );
-    tasks.spawn("why", why::run(inputs, publisher));
 }
 
 /// Starts the task that joins other agents.
@@ -363,7 +268,7 @@ pub(super) fn join(
         lookup: parts.lookup.clone(),
         joiner: parts.joiner.clone(),
         gossip: parts.gossip.clone(),
-        raft: parts.raft.clone(),
+        raft: parts.raft().cloned(),
         raft_view: parts.raft_view.clone(),
         membership: Arc::clone(&parts.membership),
         dir: parts.dir.clone(),

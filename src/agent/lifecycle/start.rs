@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use quorate_api::Reader;
+use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_autojoin::why::WarningCode;
+use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::datadir::{DataDir, Home};
 use quorate_base::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
 use quorate_base::log::warn;
@@ -16,13 +17,13 @@ use quorate_base::types::{ClusterId, NodeId, NodeName, chain};
 use quorate_config::{AgentConfig, Config, Mode, ProofKind};
 use quorate_gossip::Gossip;
 use quorate_providers::Io;
+use quorate_raft::view::RaftView;
 use quorate_server::enrol::{
-    Client, Issuer, Joiner, Policy, Rules, StoredCredentials, former_name, has_same_sources,
-    unused_enrolment,
+    Client, Joiner, Rules, StoredCredentials, former_name, has_same_sources, unused_enrolment,
 };
 use quorate_server::protocol::generations::Generations;
 use quorate_server::rpc::{Identity, Limits, Pool};
-use quorate_server::serve::backups::{BackupStatus, Stores};
+use quorate_server::serve::backups::BackupStatus;
 use quorate_server::serve::local::Local;
 use quorate_services::Services;
 use tokio::sync::{mpsc, watch};
@@ -31,12 +32,14 @@ use super::enrolled::{Keeper, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
 use crate::access::Access;
 use crate::access::DeniedLookup;
+use crate::access::tokens::Inherited;
 use crate::access::tokens::Tokens;
 use crate::catalog;
 use crate::catalog::service_store::{self, DirKeeper};
 use crate::cloud;
 use crate::components::Parts;
 use crate::error::AgentError;
+use crate::error::End;
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
 use crate::listeners::{dns, http};
@@ -46,7 +49,6 @@ use crate::node::AgentNode;
 use crate::peers::Peers;
 use crate::restore::hold::{fenced_cluster, last_machine};
 use crate::route::Router;
-use crate::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
 use crate::settings::Settings;
 use crate::status::Why;
 use crate::tasks::Tasks;
@@ -55,7 +57,9 @@ use crate::tasks::runtime;
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {
     pub(crate) host: Arc<dyn Host>,
+    pub(crate) io: Io,
     pub(crate) clock: Arc<Clock>,
+    pub(crate) tls: Tls,
     pub(crate) dir: DataDir,
     pub(crate) node_id: NodeId,
     pub(crate) generation: u64,
@@ -71,6 +75,14 @@ pub(crate) struct Base {
     pub(crate) remembered: Vec<Home>,
 }
 
+/// The components that both servers and clients have once gossip runs.
+pub(super) struct Network {
+    pub(super) gossip: Gossip,
+    pub(super) peers: Arc<Peers>,
+    pub(super) tasks: Tasks,
+    pub(super) end: mpsc::Sender<End>,
+}
+
 /// Starts an agent. An async function is compiled in each crate that awaits it, with all that it
 /// awaits. Behind this box, that happens only here.
 #[inline(never)]
@@ -82,11 +94,7 @@ pub(super) fn boxed(
     Box::pin(start(host, io, config))
 }
 
-#[expect(
-    clippy::too_many_lines,
-    clippy::cognitive_complexity,
-    reason = "one sequence whose order matters"
-)]
+#[expect(clippy::too_many_lines, reason = "one sequence whose order matters")]
 async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent, AgentError> {
     let sources = Sources::parse(&config)?.with_servers(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
@@ -101,123 +109,78 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     config.node_name = inherit::name(&config, &dir).await;
     let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
     let host = leaving_from(host, config.bind_addr);
-    let base = open_base(host, dir, &config, tls.clone()).await?;
-    let server = match config.mode {
+    let base = open_base(host, io, dir, &config, tls).await?;
+    let opened = match config.mode {
         Mode::Server => Some(server::open(&config, &base).await?),
         Mode::Client => None,
     };
-    let stored = Box::pin(StoredCredentials::open(&config, &base.dir, &tls, &https)).await;
+    let stored = Box::pin(StoredCredentials::open(
+        &config, &base.dir, &base.tls, &https,
+    ))
+    .await;
     let stored = stored.map_err(AgentError::Enrolment)?;
-    let role = server.as_ref().map(|it| &it.role);
+    let role = opened.as_ref().map(|server| &server.role);
     let gossip = gossip::start(&config, &base, role, stored.as_ref()).await?;
-    let datacenters = server::datacenters(role, &config, &base, &gossip, &tls).await?;
-    unless_disk_full(write_pid(&config), config.mode)?;
+
     let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
     let (evidence, mut seen) = watch::channel(sources.initial_evidence());
     let upkeep = secret::Upkeep::new(&config, &mut seen);
+    let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
+    let network = Network {
+        gossip,
+        peers,
+        tasks,
+        end,
+    };
+    let (server, resources) = match opened {
+        Some(opened) => {
+            Some(Box::pin(opened.connect(&config, &base, &network, rules, seen, &sources)).await?)
+        }
+        None => None,
+    }
+    .unzip();
+    let Network {
+        gossip,
+        peers,
+        tasks,
+        end,
+    } = network;
+    unless_disk_full(write_pid(&config), config.mode)?;
+
     let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
     let (why, publisher) = Why::new(seen_sources, base.host.now_ms());
-    let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
-    if stored.is_none() && config.mode == Mode::Client && tls.expiry().is_none() {
-        let warning = base.dir.work(unused_enrolment).await;
-        why.warnings.set(WarningCode::NotEnrolled, warning);
-    }
-
-    let raft = server.as_ref().map(|server| server.raft.clone());
-    let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);
-    let issuer = raft.clone().map(|raft| {
-        let clock = Arc::clone(&base.clock);
-        let predecessors = base.membership.watch_predecessors();
-        Issuer::new(
-            Policy {
-                settings: config.enrolment.clone(),
-                rules,
-            },
-            io.clone(),
-            raft,
-            gossip.clone(),
-            clock,
-            tls.clone(),
-            predecessors,
-        )
-    });
-    let issuer = issuer.transpose()?;
+    warn_of_settings(&config, &base, stored.is_some(), &why.warnings).await;
+    let local = server.as_ref().map(|server| &server.local);
     let (settings, reload_requests) = Settings::new(
         *written,
-        tls.clone(),
+        base.tls.clone(),
         https,
         gossip.clone(),
         why.warnings.clone(),
-        issuer.clone(),
+        local.map(|local| Arc::clone(local.issuer())),
     );
-    let local = raft.clone().zip(issuer).map(|(raft, issuer)| {
-        Local::new(
-            raft,
-            issuer,
-            base.pool.clone(),
-            gossip.clone(),
-            Arc::clone(&base.clock),
-            tasks.stopping(),
-            &config,
-        )
-    });
-    let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
+    let backups = backup_status(&config, &base, local).await?;
     let router = Router::new(
         gossip.clone(),
-        pool,
+        base.pool.clone(),
         Arc::clone(&peers),
-        local,
-        hold,
+        local.cloned(),
+        config.rpc_hold_timeout,
         &*base.host,
-    );
-    let router = router.with_datacenters(datacenters.clone());
-    let router = router.with_join_evidence(evidence.subscribe());
-    let router = Arc::new(router.with_default_policy(config.acl.default_policy()));
-    let (gate, seen_gate) = watch::channel(Gate::Open);
-    let backups = router.local().map(|it| Arc::clone(&it.backups));
-    let backups = backups.unwrap_or_else(|| Arc::new(BackupStatus::new(&config.backup)));
-    if config.backup.restores {
-        gate.send_replace(Gate::Closed);
-        // A blank server may be about to join a successor that has not restored its backup yet.
-        let is_blank = base.membership.cluster().is_none();
-        backups.set_successor(is_blank || base.membership.predecessors().held().is_some());
-        let has_served = !is_blank && base.dir.work(last_machine).await?.is_some();
-        backups.set_moved(has_served && config.cloud.enabled);
-        backups.set_fenced(
-            !is_blank && base.dir.work(fenced_cluster).await? == base.membership.cluster(),
-        );
-    }
-    let server_parts = server.map(|server| {
-        let deps = Dependencies {
-            raft: server.raft.clone(),
-            gossip: gossip.clone(),
-            pool: base.pool.clone(),
-            peers: Arc::clone(&peers),
-            raft_view: raft_view.clone(),
-            membership: Arc::clone(&base.membership),
-            evidence: seen,
-            host: Arc::clone(&base.host),
-            gate: seen_gate,
-            end: end.clone(),
-        };
-        let driver = BootstrapDriver::new(server.bootstrap_settings, deps, server.ledger_store);
-        (Arc::new(driver), server.listener)
-    });
-    let (bootstrap, listener) = server_parts.unzip();
+    )
+    .with_datacenters(
+        resources
+            .as_ref()
+            .map(|server| Arc::clone(&server.datacenters)),
+    )
+    .with_join_evidence(evidence.subscribe())
+    .with_default_policy(config.acl.default_policy());
+    let router = Arc::new(router);
     let machine = Arc::new(OwnMachine::new(&config.cloud));
     let services = services(&config, &base, &gossip, &machine).await;
     let inherited = inherit::load(&config, &base.dir, base.former.is_none()).await;
-    let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await?;
-    if inherited.is_some()
-        && let Some(rights) = inherit::load_rights(&base.dir).await
-    {
-        tokens.set_rights(rights);
-    }
-    if base.former.is_some() && stored.as_ref().is_some_and(StoredCredentials::awaits_keys) {
-        tokens.guard_without_token();
-    }
-    let tokens = Arc::new(tokens);
+    let tokens = Arc::new(tokens(&config, &base, inherited, &services).await?);
     let joiner = config
         .enrolment
         .proof_kind()
@@ -227,51 +190,55 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
                 kind,
                 config: config.clone(),
                 host: Arc::clone(&base.host),
-                io: io.clone(),
-                tls: tls.clone(),
+                io: base.io.clone(),
+                tls: base.tls.clone(),
                 tokens: Arc::<Tokens>::clone(&tokens),
                 machine: host_name.clone(),
             };
             Arc::new(Joiner::new(client, gossip.clone(), stored))
         });
-    if base.former.is_none()
-        && joiner
-            .as_ref()
-            .is_some_and(|joiner| joiner.stored.awaits_keys())
+    // This must follow `Joiner::new`, which publishes the stored token: for a client without one, that
+    // would count as an answer of servers without ACLs, and open the API again.
+    if joiner
+        .as_ref()
+        .is_some_and(|joiner| joiner.stored.awaits_keys())
     {
-        tokens.guard_until_enrolled();
+        match base.former {
+            Some(_) => tokens.guard_without_token(),
+            None => tokens.guard_until_enrolled(),
+        }
     }
-    let access = Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host));
-    let queries: Vec<_> = sources.queries().cloned().collect();
     let parts = Arc::new(Parts {
-        access,
+        access: Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host)),
         denied_lookup: DeniedLookup::default(),
         joiner,
-        dir: base.dir.clone(),
+        dir: base.dir,
         membership: base.membership,
-        lookup: Lookup::new(io.clone(), gossip.local_addr().port())
+        lookup: Lookup::new(base.io.clone(), gossip.local_addr().port())
             .answering(&config.dns)
             .advertising(config.advertise_addr),
+        evidence: evidence.subscribe(),
         gossip,
         router,
-        raft,
-        bootstrap,
+        raft_view: match &server {
+            Some(server) => server.raft.view(),
+            None => watch::channel(RaftView::default()).1,
+        },
+        server,
         registered: services.listed(),
         services,
         machine,
-        stores: Stores::new(&config, &io, &queries)
-            .map(|stores| stores.with_addresses(sources.addresses())),
         backups,
         end,
         settings: Arc::new(settings),
         why,
         peers,
-        raft_view,
         host: base.host,
         clock: base.clock,
-        tls,
+        tls: base.tls,
         config,
     });
+
     spawn::renewal(&parts, &tasks);
     if let Some(upkeep) = upkeep {
         tasks.spawn("secret", upkeep.run(Arc::clone(&parts)));
@@ -282,19 +249,16 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
     let (api, http_addr) = http::serve(api, &parts, reader.clone(), &tasks);
     let dns_addr = dns::serve(dns, &parts, &reader, &tasks);
-    if let Some(listener) = listener {
-        spawn::server(&parts, &tasks, listener, base.generations);
+    match parts.server.as_ref().zip(resources) {
+        Some((server, resources)) => spawn::server(&parts, server, &tasks, prober, resources),
+        None => spawn::client(&parts, &tasks, prober),
     }
-    if let Some(datacenters) = datacenters {
-        spawn::datacenters(&parts, &tasks, datacenters);
-    }
-    spawn::common(&parts, &tasks, evidence.subscribe());
-    spawn::prober(&parts, &tasks, prober);
-    spawn::why(&parts, &tasks, publisher, evidence.subscribe());
-    spawn::backups(&parts, &tasks, gate, evidence.subscribe());
+    spawn::common(&parts, &tasks);
+    spawn::why(&parts, &tasks, publisher);
+    let queries = sources.queries().cloned().collect();
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&parts, &tasks, sources, evidence, source_statuses);
-    tasks.spawn("cloud", cloud::run(Arc::clone(&parts), io, queries));
+    tasks.spawn("cloud", cloud::run(Arc::clone(&parts), base.io, queries));
     Ok(Agent {
         parts,
         tasks,
@@ -307,6 +271,55 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         reload_requests: Some(reload_requests),
         comes_back: false,
     })
+}
+
+/// Raises the warnings that only a restart with other settings ends.
+async fn warn_of_settings(config: &AgentConfig, base: &Base, enrols: bool, warnings: &Warnings) {
+    if !enrols && config.mode == Mode::Client && base.tls.expiry().is_none() {
+        let warning = base.dir.work(unused_enrolment).await;
+        warnings.set(WarningCode::NotEnrolled, warning);
+    }
+    let advice = "Correct or remove that block, and restart this server.";
+    let ignored = config.backup.ignored.first();
+    let warning = ignored.map(|why| Warning::new(why, advice));
+    warnings.set(WarningCode::BackupSettingIgnored, warning);
+}
+
+/// Loads what the data directory says about restores and replacements of this cluster.
+async fn backup_status(
+    config: &AgentConfig,
+    base: &Base,
+    local: Option<&Local>,
+) -> Result<Arc<BackupStatus>, AgentError> {
+    let backups = local.map(|local| Arc::clone(&local.backups));
+    let backups = backups.unwrap_or_else(|| Arc::new(BackupStatus::new(&config.backup)));
+    if config.backup.restores {
+        // A blank server may be about to join a successor that has not restored its backup yet.
+        let is_blank = base.membership.cluster().is_none();
+        backups.set_successor(is_blank || base.membership.predecessors().held().is_some());
+        let has_served = !is_blank && base.dir.work(last_machine).await?.is_some();
+        backups.set_moved(has_served && config.cloud.enabled);
+        backups.set_fenced(
+            !is_blank && base.dir.work(fenced_cluster).await? == base.membership.cluster(),
+        );
+    }
+    Ok(backups)
+}
+
+/// Loads the agent's own tokens, and the rights that an enrolled client had in its last run.
+async fn tokens(
+    config: &AgentConfig,
+    base: &Base,
+    inherited: Option<Inherited>,
+    services: &Services,
+) -> Result<Tokens, AgentError> {
+    let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await?;
+    if inherited.is_some()
+        && let Some(rights) = inherit::load_rights(&base.dir).await
+    {
+        tokens.set_rights(rights);
+    }
+    Ok(tokens)
 }
 
 /// Loads this agent's services from the configuration files, then restores the services that were
@@ -334,6 +347,7 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMa
 
 async fn open_base(
     host: Arc<dyn Host>,
+    io: Io,
     dir: DataDir,
     config: &AgentConfig,
     tls: Tls,
@@ -382,7 +396,7 @@ async fn open_base(
     let (name, datacenter) = (config.node_name.clone(), config.datacenter.clone());
     let identity = Identity::new(node_id, name, datacenter, membership.watch())
         .in_life(generation)
-        .proven_by(tls);
+        .proven_by(tls.clone());
     // Nearly all of a client's requests are its users'. Each would otherwise change threads twice.
     let runtime = (config.mode == Mode::Client).then(runtime::for_users);
     let pool = Pool::running_on(
@@ -401,6 +415,8 @@ async fn open_base(
         identity,
         pool,
         generations: Generations::new(generation),
+        io,
+        tls,
         former,
         remembered,
     })

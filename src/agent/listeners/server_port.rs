@@ -12,45 +12,30 @@ use quorate_autojoin::bootstrap::{Offer, Speech};
 use quorate_autojoin::peers::Table;
 use quorate_autojoin::why::Said;
 use quorate_base::acl::Pass;
-use quorate_base::host::Clock;
 use quorate_base::log::info;
-use quorate_base::tls::{Fault, Tls};
-use quorate_base::types::{Datacenter, Member, MemberStatus, RaftId, chain};
-use quorate_gossip::Gossip;
+use quorate_base::tls::Fault;
+use quorate_base::types::{Member, MemberStatus, RaftId, chain};
 use quorate_gossip::members::alive_servers;
 use quorate_http::{Consistency, NodeError};
-use quorate_raft::{Freshness, Raft};
+use quorate_raft::Freshness;
 use quorate_server::protocol::generations::Generations;
 use quorate_server::protocol::wan::{Target, WanRequest};
 use quorate_server::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
 use quorate_server::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
-use quorate_server::serve::backups::Stores;
 use quorate_server::serve::local::Local;
 use quorate_state::Command;
 
-use crate::membership::cluster_id::Membership;
+use crate::components::{Parts, ServerParts};
 use crate::membership::gossip_keys;
-use crate::peers::Peers;
 use crate::route::Router;
-use crate::server::bootstrap::BootstrapDriver;
-use crate::status::Why;
 use crate::tasks::runtime;
 
 /// The server port of one server.
 #[derive(Debug)]
 pub(crate) struct ServerPort {
-    pub(crate) raft: Raft,
-    pub(crate) gossip: Gossip,
-    pub(crate) router: Arc<Router>,
-    pub(crate) bootstrap: Arc<BootstrapDriver>,
+    pub(crate) parts: Arc<Parts>,
+    pub(crate) server: ServerParts,
     pub(crate) generations: Generations,
-    pub(crate) clock: Arc<Clock>,
-    pub(crate) peers: Arc<Peers>,
-    pub(crate) membership: Arc<Membership>,
-    pub(crate) why: Why,
-    pub(crate) tls: Tls,
-    pub(crate) datacenter: Datacenter,
-    pub(crate) stores: Option<Stores>,
 }
 
 impl ServerPort {
@@ -68,8 +53,8 @@ impl ServerPort {
         Ok(match envelope.request.bounded() {
             Request::Raft(message) => {
                 self.admit_server(caller)?;
-                self.peers.table(Table::note_raft_message);
-                let listed = |id| Some(self.raft.status().peer(id)?.peer.name.clone());
+                self.parts.peers.table(Table::note_raft_message);
+                let listed = |id| Some(self.server.raft.status().peer(id)?.peer.name.clone());
                 self.generations
                     .check_node(party.node_id, party.generation, listed)
                     .map_err(|stale| Refusal::new(stale.to_string()))?;
@@ -78,35 +63,32 @@ impl ServerPort {
             Request::Founding(message) => {
                 self.admit_server(caller)?;
                 let from = party.node_id;
-                self.peers
+                self.parts
+                    .peers
                     .table(|table, now| table.note_bootstrap_message(from, now));
                 reply(async move {
-                    let answer = self.bootstrap.answer(from, &message).await;
+                    let answer = self.server.bootstrap.answer(from, &message).await;
                     answer
                         .map(Response::Founding)
                         .map_err(|error| Refusal::new(chain(&error)))
                 })
             }
             Request::Why => {
-                let mut said = self.why.said();
-                if !self
-                    .router
-                    .local()
-                    .is_some_and(|local| local.guard().shows_details(&user))
-                {
+                let mut said = self.parts.why.said();
+                if !self.server.local.guard().shows_details(&user) {
                     said = Said::plain(said.reason);
                 }
                 reply(ready(Ok(Response::Why(said.into()))))
             }
             Request::Predecessors => reply(ready(Ok(Response::Predecessors(Offer {
-                cluster: self.membership.cluster(),
+                cluster: self.parts.membership.cluster(),
                 has_leader: self.serves_with_leader(),
-                predecessors: self.membership.predecessors(),
+                predecessors: self.parts.membership.predecessors(),
             })))),
             Request::Time => reply(ready(Ok(self.time()))),
             Request::BackupView => {
                 self.admit_server(caller)?;
-                reply(ready(Ok(self.backup_view()?)))
+                reply(ready(Ok(self.backup_view())))
             }
             Request::CheckStore => {
                 self.admit_server(caller)?;
@@ -116,7 +98,7 @@ impl ServerPort {
                 self.admit_server(caller)?;
                 reply(async move {
                     Ok(Response::OwnAddresses(
-                        self.bootstrap.own_addresses(&asked).await,
+                        self.server.bootstrap.own_addresses(&asked).await,
                     ))
                 })
             }
@@ -135,10 +117,10 @@ impl ServerPort {
             }
             request => {
                 if envelope.is_last_hop {
-                    self.peers.table(|table, _| table.note_request());
+                    self.parts.peers.table(|table, _| table.note_request());
                 }
                 user.origin = Some(self.origin(caller, user.origin.take()));
-                let router = Arc::clone(&self.router);
+                let router = Arc::clone(&self.parts.router);
                 reply(serve(router, user, envelope.is_last_hop, request))
             }
         })
@@ -151,10 +133,10 @@ impl ServerPort {
             return Err(Refusal::new("a node may report only its own warnings"));
         }
         Ok(reply(async move {
-            let has_arrived = match self.router.local() {
-                Some(local) if is_own => local.deliver_report(report).await,
-                Some(local) => local.store_report(report),
-                None => false,
+            let has_arrived = if is_own {
+                self.server.local.deliver_report(report).await
+            } else {
+                self.server.local.store_report(report)
             };
             Ok(if has_arrived {
                 Response::Changed
@@ -168,7 +150,7 @@ impl ServerPort {
     /// another node's name.
     fn origin(&self, caller: &Caller, forwarded: Option<EcoString>) -> EcoString {
         let party = &caller.remote.party;
-        let is_own = party.datacenter == self.datacenter;
+        let is_own = party.datacenter == self.parts.config.datacenter;
         let node = forwarded.filter(|_| caller.may_be_server || !is_own);
         let node = node.unwrap_or_else(|| party.name.as_str().into());
         if is_own {
@@ -184,28 +166,28 @@ impl ServerPort {
             member.status == MemberStatus::Alive
                 && (1..member.says.generation).contains(&party.generation)
         };
-        self.gossip
+        self.parts
+            .gossip
             .roster()
             .get(party.node_id)
             .is_some_and(is_later)
     }
 
     fn gossip_keys(&self, caller: &Caller) -> Result<Response, Refusal> {
-        if self.tls.lets_plain_be_server() {
+        if self.parts.tls.lets_plain_be_server() {
             return Err(Refusal::new("this server does not verify other servers"));
         }
         self.admit_server(caller)?;
-        let offer = gossip_keys::offer(&self.gossip, self.membership.cluster());
+        let offer = gossip_keys::offer(&self.parts.gossip, self.parts.membership.cluster());
         Ok(Response::GossipKeys(offer))
     }
 
     fn gossip_keys_for_node(&self, caller: &Caller) -> Result<Response, Refusal> {
         let name = caller.remote.party.name.as_str();
-        let local = self.router.local();
-        if !local.is_some_and(|local| local.issuer().gives_keys_to(name)) {
+        if !self.server.local.issuer().gives_keys_to(name) {
             return Err(Refusal::new("this node was issued only a certificate"));
         }
-        let offer = gossip_keys::offer(&self.gossip, self.membership.cluster());
+        let offer = gossip_keys::offer(&self.parts.gossip, self.parts.membership.cluster());
         Ok(Response::GossipKeys(offer))
     }
 
@@ -220,13 +202,13 @@ impl ServerPort {
         (target, mut user, mut envelope): (Option<Target>, quorate_api::ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
         let from = &caller.remote.party.datacenter;
-        let wan = self.router.datacenters();
-        let is_proven = certified == Certified::Server || self.tls.lets_plain_be_server();
+        let wan = self.parts.router.datacenters();
+        let is_proven = certified == Certified::Server || self.parts.tls.lets_plain_be_server();
         if let (Request::Wan(WanRequest::Hello(hello)), Some(wan)) = (&envelope.request, wan) {
             let greeting = wan.greet(hello, is_proven && hello.claim.name == *from);
             return Ok(reply(ready(Ok(Response::Greeting(Box::new(greeting))))));
         }
-        let is_own = *from == self.datacenter;
+        let is_own = *from == self.parts.config.datacenter;
         let Some(target) = target else {
             if is_own {
                 user.is_server =
@@ -235,7 +217,7 @@ impl ServerPort {
             }
             return Err(Refusal::new(format!(
                 "this server is in the datacenter {}, not in {from}",
-                self.datacenter
+                self.parts.config.datacenter
             )));
         };
         if envelope.request.is_internal() {
@@ -245,7 +227,9 @@ impl ServerPort {
         }
         let refused = match (target.clusters, wan) {
             (None, _) if is_own => None,
-            (Some(clusters), Some(wan)) if target.datacenter == self.datacenter.as_str() => {
+            (Some(clusters), Some(wan))
+                if target.datacenter == self.parts.config.datacenter.as_str() =>
+            {
                 let refused = wan.admit_request(from, clusters, is_proven).err();
                 refused.or_else(|| {
                     self.lacks_leader(&envelope.request)
@@ -254,7 +238,7 @@ impl ServerPort {
             }
             _ => Some(Response::NotLinked(format!(
                 "a server of {} answers there",
-                self.datacenter
+                self.parts.config.datacenter
             ))),
         };
         if let Some(refused) = refused {
@@ -278,18 +262,16 @@ impl ServerPort {
                 | Request::PullAcls(_)
                 | Request::AskPrimary(_)
         );
-        needs_leader && self.raft.contact().leader.is_none()
+        needs_leader && self.server.raft.contact().leader.is_none()
     }
 
-    fn backup_view(&self) -> Result<Response, Refusal> {
-        let local = self.router.local();
-        let local = local.ok_or_else(|| Refusal::new("this agent is no server"))?;
-        let view = local.backups.view(self.raft.status().id);
-        Ok(Response::BackupView(Box::new(view)))
+    fn backup_view(&self) -> Response {
+        let view = self.parts.backups.view(self.server.raft.status().id);
+        Response::BackupView(Box::new(view))
     }
 
     async fn check_store(&self) -> Result<Response, Refusal> {
-        let stores = self.stores.as_ref();
+        let stores = self.server.stores.as_ref();
         let stores = stores.ok_or_else(|| Refusal::new("this server takes no backups"))?;
         let checked = Box::pin(stores.check()).await;
         checked.map_err(|error| Refusal::new(error.to_string()))?;
@@ -298,27 +280,28 @@ impl ServerPort {
 
     /// A server that may have been replaced must keep no client from following its successor.
     fn serves_with_leader(&self) -> bool {
-        let may_serve = |local: &Local| !local.backups.may_be_replaced();
-        self.raft.status().leader.is_some() && self.router.local().is_none_or(may_serve)
+        self.server.raft.status().leader.is_some() && !self.parts.backups.may_be_replaced()
     }
 
     async fn note_stop(&self, server: RaftId, generation: u64) -> Response {
-        match (
-            self.raft.read_barrier(Freshness::Quorum).await,
-            self.router.local(),
-        ) {
-            (Ok(()), Some(local)) => {
-                local.stopping_servers.announce(server, generation).await;
-                Response::Changed
-            }
-            _ => Response::NotLeader,
+        if self
+            .server
+            .raft
+            .read_barrier(Freshness::Quorum)
+            .await
+            .is_err()
+        {
+            return Response::NotLeader;
         }
+        let stopping = &self.server.local.stopping_servers;
+        stopping.announce(server, generation).await;
+        Response::Changed
     }
 
     fn time(&self) -> Response {
         Response::Time(Time {
-            wall_ms: self.clock.wall_ms(),
-            agreed_ms: self.clock.now_ms(),
+            wall_ms: self.parts.clock.wall_ms(),
+            agreed_ms: self.parts.clock.now_ms(),
         })
     }
 
@@ -327,7 +310,7 @@ impl ServerPort {
         let is_it = |member: &Member| {
             member.says.node_id == caller.remote.party.node_id && member.says.server().is_some()
         };
-        caller.may_be_server && self.gossip.servers().iter().any(is_it)
+        caller.may_be_server && self.parts.gossip.servers().iter().any(is_it)
     }
 
     /// Checks that the caller may send raft and bootstrap messages. If TLS certificates are
@@ -336,8 +319,8 @@ impl ServerPort {
         if caller.may_be_server {
             return Ok(());
         }
-        let fault = Fault::NotServer(self.tls.server_name());
-        self.tls.note(caller.remote.addr, true, &fault);
+        let fault = Fault::NotServer(self.parts.tls.server_name());
+        self.parts.tls.note(caller.remote.addr, true, &fault);
         Err(Refusal::new(fault.as_refusal()))
     }
 
@@ -352,11 +335,12 @@ impl ServerPort {
             cluster,
             has_committed,
         };
-        self.bootstrap
+        self.server
+            .bootstrap
             .admit(speech, &message)
             .await
             .map_err(Refusal::new)?;
-        match self.raft.handle(message).await {
+        match self.server.raft.handle(message).await {
             Ok(message) => Ok(Response::Raft(RaftAnswer {
                 generation: self.generations.own(),
                 message,
@@ -390,8 +374,8 @@ impl Dispatch for ServerPort {
 
     fn servers(&self) -> Vec<(String, IpAddr)> {
         // A new server is only in gossip, and after a restart raft knows the others first.
-        let members = self.gossip.servers();
-        let peers = self.raft.status().peers;
+        let members = self.parts.gossip.servers();
+        let peers = self.server.raft.status().peers;
         let in_gossip = alive_servers(&members)
             .map(|(member, role)| (member.says.name.to_string(), role.rpc_addr.ip()));
         let in_raft = peers

@@ -450,7 +450,7 @@ impl Node for AgentNode {
     }
 
     fn state_counts(&self) -> Vec<(&'static str, usize)> {
-        let raft = self.parts.raft.iter();
+        let raft = self.parts.raft().into_iter();
         raft.flat_map(|raft| raft.state().counts()).collect()
     }
 
@@ -463,7 +463,7 @@ impl Node for AgentNode {
     }
 
     fn why_details(&self) -> Details {
-        let bootstrap = self.parts.bootstrap.as_ref();
+        let bootstrap = self.parts.bootstrap();
         let mut details = Details::default();
         details.founding = bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone());
         details.listings = self.parts.why.listings();
@@ -474,7 +474,7 @@ impl Node for AgentNode {
 
     fn why_changed(&self) -> BoxFuture<'static, ()> {
         let next_change = self.parts.why.next_change();
-        let Some(bootstrap) = &self.parts.bootstrap else {
+        let Some(bootstrap) = self.parts.bootstrap() else {
             return next_change.boxed();
         };
         let mut progress = bootstrap.progress();
@@ -488,10 +488,10 @@ impl Node for AgentNode {
     }
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
-        let own = self.parts.raft.is_some().then(|| self.parts.why.said());
+        let own = self.parts.is_server().then(|| self.parts.why.said());
         async {
             let mut servers = why::of_servers(&self.parts.peers, &self.parts.gossip, own).await;
-            if self.parts.raft.is_none() {
+            if !self.parts.is_server() {
                 self.add_details(&mut servers).await;
             }
             servers
@@ -521,7 +521,7 @@ impl Node for AgentNode {
 
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
         async {
-            match &self.parts.bootstrap {
+            match self.parts.bootstrap() {
                 Some(bootstrap) => bootstrap.abandon().await,
                 None => Err(NodeError::Invalid(
                     "this agent is a client; run this command against a server".to_owned(),

@@ -34,7 +34,7 @@ pub(crate) fn collect(parts: &Parts) -> Stats {
         stats.insert("tls".to_owned(), group(rows));
     }
     stats.insert("quorate".to_owned(), quorate(parts));
-    match &parts.raft {
+    match parts.raft() {
         Some(raft) => {
             let node = raft.status();
             stats.insert("consul".to_owned(), server(parts, &node));
@@ -124,7 +124,7 @@ fn quorate(parts: &Parts) -> Group {
     if !replaces.is_empty() {
         own.insert("replaces".to_owned(), replaces);
     }
-    if let Some(raft) = &parts.raft
+    if let Some(raft) = parts.raft()
         && parts.membership.cluster().is_some()
     {
         let version = cluster_version(raft, &parts.gossip);

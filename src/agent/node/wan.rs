@@ -47,7 +47,7 @@ impl Parts {
     /// Lists the datacenters. If no server knows of other datacenters, a client lists only its own.
     async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
         let members = self.gossip.servers();
-        let is_asked = self.raft.is_some()
+        let is_asked = self.is_server()
             || alive_servers(&members)
                 .any(|(member, _)| upgrade::runs(upgrade::V0_4, &member.says));
         if is_asked {

@@ -70,7 +70,7 @@ impl<'a> Blank<'a> {
         loop {
             let servers = parts.gossip.servers();
             let is_joining = alive_servers(&servers).any(|(it, _)| it.says.cluster.is_some());
-            let blank = match &parts.bootstrap {
+            let blank = match parts.bootstrap() {
                 Some(bootstrap) if !is_joining => bootstrap.blank_servers().await,
                 _ => None,
             };

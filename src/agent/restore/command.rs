@@ -36,8 +36,8 @@ impl Parts {
     /// Takes `replace-cluster` on a server whose store has a say in it.
     pub(crate) async fn replace_from_backup(&self, replacement: Replacement) -> Outcome {
         let own = self.membership.cluster();
-        let command = self.stores.as_ref().zip(self.raft.as_ref());
-        let command = command.map(|(stores, raft)| Command {
+        let command = self.raft_and_stores();
+        let command = command.map(|(raft, stores)| Command {
             parts: self,
             stores,
             raft,
@@ -64,7 +64,7 @@ impl Parts {
 
     /// Fails on a blank server that would start without data while others wait to restore it.
     async fn check_nobody_restores(&self) -> Result<(), NodeError> {
-        if self.raft.is_none() || self.membership.cluster().is_some() {
+        if !self.is_server() || self.membership.cluster().is_some() {
             return Ok(());
         }
         found_by_others(self).await.map_or(Ok(()), |found| {

@@ -62,20 +62,17 @@ pub(crate) async fn run(parts: Arc<Parts>, evidence: watch::Receiver<Evidence>) 
         sleep(if is_ready() {
             SHARE_INTERVAL
         } else {
-            let fleet = parts
-                .raft
-                .as_ref()
-                .map_or_else(|| parts.peers.fleet(), |_| 0);
+            let fleet = parts.raft().map_or_else(|| parts.peers.fleet(), |_| 0);
             POLL_INTERVAL
                 .at(fleet)
                 .mul_f64(rand::random_range(0.75..=1.0))
         })
         .await;
         let mut done = Ok(());
-        if parts.raft.is_some() {
+        if parts.is_server() {
             done = parts.ask_own_servers().await.map(drop);
         }
-        if !is_ready() && (parts.raft.is_none() || parts.membership.cluster().is_none()) {
+        if !is_ready() && (!parts.is_server() || parts.membership.cluster().is_none()) {
             done = done.and(parts.ask_other_cluster().await);
         }
         if let Err(error) = done {
@@ -118,7 +115,7 @@ impl Parts {
     /// Waits until a majority of the voters has copied `record`, so that it outlasts this server.
     /// A server without a cluster has no voters, and restarts now.
     async fn until_shared(&self, record: Predecessors) -> Result<(), NodeError> {
-        let (Some(raft), Some(_)) = (&self.raft, self.membership.cluster()) else {
+        let (Some(raft), Some(_)) = (self.raft(), self.membership.cluster()) else {
             return Ok(());
         };
         let deadline = Instant::now() + SHARE_INTERVAL * 3;
@@ -150,7 +147,7 @@ impl Parts {
         let of_old = alive_servers(&members).filter(|(it, _)| it.says.cluster == Some(old));
         let alive = short_list(of_old.map(|(member, _)| &member.says.name));
         let more = Predecessors::of(old, false);
-        let refusal = if self.raft.is_none() {
+        let refusal = if !self.is_server() {
             "this agent is a client; run this command against a server".to_owned()
         } else if self.membership.cluster() == Some(old) {
             format!("this server is in cluster {old}; see `quorate operator raft recover`")
@@ -298,11 +295,11 @@ impl Parts {
                 .iter()
                 .filter_map(|it| it.says.cluster),
         );
-        if let Some(bootstrap) = &self.bootstrap {
+        if let Some(bootstrap) = self.bootstrap() {
             heard.extend(bootstrap.clusters().await);
         }
         Follower {
-            is_server: self.raft.is_some(),
+            is_server: self.is_server(),
             cluster: self.membership.cluster(),
             heard,
             led: BTreeSet::new(),

@@ -138,7 +138,7 @@ impl<'a> Observer<'a> {
             Some(roles) => Some(roles.member(head.as_ref(), &own, &peers).await),
             None => None,
         };
-        let bootstrap_obstacle = match &parts.bootstrap {
+        let bootstrap_obstacle = match parts.bootstrap() {
             Some(bootstrap) if view.leader.is_none() => bootstrap
                 .obstacle_once_blank(&peers.iter().map(|peer| peer.server.raft_id).collect()),
             _ => None,

@@ -52,7 +52,7 @@ pub(crate) async fn run(
     gate: watch::Sender<Gate>,
     evidence: watch::Receiver<Evidence>,
 ) {
-    let (Some(stores), Some(raft)) = (&parts.stores, &parts.raft) else {
+    let Some((raft, stores)) = parts.raft_and_stores() else {
         return parts.backups.set_successor(false);
     };
     let observer = |roles| Observer::new(&parts, stores, raft.status().id, roles, evidence.clone());

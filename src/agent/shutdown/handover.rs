@@ -31,7 +31,7 @@ impl Parts {
     pub(crate) async fn hand_over_for_store(&self, raft: &Raft) -> Option<()> {
         let mut voters = self.other_voters(raft);
         voters.retain(|voter| voter.outlook == Outlook::Stays);
-        let stores = self.stores.as_ref().filter(|_| !voters.is_empty())?;
+        let (_, stores) = self.raft_and_stores().filter(|_| !voters.is_empty())?;
         for _ in 0..2 {
             stores.check().await.err()?;
         }

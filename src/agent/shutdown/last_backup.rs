@@ -45,8 +45,8 @@ struct Stopped<'a> {
 impl Parts {
     /// Call this once raft has shut down. `before` is its status from just before that.
     pub(crate) async fn take_last_backup(&self, before: &Status, before_ms: u64) {
-        let (Some(raft), Some(stores), Some(cluster)) =
-            (&self.raft, &self.stores, self.membership.cluster())
+        let (Some((raft, stores)), Some(cluster)) =
+            (self.raft_and_stores(), self.membership.cluster())
         else {
             return;
         };

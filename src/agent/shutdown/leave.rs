@@ -61,14 +61,14 @@ impl Parts {
     /// server can take over from the only voter (nothing is changed), or if the server has left gossip but is still a voter.
     pub(crate) async fn leave(&self, force: bool) -> Result<Vec<String>, NodeError> {
         let mut silent = BTreeSet::new();
-        if let Some(raft) = self.raft.as_ref().filter(|_| !force) {
+        if let Some(raft) = self.raft().filter(|_| !force) {
             silent = self.check_remaining_quorum(raft).await?;
             self.find_relief(raft, &silent).await?;
         }
-        info!(target: "agent", is_server = self.raft.is_some(), "starting leave");
+        info!(target: "agent", is_server = self.is_server(), "starting leave");
         self.why.leave();
         let mut failed = None;
-        if let Some(raft) = &self.raft {
+        if let Some(raft) = self.raft() {
             self.hand_over(raft, Outlook::Stops, &mut failed).await;
         }
         self.why.note_step("notifying the other members".to_owned());
@@ -203,7 +203,7 @@ impl Parts {
         mut failed: NotHandedOver,
         silent: &BTreeSet<RaftId>,
     ) -> bool {
-        let Some(raft) = &self.raft else { return true };
+        let Some(raft) = self.raft() else { return true };
         let own = raft.status().id;
         let leaving = Mutex::new(BTreeSet::new());
         let is_last = || {

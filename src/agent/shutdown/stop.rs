@@ -21,7 +21,7 @@ const ASKING_PAUSE: Duration = Duration::from_millis(100);
 impl Parts {
     /// Hands leadership over, if this server leads and another voter stays.
     pub(crate) async fn step_down(&self) {
-        let Some(raft) = &self.raft else { return };
+        let Some(raft) = self.raft() else { return };
         if raft.status().is_leader()
             && let Err(error) = self.pass_leadership(raft, Outlook::Stops).await
             && !matches!(error, TransferError::NoTarget)
@@ -32,7 +32,7 @@ impl Parts {
 
     /// Steps down, and tells the leader of the stop, so that it can move the vote.
     pub(crate) async fn announce_stop(&self) {
-        let Some(raft) = &self.raft else { return };
+        let Some(raft) = self.raft() else { return };
         let own = raft.status().id;
         let expected = self
             .config

@@ -184,7 +184,7 @@ async fn compare_policies(parts: &Parts) -> Option<()> {
 
 /// If this server leads, hands the leadership to a voter that enforces ACLs.
 async fn hand_over(parts: &Parts) -> Option<()> {
-    let (raft, guard) = (parts.raft.as_ref()?, parts.router.local()?.guard());
+    let (raft, guard) = (parts.raft()?, parts.router.local()?.guard());
     let status = Some(raft.status()).filter(Status::is_leader)?;
     let to = status.voters().find(|it| {
         it.last_answer.is_some_and(|ago| ago < POLL_INTERVAL)

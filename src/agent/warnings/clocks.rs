@@ -34,7 +34,7 @@ pub(crate) async fn run(parts: Arc<Parts>) {
             due = Instant::now();
         }
         let warn = |warning| parts.why.warnings.set(WarningCode::WrongClock, warning);
-        if let Some(raft) = &parts.raft {
+        if let Some(raft) = parts.raft() {
             warn(parts.compare_with_voters(&raft.status()).await);
         } else if Instant::now() >= due
             && let Some(server) = parts.peers.table(|table, _| table.servers().next())

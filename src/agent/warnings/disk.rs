@@ -10,7 +10,7 @@ use quorate_base::telemetry::series;
 use quorate_raft::Raft;
 
 use super::every;
-use crate::why::Inputs;
+use crate::components::Parts;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MIB: u64 = 1 << 20;
@@ -58,20 +58,20 @@ impl SlowSyncs {
 
 /// Warns of slow syncs of the raft log, of snapshots and of records, including unfinished ones.
 #[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
-pub(super) async fn watch_syncs(dir: &DataDir, inputs: &Inputs) {
+pub(super) async fn watch_syncs(dir: &DataDir, parts: &Parts) {
     let (mut tick, mut slow) = (every(SYNC_POLL_INTERVAL), SlowSyncs::default());
     let place = dir
         .path()
         .unwrap_or_else(|| Path::new("the data directory"));
     loop {
         tick.tick().await;
-        let of_raft = inputs.raft.as_ref().map(Raft::slowest_sync);
+        let of_raft = parts.raft().map(Raft::slowest_sync);
         let slowest = dir.sync_times().slowest().max(of_raft.unwrap_or_default());
         if !slowest.is_zero() {
             series::DISK_SLOWEST_SYNC.record(slowest);
         }
         let warning = slow.record(slowest).map(|time| {
-            let (name, place) = (&inputs.gossip.own().name, place.display());
+            let (name, place) = (&parts.gossip.own().name, place.display());
             Warning::new(
                 format!("a write to the disk of {place} has waited {time:?} or more for its fsync"),
                 format!(
@@ -80,7 +80,7 @@ pub(super) async fn watch_syncs(dir: &DataDir, inputs: &Inputs) {
                 ),
             )
         });
-        inputs.why.warnings.set(WarningCode::DiskSlow, warning);
+        parts.why.warnings.set(WarningCode::DiskSlow, warning);
     }
 }
 

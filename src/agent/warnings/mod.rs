@@ -1,4 +1,5 @@
-//! Watches for trouble that does not show in readiness, and raises warnings about it.
+//! Watches for trouble that does not show in readiness, raises warnings about it, and reports them
+//! to the leader.
 
 pub(crate) mod acl;
 pub(crate) mod clocks;
@@ -12,24 +13,24 @@ mod sources;
 mod strangers;
 mod voters;
 
-use quorate_base::datadir::DataDir;
-use quorate_base::host::every;
-use quorate_services::Services;
+use std::sync::Arc;
 
-use crate::why::Inputs;
+use quorate_base::host::every;
+
+use crate::components::Parts;
 
 /// Runs until the agent stops.
-pub(crate) async fn run(inputs: Inputs, dir: DataDir, services: Services) {
+pub(crate) async fn run(parts: Arc<Parts>) {
     tokio::join!(
-        disk::run(&dir, &inputs.why.warnings),
-        disk::watch_syncs(&dir, &inputs),
-        inbound::run(&inputs),
-        inbound::watch_addresses(&inputs, &services),
-        members::run(&inputs),
-        mistakes::run(&inputs),
-        servers::ask_reasons(&inputs),
-        servers::send_large(&inputs),
-        sources::run(&inputs),
-        voters::run(&inputs),
+        disk::run(&parts.dir, &parts.why.warnings),
+        disk::watch_syncs(&parts.dir, &parts),
+        inbound::run(&parts),
+        inbound::watch_addresses(&parts, &parts.services),
+        members::run(&parts),
+        mistakes::run(&parts),
+        servers::ask_reasons(&parts),
+        servers::send_large(&parts),
+        sources::run(&parts),
+        voters::run(&parts),
     );
 }

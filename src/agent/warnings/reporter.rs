@@ -1,6 +1,6 @@
 //! Sends this agent's warnings to the leader, because nobody logs in to a client (ADR 66).
 //!
-//! A report bypasses the router. Its retries would add load during an outage, and a failure would make
+//! A report bypasses the parts.router. Its retries would add load during an outage, and a failure would make
 //! a client change its server.
 
 use std::sync::Arc;
@@ -12,9 +12,8 @@ use quorate_base::types::{FleetInterval, Reason};
 use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
 
-use crate::route::Router;
+use crate::components::Parts;
 use crate::status::Why;
-use crate::why::Inputs;
 
 /// The pause between two attempts to report a change.
 const CHANGE_INTERVAL: FleetInterval = FleetInterval {
@@ -30,15 +29,15 @@ const STARTING_FOR: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(inputs: Inputs, router: Arc<Router>) {
+pub(crate) async fn run(parts: Arc<Parts>) {
     let mut delivered = None;
     let started = Instant::now();
     let mut repeat_at = started;
     loop {
-        let fleet = if inputs.raft.is_some() {
+        let fleet = if parts.is_server() {
             1
         } else {
-            inputs.peers.fleet()
+            parts.peers.fleet()
         };
         sleep(
             CHANGE_INTERVAL
@@ -46,20 +45,20 @@ pub(crate) async fn run(inputs: Inputs, router: Arc<Router>) {
                 .mul_f64(rand::random_range(0.5..1.0)),
         )
         .await;
-        if started.elapsed() < STARTING_FOR && inputs.why.said().reason != Reason::Ready {
+        if started.elapsed() < STARTING_FOR && parts.why.said().reason != Reason::Ready {
             continue;
         }
-        let own = inputs.gossip.own();
+        let own = parts.gossip.own();
         let report = NodeReport {
             node_id: own.node_id,
             name: own.name,
             generation: own.generation,
-            warnings: problems(&inputs.why),
+            warnings: problems(&parts.why),
         };
         // Only a server knows the leader. A new one learns a client's report when that is repeated.
-        let current = Some((report.clone(), inputs.raft_view.borrow().leader));
+        let current = Some((report.clone(), parts.raft_view.borrow().leader));
         if (current != delivered || Instant::now() >= repeat_at)
-            && Box::pin(send(&inputs, &router, report)).await
+            && Box::pin(send(&parts, report)).await
         {
             delivered = current;
             repeat_at = Instant::now() + REPORT_INTERVAL.at(fleet);
@@ -67,20 +66,23 @@ pub(crate) async fn run(inputs: Inputs, router: Arc<Router>) {
     }
 }
 
-async fn send(inputs: &Inputs, router: &Router, report: NodeReport) -> bool {
-    let is_worth_trying = match router.local() {
+async fn send(parts: &Parts, report: NodeReport) -> bool {
+    let is_worth_trying = match parts.router.local() {
         Some(local) if local.leader().is_some() => return local.deliver_report(report).await,
         // There may be a leader that cannot reach this server.
-        Some(_) => !report.warnings.is_empty() && inputs.membership.cluster().is_some(),
-        None => matches!(&*inputs.peers.reason().borrow(), Some(Ok(server)) if server.has_leader()),
+        Some(_) => !report.warnings.is_empty() && parts.membership.cluster().is_some(),
+        None => matches!(&*parts.peers.reason().borrow(), Some(Ok(server)) if server.has_leader()),
     };
-    let preferred = inputs.peers.table(|table, _| table.servers().next());
+    let preferred = parts.peers.table(|table, _| table.servers().next());
     let Some(server) = preferred.filter(|_| is_worth_trying) else {
         return false;
     };
     let call = call::report(report.bounded());
-    !upgrade::has_server_before(upgrade::V0_7, &inputs.gossip.servers())
-        && call.send(&inputs.pool, server.addr, TIMEOUT).await.is_ok()
+    !upgrade::has_server_before(upgrade::V0_7, &parts.gossip.servers())
+        && call
+            .send(parts.router.pool(), server.addr, TIMEOUT)
+            .await
+            .is_ok()
 }
 
 /// The reason why the agent is not ready, and its warnings.

@@ -4,51 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_autojoin::why::{Facts, Said, Voter};
-use quorate_base::host::Host;
-use quorate_base::tls::Tls;
 use quorate_base::types::{Member, MemberStatus, NodeId};
-use quorate_gossip::Gossip;
 use quorate_gossip::members::{alive_servers, other_servers};
-use quorate_raft::view::RaftView;
 use quorate_raft::{Raft, Status};
-use quorate_server::enrol::{Issuer, Joiner};
-use quorate_server::rpc::Pool;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::peers::{leader_unreached, port_unreached};
-use crate::membership::cluster_id::Membership;
+use crate::components::Parts;
 use crate::membership::conflicts;
-use crate::membership::evidence::Evidence;
-use crate::peers::Peers;
-use crate::server::bootstrap::BootstrapDriver;
-use crate::status::Why;
 
 /// How long this agent keeps reporting that another agent used the wrong gossip key. A joining
 /// agent retries within 30 s by default, so the report stays up while the problem persists.
 const KEY_MISMATCH_TTL: Duration = Duration::from_secs(40);
-
-/// The components whose state determines the agent's readiness.
-#[derive(Debug, Clone)]
-pub(crate) struct Inputs {
-    pub(crate) why: Why,
-    pub(crate) gossip: Gossip,
-    pub(crate) raft: Option<Raft>,
-    pub(crate) raft_view: watch::Receiver<RaftView>,
-    pub(crate) membership: Arc<Membership>,
-    pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
-    pub(crate) peers: Arc<Peers>,
-    pub(crate) pool: Pool,
-    pub(crate) evidence: watch::Receiver<Evidence>,
-    pub(crate) tls: Tls,
-    pub(crate) https: Tls,
-    pub(crate) registered: watch::Receiver<bool>,
-    pub(crate) bootstrap_expect: Option<u32>,
-    pub(crate) host: Arc<dyn Host>,
-    pub(crate) joiner: Option<Arc<Joiner>>,
-    pub(crate) issuer: Option<Arc<Issuer>>,
-    pub(crate) backups: Arc<quorate_server::serve::backups::BackupStatus>,
-}
 
 /// Collects the facts that determine whether the agent is ready. It remembers some earlier values,
 /// such as error counts, to detect when they change.
@@ -63,56 +30,56 @@ pub(super) struct Gatherer {
 }
 
 impl Gatherer {
-    pub(super) fn new(inputs: &Inputs) -> Self {
+    pub(super) fn new(parts: &Parts) -> Self {
         Self {
-            own: inputs.gossip.own().node_id,
+            own: parts.gossip.own().node_id,
             catch_up_index: None,
             key_mismatches: 0,
             key_mismatch_at: None,
         }
     }
 
-    pub(super) fn facts(&mut self, inputs: &Inputs) -> Facts {
-        let roster = inputs.gossip.roster();
+    pub(super) fn facts(&mut self, parts: &Parts) -> Facts {
+        let roster = parts.gossip.roster();
         let members = Arc::clone(roster.servers());
         let is_alone = roster.is_alone(self.own);
-        let status = inputs.raft.as_ref().map(Raft::status);
+        let status = parts.raft().map(Raft::status);
         let is_led = status
             .as_ref()
             .is_some_and(|status| status.leader.is_some());
         let servers = self.servers(&members);
-        let is_registered = *inputs.registered.borrow();
+        let is_registered = *parts.registered.borrow();
         Facts {
             is_server: status.is_some(),
-            leaving: inputs.why.leaving.borrow().clone(),
-            removed: inputs.why.removed.borrow().clone(),
-            cluster: inputs.membership.cluster(),
+            leaving: parts.why.leaving.borrow().clone(),
+            removed: parts.why.removed.borrow().clone(),
+            cluster: parts.membership.cluster(),
             is_alone,
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
-            refusal: conflicts::refusal(&inputs.gossip),
-            ambiguity: conflicts::ambiguity(&inputs.gossip),
-            strangers: conflicts::refused_agents(&inputs.gossip),
-            lacking: lacking(inputs, servers.len()),
-            tls_called: conflicts::tls(&inputs.tls, &roster, false),
-            tls_caller: conflicts::tls(&inputs.tls, &roster, true),
+            refusal: conflicts::refusal(&parts.gossip),
+            ambiguity: conflicts::ambiguity(&parts.gossip),
+            strangers: conflicts::refused_agents(&parts.gossip),
+            lacking: lacking(parts, servers.len()),
+            tls_called: conflicts::tls(&parts.tls, &roster, false),
+            tls_caller: conflicts::tls(&parts.tls, &roster, true),
             is_called_with_another_key: self
-                .is_called_with_another_key(inputs.gossip.counters().turned_key, is_alone),
-            founding: inputs.bootstrap.as_ref().map(|bootstrap| bootstrap.said()),
+                .is_called_with_another_key(parts.gossip.counters().turned_key, is_alone),
+            founding: parts.bootstrap().map(|bootstrap| bootstrap.said()),
             voters: status
                 .map(|status| voters(&status, &members))
                 .unwrap_or_default(),
-            not_calling: inputs
+            not_calling: parts
                 .peers
                 .table(|table, now| table.not_calling(now).into_iter().collect()),
-            cut_off: cut_off(inputs).filter(|_| !is_led),
-            leader_unreached: inputs
+            cut_off: cut_off(parts).filter(|_| !is_led),
+            leader_unreached: parts
                 .peers
                 .table(|table, now| table.unreachable_leader(now).map(leader_unreached)),
             servers,
             gone: gone(&members),
-            told: inputs.peers.reason().borrow().clone(),
-            sources: sources(inputs),
+            told: parts.peers.reason().borrow().clone(),
+            sources: sources(parts),
         }
     }
 
@@ -160,21 +127,21 @@ impl Gatherer {
 
 /// Detects that the cluster has a leader which cannot connect to this server. Returns a status
 /// message for the operator in that case, and `None` otherwise.
-fn cut_off(inputs: &Inputs) -> Option<Said> {
-    let leaders = inputs.peers.table(|table, now| table.unheard_leaders(now));
+fn cut_off(parts: &Parts) -> Option<Said> {
+    let leaders = parts.peers.table(|table, now| table.unheard_leaders(now));
     if leaders.is_empty() {
         return None;
     }
     Some(port_unreached(
-        inputs.gossip.own().server()?.rpc_addr,
+        parts.gossip.own().server()?.rpc_addr,
         &leaders,
     ))
 }
 
 /// Returns how many more servers are needed to reach `bootstrap_expect`. `others` is the number of
 /// servers present, not counting this server.
-fn lacking(inputs: &Inputs, others: usize) -> usize {
-    let expect = inputs.bootstrap_expect.unwrap_or(0);
+fn lacking(parts: &Parts, others: usize) -> usize {
+    let expect = parts.config.bootstrap_expect.unwrap_or(0);
     let expect = usize::try_from(expect).unwrap_or(usize::MAX);
     expect.saturating_sub(others.saturating_add(1))
 }
@@ -210,17 +177,18 @@ fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
 }
 
 /// The join sources. A client that waits to enrol has no gossip key yet, which is no mistake.
-fn sources(inputs: &Inputs) -> Vec<quorate_autojoin::why::Source> {
-    let (mut sources, moved) = (inputs.why.sources(), conflicts::moved(&inputs.gossip));
+fn sources(parts: &Parts) -> Vec<quorate_autojoin::why::Source> {
+    let (mut sources, moved) = (parts.why.sources(), conflicts::moved(&parts.gossip));
     for source in &mut sources {
         source.refused.retain(|it| {
             it.reason != quorate_base::types::Reason::NodeIdConflict || !moved.contains(&it.address)
         });
     }
-    let Some(issuer) = inputs
-        .issuer
+    let Some(issuer) = parts
+        .server
         .as_ref()
-        .filter(|_| inputs.membership.cluster().is_none())
+        .map(|server| server.local.issuer())
+        .filter(|_| parts.membership.cluster().is_none())
     else {
         return sources;
     };

@@ -18,50 +18,50 @@ use quorate_raft::view::RaftView;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::components::Parts;
 use crate::join::SourceStatus;
 use crate::peers::ServerReason;
 use crate::status::Publisher;
 use crate::tasks::publish;
 use facts::Gatherer;
-pub(crate) use facts::Inputs;
 pub(crate) use peers::of_servers;
 
 /// Interval at which readiness is re-evaluated while the agent is not ready. Polling is needed
-/// because some inputs do not signal their changes. Health checks and systemd must see a change
+/// because some parts do not signal their changes. Health checks and systemd must see a change
 /// well within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval at which a ready agent checks that it is still ready. Most changes trigger a check
 /// immediately. Polling is needed only to notice that the leader's RPC port has stopped responding.
 const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
 /// Runs until the agent stops.
-pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
-    let mut gatherer = Gatherer::new(&inputs);
-    let mut arrival = inputs.raft.clone().map(arrival::Arrival::new);
-    let mut events = Events::new(&inputs);
+pub(crate) async fn run(parts: Arc<Parts>, publisher: Publisher) {
+    let mut gatherer = Gatherer::new(&parts);
+    let mut arrival = parts.raft().cloned().map(arrival::Arrival::new);
+    let mut events = Events::new(&parts);
     let mut tick = every(POLL_INTERVAL_READY);
     loop {
-        let facts = gatherer.facts(&inputs);
+        let facts = gatherer.facts(&parts);
         let mut enrolment = None;
-        if let Some(joiner) = &inputs.joiner {
+        if let Some(joiner) = &parts.joiner {
             let (reason, warning) = joiner.failure().unzip();
-            inputs.why.warnings.set(WarningCode::NotEnrolled, warning);
+            parts.why.warnings.set(WarningCode::NotEnrolled, warning);
             enrolment = reason;
         }
-        let mut observations = observations::gather(&inputs, enrolment);
+        let mut observations = observations::gather(&parts, enrolment);
         observations.awaited = arrival
             .as_mut()
-            .and_then(|arrival| arrival.awaited(&inputs.gossip.servers()));
+            .and_then(|arrival| arrival.awaited(&parts.gossip.servers()));
         let diagnosis = diagnose(&facts, &observations);
         let stall = observations.stall_warning();
-        inputs
+        parts
             .why
             .warnings
             .set(WarningCode::ReplicationStalled, stall);
-        publish(&inputs.why.findings, diagnosis.findings);
+        publish(&parts.why.findings, diagnosis.findings);
         let said = diagnosis.said;
         let is_ready = said.reason == Reason::Ready;
         arrival.take_if(|_| is_ready);
-        publisher.publish(said, facts.cluster.is_some(), inputs.host.now_ms());
+        publisher.publish(said, facts.cluster.is_some(), parts.host.now_ms());
         tokio::select! {
             () = events.next() => {}
             _ = tick.tick(), if is_ready => {}
@@ -83,16 +83,16 @@ struct Events {
 }
 
 impl Events {
-    fn new(inputs: &Inputs) -> Self {
+    fn new(parts: &Parts) -> Self {
         Self {
-            members: inputs.gossip.watch_servers(),
-            source_statuses: inputs.why.source_statuses.clone(),
-            leaving: inputs.why.leaving.subscribe(),
-            removed: inputs.why.removed.subscribe(),
-            bootstrap: inputs.bootstrap.as_ref().map(|bootstrap| bootstrap.watch()),
-            registered: inputs.registered.clone(),
-            raft: inputs.raft_view.clone(),
-            server_status: inputs.peers.reason(),
+            members: parts.gossip.watch_servers(),
+            source_statuses: parts.why.source_statuses.clone(),
+            leaving: parts.why.leaving.subscribe(),
+            removed: parts.why.removed.subscribe(),
+            bootstrap: parts.bootstrap().map(|bootstrap| bootstrap.watch()),
+            registered: parts.registered.clone(),
+            raft: parts.raft_view.clone(),
+            server_status: parts.peers.reason(),
         }
     }
 
