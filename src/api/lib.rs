@@ -53,5 +53,5 @@ pub use refusals::{Refusals, overloaded};
 pub use selected::Selected;
 pub use selection::{Criteria, Data, Selection, Usage};
 pub use sharing::{Slot, Slots, Versioned};
-pub use source::{Outcome, Reading, Select, Source, select_by_queries};
+pub use source::{Operations, Outcome, Reading, Select, Source, select_by_queries};
 pub use workers::{INLINE_BYTES_MAX, ROW_BYTES, Workers};

@@ -138,47 +138,72 @@ impl Reader {
         &self,
         operation: super::enrolment::Operation,
     ) -> Result<serde_json::Value, NodeError> {
-        self.source.enrolment(&self.caller, operation).await
+        match self.source.operations() {
+            Some(agent) => agent.enrolment(&self.caller, operation).await,
+            None => operation.unsupported("this agent has no secure join"),
+        }
     }
 
     /// Reports the quota and the heaviest callers.
     pub async fn limits(&self) -> Result<super::limits::Report, NodeError> {
-        self.source.limits(&self.caller).await
+        match self.source.operations() {
+            Some(agent) => agent.limits(&self.caller).await,
+            None => Err(NodeError::Failed("this agent has no limits".to_owned())),
+        }
     }
 
     /// Sums up the warnings of all agents, or of one.
     pub async fn fleet(&self, only: Option<String>) -> Result<Fleet, NodeError> {
-        self.source.fleet(&self.caller, only).await
+        match self.source.operations() {
+            Some(agent) => agent.fleet(&self.caller, only).await,
+            None => Err(NodeError::Failed(
+                "this agent collects no warnings".to_owned(),
+            )),
+        }
     }
 
     /// Lists the leader's warnings.
     pub async fn leader_warnings(
         &self,
     ) -> Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError> {
-        self.source.leader_warnings(&self.caller).await
+        match self.source.operations() {
+            Some(agent) => agent.leader_warnings(&self.caller).await,
+            None => Ok(Vec::new()),
+        }
     }
 
     /// Tells a server about a change by [`Self::sender`], for its audit log.
     pub async fn audit(&self, change: super::audit::AgentChange) -> Result<(), NodeError> {
-        self.source.audit(self.caller.clone(), change).await
+        match self.source.operations() {
+            Some(agent) => agent.audit(self.caller.clone(), change).await,
+            None => Ok(()),
+        }
     }
 
-    /// See [`Source::show_restore`].
+    /// See [`super::Operations::show_restore`].
     pub fn show_restore(&self, taken_ms: Option<u64>) {
-        self.source.show_restore(taken_ms);
+        if let Some(agent) = self.source.operations() {
+            agent.show_restore(taken_ms);
+        }
     }
 
     /// Reports the leader's scheduled backups.
     pub async fn backups(&self) -> Result<super::backups::Report, NodeError> {
-        self.source.backups(&self.caller).await
+        match self.source.operations() {
+            Some(agent) => agent.backups(&self.caller).await,
+            None => Ok(super::backups::Report::default()),
+        }
     }
 
-    /// See [`Source::replace_from_backup`].
+    /// See [`super::Operations::replace_from_backup`].
     pub async fn replace_from_backup(
         &self,
         replacement: crate::backups::Replacement,
     ) -> Result<Option<crate::backups::Replaced>, NodeError> {
-        self.source.replace_from_backup(replacement).await
+        match self.source.operations() {
+            Some(agent) => agent.replace_from_backup(replacement).await,
+            None => Ok(None),
+        }
     }
 
     /// Lists or changes the gossip keys of the members.

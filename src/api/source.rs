@@ -68,70 +68,6 @@ pub trait Source: Send + Sync + 'static {
     /// Performs a read. A blocking read may fail with `NoLeader` as soon as its server cannot go on.
     fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome>;
 
-    /// Carries out an operation on enrolment. A backend without one has no CAs.
-    fn enrolment<'a>(
-        &'a self,
-        _caller: &'a ApiCaller,
-        operation: enrolment::Operation,
-    ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
-        std::future::ready(operation.unsupported("this agent has no secure join")).boxed()
-    }
-
-    /// Reports the quota and the heaviest callers.
-    fn limits<'a>(&'a self, _caller: &'a ApiCaller) -> BoxFuture<'a, Result<Report, NodeError>> {
-        std::future::ready(Err(NodeError::Failed(
-            "this agent has no limits".to_owned(),
-        )))
-        .boxed()
-    }
-
-    /// Lists the leader's warnings.
-    fn leader_warnings<'a>(
-        &'a self,
-        _caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError>> {
-        std::future::ready(Ok(Vec::new())).boxed()
-    }
-
-    /// Sums up the warnings of all agents, or of one.
-    fn fleet<'a>(
-        &'a self,
-        _caller: &'a ApiCaller,
-        _only: Option<String>,
-    ) -> BoxFuture<'a, Result<Fleet, NodeError>> {
-        let error = NodeError::Failed("this agent collects no warnings".to_owned());
-        std::future::ready(Err(error)).boxed()
-    }
-
-    /// Tells a server about a change, for its audit log.
-    fn audit(
-        &self,
-        _caller: ApiCaller,
-        _change: AgentChange,
-    ) -> BoxFuture<'_, Result<(), NodeError>> {
-        std::future::ready(Ok(())).boxed()
-    }
-
-    /// Tells operators that a snapshot from this time has been restored through this agent.
-    fn show_restore(&self, _taken_ms: Option<u64>) {}
-
-    /// Reports the leader's scheduled backups.
-    fn backups<'a>(
-        &'a self,
-        _caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<super::backups::Report, NodeError>> {
-        std::future::ready(Ok(super::backups::Report::default())).boxed()
-    }
-
-    /// Lets a server that waits to restore a backup of `old` go on, and returns that backup's URL.
-    /// Returns `None`, and does nothing, on any other agent.
-    fn replace_from_backup(
-        &self,
-        _replacement: crate::backups::Replacement,
-    ) -> BoxFuture<'_, Result<Option<crate::backups::Replaced>, NodeError>> {
-        std::future::ready(Ok(None)).boxed()
-    }
-
     /// Lists or changes the gossip keys of the members. A backend without gossip has none.
     fn keyring<'a>(
         &'a self,
@@ -149,6 +85,11 @@ pub trait Source: Send + Sync + 'static {
     /// The threads for large work.
     fn workers(&self) -> &Workers;
 
+    /// `None` if this source is no agent, but a program's own `Node` or `Catalog`.
+    fn operations(&self) -> Option<&dyn Operations> {
+        None
+    }
+
     /// `None` if this source knows only its own datacenter.
     fn wan(&self) -> Option<&dyn super::wan::Wan> {
         None
@@ -158,6 +99,52 @@ pub trait Source: Send + Sync + 'static {
     fn access(&self) -> Option<&dyn AccessControl> {
         None
     }
+}
+
+/// What only an agent can do for a caller, beside reads.
+pub trait Operations: Send + Sync {
+    /// Carries out an operation on enrolment.
+    fn enrolment<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        operation: enrolment::Operation,
+    ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>>;
+
+    /// Reports the quota and the heaviest callers.
+    fn limits<'a>(&'a self, caller: &'a ApiCaller) -> BoxFuture<'a, Result<Report, NodeError>>;
+
+    /// Lists the leader's warnings.
+    fn leader_warnings<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError>>;
+
+    /// Sums up the warnings of all agents, or of one.
+    fn fleet<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        only: Option<String>,
+    ) -> BoxFuture<'a, Result<Fleet, NodeError>>;
+
+    /// Tells a server about a change, for its audit log.
+    fn audit(&self, caller: ApiCaller, change: AgentChange)
+    -> BoxFuture<'_, Result<(), NodeError>>;
+
+    /// Tells operators that a snapshot from this time has been restored through this agent.
+    fn show_restore(&self, taken_ms: Option<u64>);
+
+    /// Reports the leader's scheduled backups.
+    fn backups<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<super::backups::Report, NodeError>>;
+
+    /// Lets a server that waits to restore a backup of `old` go on, and returns that backup's URL.
+    /// Returns `None`, and does nothing, on any other agent.
+    fn replace_from_backup(
+        &self,
+        replacement: crate::backups::Replacement,
+    ) -> BoxFuture<'_, Result<Option<crate::backups::Replaced>, NodeError>>;
 }
 
 /// Makes a source of any implementation of the public trait.

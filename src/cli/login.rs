@@ -1,7 +1,6 @@
 //! `login` and `logout`: exchange a proof of identity for an ACL token, and delete that token.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{StringValueParser, TypedValueParser as _};
@@ -149,10 +148,7 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     let path = std::path::absolute(path)?;
     let folder = path.parent().unwrap_or(&path);
     std::fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    file.persist(&path).map(drop).map_err(|error| error.error)
+    quorate_base::host::replace_file(&path, text.as_bytes(), |_| Ok(()))
 }
 
 impl Aws {

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use quorate_base::host::{create_file, replace_file};
 use quorate_base::tls::{ClusterSecret, Rotation};
-use tempfile::NamedTempFile;
 
 use super::connect::AgentOptions;
 use super::{Failure, World, rotation};
@@ -157,22 +157,12 @@ impl Place {
 /// Writes the whole file or nothing. A new file has mode 0600; a replaced one keeps mode and owner.
 pub(super) fn save(path: &Path, text: &str, replaces: bool) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt as _, fchown};
-    let path = if replaces {
-        path.canonicalize()?
-    } else {
-        std::path::absolute(path)?
-    };
-    let dir = path.parent().unwrap_or(&path);
-    let mut file = NamedTempFile::new_in(dir)?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    if replaces {
-        let old = path.metadata()?;
-        fchown(file.as_file(), Some(old.uid()), Some(old.gid()))?;
-        file.as_file().set_permissions(old.permissions())?;
-        file.persist(&path)?;
-    } else {
-        file.persist_noclobber(&path)?;
+    if !replaces {
+        return create_file(path, text.as_bytes());
     }
-    File::open(dir)?.sync_all()
+    let (path, old) = (path.canonicalize()?, path.metadata()?);
+    replace_file(&path, text.as_bytes(), |file| {
+        fchown(file, Some(old.uid()), Some(old.gid()))?;
+        file.set_permissions(old.permissions())
+    })
 }

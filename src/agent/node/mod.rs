@@ -18,8 +18,8 @@ use quorate_api::fleet::Fleet;
 use quorate_api::limits;
 use quorate_api::wan::Wan;
 use quorate_api::{
-    AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Source, Workers,
-    select_by_queries,
+    AccessControl, ApiCaller, ErrorKind, Operations, Outcome, Reading, Select, Selected, Source,
+    Workers, select_by_queries,
 };
 use quorate_autojoin::why::{Details, Report, ServerWord};
 use quorate_base::acl::TokenSetting;
@@ -194,6 +194,54 @@ impl Source for AgentNode {
         .boxed()
     }
 
+    fn keyring<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        change: Option<KeyChange>,
+    ) -> BoxFuture<'a, KeyringReport> {
+        let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
+        async move {
+            let parts = &self.parts;
+            let has_issued_keys = parts.config.secret.content.is_some()
+                || (parts.joiner.as_ref()).is_some_and(|joiner| joiner.stored.gets_keys());
+            if change.is_some()
+                && has_issued_keys
+                && let Err(why) = self.reaches_servers().await
+            {
+                let member = Arc::new(parts.gossip.own());
+                let keys = Err(why);
+                let members = vec![MemberKeys { member, keys }];
+                let skipped = Vec::new();
+                return KeyringReport { members, skipped };
+            }
+            parts.gossip.keyring_skipping(change, fetching).await
+        }
+        .boxed()
+    }
+
+    fn is_local(&self, consistency: Consistency) -> bool {
+        let local = self.parts.router.local();
+        local.is_some_and(|local| consistency == Consistency::Stale || local.is_leader())
+    }
+
+    fn workers(&self) -> &Workers {
+        self.parts.router.workers()
+    }
+
+    fn operations(&self) -> Option<&dyn Operations> {
+        Some(self)
+    }
+
+    fn wan(&self) -> Option<&dyn Wan> {
+        Some(&*self.parts)
+    }
+
+    fn access(&self) -> Option<&dyn AccessControl> {
+        Some(&self.parts.access)
+    }
+}
+
+impl Operations for AgentNode {
     fn limits<'a>(
         &'a self,
         caller: &'a ApiCaller,
@@ -270,48 +318,6 @@ impl Source for AgentNode {
             }
         }
         .boxed()
-    }
-
-    fn keyring<'a>(
-        &'a self,
-        caller: &'a ApiCaller,
-        change: Option<KeyChange>,
-    ) -> BoxFuture<'a, KeyringReport> {
-        let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
-        async move {
-            let parts = &self.parts;
-            let has_issued_keys = parts.config.secret.content.is_some()
-                || (parts.joiner.as_ref()).is_some_and(|joiner| joiner.stored.gets_keys());
-            if change.is_some()
-                && has_issued_keys
-                && let Err(why) = self.reaches_servers().await
-            {
-                let member = Arc::new(parts.gossip.own());
-                let keys = Err(why);
-                let members = vec![MemberKeys { member, keys }];
-                let skipped = Vec::new();
-                return KeyringReport { members, skipped };
-            }
-            parts.gossip.keyring_skipping(change, fetching).await
-        }
-        .boxed()
-    }
-
-    fn is_local(&self, consistency: Consistency) -> bool {
-        let local = self.parts.router.local();
-        local.is_some_and(|local| consistency == Consistency::Stale || local.is_leader())
-    }
-
-    fn workers(&self) -> &Workers {
-        self.parts.router.workers()
-    }
-
-    fn wan(&self) -> Option<&dyn Wan> {
-        Some(&*self.parts)
-    }
-
-    fn access(&self) -> Option<&dyn AccessControl> {
-        Some(&self.parts.access)
     }
 }
 

@@ -27,6 +27,7 @@ mod stream;
 mod sync_times;
 pub mod testing;
 mod timer;
+mod whole_file;
 
 use std::fmt;
 use std::io;
@@ -60,6 +61,7 @@ pub use store::{Storage, Store};
 pub use stream::{Counter, Hashed, chunked};
 pub use sync_times::SyncTimes;
 pub use timer::every;
+pub use whole_file::{create_file, replace_file};
 
 /// The computer that an agent runs on.
 pub trait Host: fmt::Debug + Send + Sync + 'static {

@@ -3,7 +3,7 @@
 //! It is for programs. The agent never trusts it, because a node CA must not vouch for a server.
 
 use std::fs::{self, Permissions};
-use std::io::{self, Write as _};
+use std::io::{self};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use std::time::Duration;
 use data_encoding::BASE64;
 use quorate_api::enrolment::Operation;
 use quorate_base::host::LogLimiter;
+use quorate_base::host::replace_file;
 use quorate_base::log::warn;
 use quorate_base::types::FleetInterval;
 use quorate_server::enrol::Backoff;
 use quorate_server::protocol::call;
 use serde_json::Value;
-use tempfile::NamedTempFile;
 use tokio::time::{Instant, sleep};
 
 use crate::components::Parts;
@@ -92,13 +92,9 @@ fn update(dir: &Path, servers: &[Vec<u8>], nodes: Option<String>) -> io::Result<
         }
     }
     if new != old {
-        let mut file = NamedTempFile::new_in(dir)?;
-        file.write_all(new.as_bytes())?;
         // The certificates are public, and programs run as other users.
-        file.as_file()
-            .set_permissions(Permissions::from_mode(0o644))?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
+        let public = Permissions::from_mode(0o644);
+        replace_file(&path, new.as_bytes(), |file| file.set_permissions(public))?;
     }
     Ok(())
 }
