@@ -3,7 +3,8 @@
 
 // This crate has the commands. Everything else is in the crates beside this file, and is re-exported
 // by name, so that what they share with each other is no promise to users. The hidden modules stay
-// for released programs, and get no new items (ADR 48).
+// for released programs, and get no new items (ADR 48). `as` keeps the name under which a type was
+// released.
 
 #![warn(
     missing_debug_implementations,
@@ -58,9 +59,10 @@ pub mod autopilot {
 #[doc(hidden)]
 pub mod bootstrap {
     pub use quorate_autojoin::bootstrap::{
-        Aborted, Admission, Answer, Ballot, Change, Contact, Decision, Draft, Expectation, Fate,
-        Ledger, MEMBERS_MAX, Message, No, Own, Peer, Proposal, Question, Raft, Safety, Says, Seat,
-        Server, Shut, Speech, Standing, Step, Tally, Verdict, View, Waiting, admit, answer, decide,
+        Aborted, Admission, Answer, Ballot, BootstrapState as Standing, Change, Contact, Decision,
+        Draft, Expectation, Ledger, LedgerState as Seat, MEMBERS_MAX, Message, No, Own, Peer,
+        Proposal, ProposalStatus as Fate, Question, Raft, Safety, Says, SenderCluster as Speech,
+        Server, Shut, Step, Tally, Verdict, View, Waiting, admit, answer, decide,
     };
 }
 
@@ -78,7 +80,7 @@ pub mod config {
 
 /// The data directory: what an agent keeps across restarts.
 pub mod datadir {
-    pub use quorate_base::datadir::{DataDir, DataDirError, Home};
+    pub use quorate_base::datadir::{DataDir, DataDirError, PeerAddress as Home};
 }
 
 /// Parses and validates definitions of services, checks and watches.
@@ -100,8 +102,8 @@ pub mod dns {
 pub mod gossip {
     pub use quorate_gossip::{
         Conflict, ConflictKind, Counters, Fingerprint, Gossip, GossipConfig, GossipError,
-        JoinReport, Key, KeyChange, KeyError, KeyUse, Keys, MemberKeys, Party, RefusedBy,
-        SeenConflict, ShownKeys, Tuning,
+        JoinReport, Key, KeyChange, KeyError, KeyUse, Keys, MemberKeys, PeerIdentity as Party,
+        RefusedBy, SeenConflict, ShownKeys, Tuning,
     };
 }
 
@@ -119,12 +121,13 @@ pub mod host {
 pub mod http {
     pub use quorate_http::{
         Abandoned, AbandonedJson, Access, AccessError, Api, AutopilotConfigJson, AutopilotReport,
-        AutopilotServer, AutopilotServerJson, AutopilotStateJson, Client, ClientError, Consistency,
-        Found, FoundJson, FoundingJson, GapJson, GoDuration, Got, KvJson, Listener, LockedKvJson,
-        MemberJson, Node, NodeError, NodeJson, Own, PeerName, RaftConfiguration,
-        RaftConfigurationJson, RaftPeer, RaftServerJson, Read, RefusedJson, SavedSnapshot,
-        SelfConfigJson, SelfJson, ServerWhyJson, SnapshotDownload, SourceJson, Stats, Token,
-        VALUE_BYTES_MAX, VersionJson, WhyJson, plain_http, serve,
+        AutopilotServer, AutopilotServerJson, AutopilotStateJson,
+        BootstrapProgressJson as FoundingJson, Client, ClientError, Consistency, Found, FoundJson,
+        GapJson, GoDuration, Got, KvJson, Listener, LockedKvJson, MemberJson, Node, NodeError,
+        NodeJson, Own, PeerName, RaftConfiguration, RaftConfigurationJson, RaftPeer,
+        RaftServerJson, Read, RefusedJson, SavedSnapshot, SelfConfigJson, SelfJson, ServerWhyJson,
+        SnapshotDownload, SourceJson, Stats, Token, VALUE_BYTES_MAX, VersionJson, WhyJson,
+        plain_http, serve,
     };
 }
 
@@ -133,8 +136,8 @@ pub mod http {
 pub mod join {
     pub use quorate_autojoin::join::{
         Action, Actions, Activity, Cost, Ended, Engine, Event, Evidence, Failure, Found, Kind,
-        Manner, Notice, Outcome, Phase, Policy, Reason, Retry, Source, SourceId, Token, Waker,
-        Window,
+        Notice, Outcome, Phase, Policy, Reason, Retry, Source, SourceId, SourceOptions as Manner,
+        Token, Waker, Window,
     };
 }
 
@@ -168,15 +171,15 @@ pub mod raft {
 #[doc(hidden)]
 pub mod rpc {
     pub use quorate_server::rpc::{
-        Caller, Conflict, Conflicts, HelloError, Identity, Limits, Listener, Outcome, Party, Pool,
-        Refusal, Remote, RpcError, Service,
+        Caller, Conflict, Conflicts, HelloError, Identity, Limits, Listener, Outcome,
+        PeerIdentity as Party, Pool, Refusal, Remote, RpcError, Service,
     };
 }
 
 /// An agent's own services and checks.
 pub mod services {
     pub use quorate_services::{
-        Catalogue, Counts, FileChange, Keeper, NODE_MAINTENANCE, Origin, Rules,
+        Catalogue, Counts, FileChange, FileStore as Keeper, NODE_MAINTENANCE, Origin, Rules,
         SERVICE_MAINTENANCE, Services, ServicesError, hand_over,
     };
 }
@@ -204,13 +207,13 @@ pub mod telemetry {
 /// Loads, reloads and creates certificates and keys.
 pub mod tls {
     pub use quorate_base::tls::{
-        Accepted, Caller, Fault, MinVersion, Settings, TLS_FIRST_BYTE, Tls, TlsError, Trouble,
-        alert, is_alert, linger, server_name,
+        Accepted, Caller, ConnectionFailure as Trouble, Fault, MinVersion, Settings,
+        TLS_FIRST_BYTE, Tls, TlsError, alert, is_alert, linger, server_name,
     };
 
     /// Creates certificate authorities and certificates.
     pub mod make {
-        pub use quorate_base::tls::make::{Ca, Made, Wish};
+        pub use quorate_base::tls::make::{Ca, CertificateParameters as Wish, Made};
     }
 }
 
@@ -228,7 +231,7 @@ pub mod types {
 /// Explains why an agent is not ready.
 pub mod why {
     pub use quorate_autojoin::why::{
-        Details, Doing, Facts, Founding, Gap, Listing, Refused, Report, Said, ServerWord, Source,
-        Told, Voter, decide,
+        BootstrapProgress as Founding, Details, Doing, Facts, Gap, Listing, Readiness as Said,
+        Refused, Report, ServerReport as Told, ServerWord, Source, Voter, decide,
     };
 }

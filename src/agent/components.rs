@@ -35,7 +35,7 @@ use crate::status::Why;
 
 /// The components of a running agent, shared by its tasks.
 #[derive(Debug)]
-pub(crate) struct Parts {
+pub(crate) struct Components {
     pub(crate) config: AgentConfig,
     pub(crate) dir: DataDir,
     pub(crate) membership: Arc<Membership>,
@@ -44,7 +44,7 @@ pub(crate) struct Parts {
     pub(crate) access: Access,
     pub(crate) denied_lookup: DeniedLookup,
     /// `None` on a client.
-    pub(crate) server: Option<ServerParts>,
+    pub(crate) server: Option<ServerComponents>,
     /// On a client it stays empty.
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) lookup: Lookup,
@@ -77,7 +77,7 @@ pub(crate) struct Parts {
 
 /// The components that only a server has.
 #[derive(Debug, Clone)]
-pub(crate) struct ServerParts {
+pub(crate) struct ServerComponents {
     pub(crate) raft: Raft,
     pub(crate) bootstrap: Arc<BootstrapDriver>,
     /// Answers requests from this server's own state and log.
@@ -86,7 +86,7 @@ pub(crate) struct ServerParts {
     pub(crate) stores: Option<Stores>,
 }
 
-impl Parts {
+impl Components {
     pub(crate) const fn is_server(&self) -> bool {
         self.server.is_some()
     }

@@ -2,7 +2,7 @@
 //! They need no agent.
 
 use std::fs::File;
-use std::io::{self, Write as _};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::{create_file, replace_file};

@@ -46,7 +46,7 @@ impl ConflictKind {
 
 /// One of the two agents in a conflict, such as a duplicate node name. Details may be unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Party {
+pub struct PeerIdentity {
     /// The agent's gossip address, or the source address of its datagram.
     pub addr: SocketAddr,
     /// The agent's node id. `None` if the conflict was detected from a UDP datagram alone.
@@ -63,7 +63,7 @@ pub struct Party {
     pub generation: Option<u64>,
 }
 
-impl Party {
+impl PeerIdentity {
     /// A party for which only the address is known.
     pub(crate) const fn unknown(addr: SocketAddr) -> Self {
         Self {
@@ -85,7 +85,7 @@ impl Party {
     }
 }
 
-impl From<&Announcement> for Party {
+impl From<&Announcement> for PeerIdentity {
     fn from(says: &Announcement) -> Self {
         Self {
             addr: says.gossip_addr,
@@ -99,7 +99,7 @@ impl From<&Announcement> for Party {
 }
 
 /// The name in quotes, or the address if the name is unknown.
-impl fmt::Display for Party {
+impl fmt::Display for PeerIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.name {
             Some(name) => write!(f, "'{name}'"),
@@ -126,9 +126,9 @@ pub struct Conflict {
     pub kind: ConflictKind,
     /// The existing member with which the refused agent conflicts. This member may be the agent
     /// that detected the conflict, or any other member.
-    pub ours: Party,
+    pub ours: PeerIdentity,
     /// The agent that was refused.
-    pub theirs: Party,
+    pub theirs: PeerIdentity,
     /// True if the refused agent conflicts with the agent that refused it. False if it conflicts
     /// with some other member of the cluster.
     pub own: bool,
@@ -172,7 +172,7 @@ impl Conflict {
     fn fmt_clusters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // `cluster` is `None` in two cases. If the node id is known, the agent really has no
         // cluster. Otherwise we saw only a datagram from it, and do not know its cluster id.
-        let cluster_of = |party: &Party| match party.cluster {
+        let cluster_of = |party: &PeerIdentity| match party.cluster {
             Some(id) => format!("cluster {id}"),
             None if party.node_id.is_some() => String::from("no cluster yet"),
             None => String::from("another cluster"),
@@ -194,7 +194,7 @@ impl Conflict {
     fn fmt_names(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.theirs.name.as_ref().map_or("", NodeName::as_str);
         let (mine, theirs) = (self.ours.addr, self.theirs.addr);
-        let id = |party: &Party| party.node_id.unwrap_or_default();
+        let id = |party: &PeerIdentity| party.node_id.unwrap_or_default();
         write!(
             f,
             "Conflicting address for {name}. Mine: {mine} Theirs: {theirs} Old state: 0 (node ids {} \
@@ -240,8 +240,8 @@ impl fmt::Display for Conflict {
 pub(crate) mod tests {
     use super::*;
 
-    pub(crate) fn party(name: &str, port: u16) -> Party {
-        Party {
+    pub(crate) fn party(name: &str, port: u16) -> PeerIdentity {
+        PeerIdentity {
             addr: SocketAddr::from(([10, 0, 0, 1], port)),
             node_id: Some(NodeId::new(u128::from(port))),
             name: Some(name.parse().unwrap()),

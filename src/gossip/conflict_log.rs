@@ -108,7 +108,7 @@ impl ConflictLog {
 mod tests {
     use super::*;
     use crate::conflict::tests::conflict;
-    use crate::conflict::{ConflictKind, Party};
+    use crate::conflict::{ConflictKind, PeerIdentity};
 
     #[test]
     fn repeated_conflict_is_counted_and_not_listed_twice() {
@@ -159,7 +159,7 @@ mod tests {
         let now = Instant::now();
         let named = conflict(ConflictKind::Cluster, true);
         let datagram = Conflict {
-            theirs: Party::unknown(named.theirs.addr),
+            theirs: PeerIdentity::unknown(named.theirs.addr),
             ..named.clone()
         };
         log.note(datagram.clone(), now);

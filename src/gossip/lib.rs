@@ -48,7 +48,7 @@ mod tests;
 
 pub use config::{GossipConfig, Tuning};
 pub use config::{Options, Spread};
-pub use conflict::{Conflict, ConflictKind, Party, RefusedBy};
+pub use conflict::{Conflict, ConflictKind, PeerIdentity, RefusedBy};
 pub use conflict_log::SeenConflict;
 pub use counters::Counters;
 pub use driver::keyring::KeyringReport;

@@ -29,10 +29,10 @@ pub use json::autopilot::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
 pub use json::operator::AbandonedJson;
-pub use json::why::{DetailedWhyJson, WarnedWhyJson};
 pub use json::why::{
-    FoundJson, FoundingJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
+    BootstrapProgressJson, FoundJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
 };
+pub use json::why::{DetailedWhyJson, WarnedWhyJson};
 pub use metrics::Metrics;
 pub use quorate_api::node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,

@@ -34,7 +34,7 @@ pub(super) struct Runs {
 type Files = Vec<(String, Vec<u8>)>;
 
 /// Persistent storage for services and checks, backed by the data directory.
-pub trait Keeper: Send + Sync + 'static {
+pub trait FileStore: Send + Sync + 'static {
     /// Writes or removes files, in the order given by `changes`. Each file is replaced atomically.
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>>;
 

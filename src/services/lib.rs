@@ -8,12 +8,13 @@
 //!
 //! The table is the in-memory list of services and checks. It does no I/O, and only decides which
 //! changes the catalog lacks, when a TTL check has expired, and when to deregister a service. The
-//! agent implements [`Catalogue`] and [`Keeper`] for access to the servers and the data directory.
+//! agent implements [`Catalogue`] and [`FileStore`] for access to the servers and the data directory.
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
 mod alias;
 mod batch;
+mod capacity;
 mod counting;
 mod deadlines;
 mod denied;
@@ -26,7 +27,6 @@ mod registering;
 mod rejected;
 mod restore;
 mod retry;
-mod room;
 mod run;
 mod sync;
 mod table;
@@ -43,7 +43,7 @@ use rand::RngExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-pub use files::{FileChange, Keeper};
+pub use files::{FileChange, FileStore};
 use quorate_base::acl::{AgentTokens, ApiCaller};
 use quorate_base::definition::Probe;
 use quorate_base::host::lock;
@@ -68,7 +68,7 @@ pub type CatalogFor = Arc<dyn Fn(ApiCaller) -> Arc<dyn Catalogue> + Send + Sync>
 
 struct Shared {
     table: Mutex<Table>,
-    keeper: Arc<dyn Keeper>,
+    file_store: Arc<dyn FileStore>,
     connector: ArcSwap<run::Connector>,
     /// Held during each registration or deregistration, so that these changes reach the disk and
     /// `table` in the same order.
@@ -115,11 +115,11 @@ pub struct Counts {
 
 impl Services {
     /// Creates an empty registry of local services and checks for `node`.
-    pub fn new(rules: Rules, node: NodeInfo, keeper: Arc<dyn Keeper>) -> Self {
+    pub fn new(rules: Rules, node: NodeInfo, file_store: Arc<dyn FileStore>) -> Self {
         Self(
             Arc::new(Shared {
                 table: Mutex::new(Table::new(rules, node)),
-                keeper,
+                file_store,
                 connector: ArcSwap::default(),
                 persist_lock: tokio::sync::Mutex::default(),
                 changes: watch::Sender::default(),
@@ -138,7 +138,7 @@ impl Services {
     /// Derives the room for registrations from the memory of the agent's host.
     #[doc(hidden)]
     pub fn limit_to(&self, memory: usize) {
-        lock(&self.0.table).room.max = room::share_of(memory);
+        lock(&self.0.table).capacity.max = capacity::share_of(memory);
     }
 
     /// The same registry for another caller. What it registers is synced with that caller's token.

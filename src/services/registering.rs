@@ -155,7 +155,7 @@ impl Services {
         let output = self.truncate_output(text, definition.output_max);
         let needs_sync = self.change(|table, at| table.update_ttl(id, status, &output, at));
         let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-        let expires_ms = self.0.keeper.now_ms().saturating_add(ttl_ms);
+        let expires_ms = self.0.file_store.now_ms().saturating_add(ttl_ms);
         let file = FileChange::state(id, status, &output, expires_ms);
         self.persist(vec![file]).await?;
         Ok(needs_sync.unwrap_or(false))
@@ -308,7 +308,7 @@ impl Services {
         if files.is_empty() {
             return Ok(());
         }
-        let kept = self.0.keeper.keep(files).await;
+        let kept = self.0.file_store.keep(files).await;
         kept.map_err(|error| {
             warn!(target: "agent", %error, "failed to persist services and checks");
             ServicesError::Failed(error)

@@ -129,7 +129,7 @@ impl Services {
             (CHECKS, "/Check/CheckID"),
             (STATES, "/CheckID"),
         ] {
-            let stored = self.0.keeper.kept(folder).await.unwrap_or_default();
+            let stored = self.0.file_store.kept(folder).await.unwrap_or_default();
             let change = |name, content| FileChange {
                 folder,
                 name,
@@ -176,7 +176,7 @@ impl Services {
         self.load_runs().await;
         let (runs, now_ms) = (
             self.0.runs.borrow().ended_ms.clone(),
-            self.0.keeper.now_ms(),
+            self.0.file_store.now_ms(),
         );
         self.change(|table, at| {
             for (id, row) in &mut table.checks {
@@ -201,7 +201,7 @@ impl Services {
 
     /// Takes over the stored runs, unless the machine has booted since: that ended the services too.
     async fn load_runs(&self) {
-        let files = self.0.keeper.kept(STATES).await.unwrap_or_default();
+        let files = self.0.file_store.kept(STATES).await.unwrap_or_default();
         let file = files.iter().find(|(name, _)| name == RUNS);
         let stored = file.and_then(|(_, bytes)| serde_json::from_slice::<Runs>(bytes).ok());
         if let Some(stored) = stored.filter(|it| it.boot == self.0.runs.borrow().boot) {
@@ -211,7 +211,7 @@ impl Services {
 
     /// Notes that a check has just finished a run.
     pub(super) fn note_run(&self, id: &str) {
-        let run = [(id.to_owned(), self.0.keeper.now_ms())];
+        let run = [(id.to_owned(), self.0.file_store.now_ms())];
         self.0.runs.send_modify(|runs| runs.ended_ms.extend(run));
     }
 
@@ -225,7 +225,7 @@ impl Services {
             });
             let file = FileChange::runs(&runs.borrow_and_update());
             // No warning each second: an outdated file only makes a restart distrust the results.
-            if let Err(error) = self.0.keeper.keep(vec![file]).await {
+            if let Err(error) = self.0.file_store.keep(vec![file]).await {
                 debug!(target: "agent", %error, "cannot store when the checks ran");
             }
             tokio::time::sleep(STORE_PAUSE).await;
@@ -262,10 +262,15 @@ impl Services {
         folder: &'static str,
         read: fn(Value) -> Result<T, DefinitionError>,
     ) -> Vec<(T, ApiCaller)> {
-        let files = self.0.keeper.kept(folder).await.unwrap_or_else(|error| {
-            warn!(target: "agent", %error, folder, "failed to read stored registrations");
-            Vec::new()
-        });
+        let files = self
+            .0
+            .file_store
+            .kept(folder)
+            .await
+            .unwrap_or_else(|error| {
+                warn!(target: "agent", %error, folder, "failed to read stored registrations");
+                Vec::new()
+            });
         let is_own = |name: &str| name.len() == files::name_of("").len();
         let mut all = Vec::new();
         for (file, bytes) in files.into_iter().filter(|(name, _)| is_own(name)) {

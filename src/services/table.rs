@@ -13,8 +13,8 @@ use quorate_base::types::{Check, Health, Service};
 use quorate_state::{CheckEntry, NodeInfo, SERF_HEALTH, memory_of};
 use tokio::time::Instant;
 
+use super::capacity::{Capacity, check_bytes};
 use super::counting::Counter;
-use super::room::{Room, check_bytes};
 
 /// Settings for all checks of an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,7 +92,7 @@ pub(super) struct ServiceRow {
     pub(super) is_listed: bool,
     /// The check because of which the agent has [withheld](Table::withhold) it from the catalog.
     pub(super) withheld_for: Option<String>,
-    /// What it counts as in [`Table::room`].
+    /// What it counts as in [`Table::capacity`].
     pub(super) bytes: usize,
 }
 
@@ -118,7 +118,7 @@ pub(super) struct CheckRow {
     /// changes but the status does not, the write is delayed until this time to reduce load.
     pub(super) output_due: Option<Instant>,
     pub(super) critical_since: Option<Instant>,
-    /// What it counts as in [`Table::room`].
+    /// What it counts as in [`Table::capacity`].
     pub(super) bytes: usize,
 }
 
@@ -156,7 +156,7 @@ pub(super) struct Table {
     pub(super) node_rights: Option<Arc<Authorizer>>,
     /// `None` if ACLs are switched off.
     pub(super) alias_rights: Option<super::alias::AliasRights>,
-    pub(super) room: Room,
+    pub(super) capacity: Capacity,
     last: u64,
 }
 
@@ -183,7 +183,7 @@ impl Table {
             tokens: AgentTokens::default(),
             node_rights: None,
             alias_rights: None,
-            room: Room::default(),
+            capacity: Capacity::default(),
             last: 1,
         }
     }
@@ -224,9 +224,9 @@ impl Table {
             is_listed,
             withheld_for,
         };
-        self.room.taken += row.bytes;
+        self.capacity.taken += row.bytes;
         let old = self.services.insert(row.service.id.clone(), row);
-        self.room.taken -= old.map_or(0, |old| old.bytes);
+        self.capacity.taken -= old.map_or(0, |old| old.bytes);
     }
 
     /// Adds or replaces a check. A replaced check keeps its state, since a new definition says
@@ -281,16 +281,16 @@ impl Table {
             output_due: None,
             critical_since,
         };
-        self.room.taken += row.bytes;
+        self.capacity.taken += row.bytes;
         let old = self.checks.insert(row.check.id.clone(), row);
-        self.room.taken -= old.map_or(0, |old| old.bytes);
+        self.capacity.taken -= old.map_or(0, |old| old.bytes);
         self.refresh_aliases(at);
     }
 
     /// Removes a service with its checks, and returns the ids of the checks; `None` if the service
     /// doesn't exist.
     pub(super) fn remove_service(&mut self, id: &str, at: Moment) -> Option<Vec<String>> {
-        self.room.taken -= self.services.remove(id)?.bytes;
+        self.capacity.taken -= self.services.remove(id)?.bytes;
         self.queue_service_removal(id);
         let checks = self.checks_of(id);
         for check in &checks {
@@ -311,7 +311,7 @@ impl Table {
         let Some(row) = self.checks.remove(id) else {
             return false;
         };
-        self.room.taken -= row.bytes;
+        self.capacity.taken -= row.bytes;
         self.checks_version = self.next();
         self.queue_check_removal(id, &row.check.service_id);
         true

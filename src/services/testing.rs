@@ -15,7 +15,7 @@ use quorate_base::types::{ErrorKind, NodeId};
 use quorate_state::{Answer, Applied, Command, NodeInfo, NodeItems, Query, State};
 use tokio::sync::watch;
 
-use super::{Catalogue, FileChange, Keeper, Rules, Services};
+use super::{Catalogue, FileChange, FileStore, Rules, Services};
 
 /// Contents by directory and name.
 type Files = BTreeMap<(String, String), Vec<u8>>;
@@ -31,7 +31,7 @@ pub const RULES: Rules = Rules {
 
 /// Files by directory and name.
 #[derive(Debug, Default)]
-pub struct MemoryKeeper {
+pub struct MemoryFiles {
     pub files: Mutex<Files>,
     pub now_ms: Mutex<u64>,
     /// A directory in which every write fails.
@@ -40,7 +40,7 @@ pub struct MemoryKeeper {
     pub hangs: bool,
 }
 
-impl Keeper for MemoryKeeper {
+impl FileStore for MemoryFiles {
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>> {
         let mut files = self.files.lock().unwrap();
         for change in changes {
@@ -86,7 +86,7 @@ pub fn node(name: &str) -> NodeInfo {
 
 /// Creates a `Services` for node `name`. The result does not run checks or sync with a catalog.
 pub fn idle(name: &str) -> Services {
-    Services::new(RULES, node(name), Arc::new(MemoryKeeper::default()))
+    Services::new(RULES, node(name), Arc::new(MemoryFiles::default()))
 }
 
 /// An in-memory catalog for tests. It stands in for a cluster with one server.

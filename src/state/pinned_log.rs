@@ -337,14 +337,14 @@ fn enrolled_nodes(log: &mut Log) {
 }
 
 fn reviewed_nodes(log: &mut Log) {
-    use enrolment::{Change, Contact, EnrolmentCommand, Standing};
+    use enrolment::{Change, Contact, ContactStatus, EnrolmentCommand};
     log.apply(Command::RaiseVersion(Version::new(0, 8)));
     let contact = Contact {
         address: [1; 4].into(),
         advertised: [2; 4].into(),
         token: Some([3; 32]),
         checked_ms: None,
-        standing: Standing::Unchecked,
+        standing: ContactStatus::Unchecked,
     };
     for (name, key, method) in [("a", 1, "lasting token group=web"), ("b", 2, "aws")] {
         let mut admission = admission(name, key);

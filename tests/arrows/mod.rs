@@ -18,8 +18,11 @@ mod citations;
 mod cycles;
 mod scan;
 
-/// The crates that group modules, and the levels of those modules.
-const GROUPS: &[(&str, &[(&str, u8)])] = &[
+/// Modules with their levels.
+type Levels = &'static [(&'static str, u8)];
+
+/// The crates that group modules.
+const GROUPS: &[(&str, Levels)] = &[
     (
         "src/base",
         &[
@@ -48,7 +51,7 @@ const GROUPS: &[(&str, &[(&str, u8)])] = &[
     ("src/server", SERVER_MODULES),
 ];
 
-const SERVER_MODULES: &[(&str, u8)] = &[
+const SERVER_MODULES: Levels = &[
     ("bucket", 0),
     ("rpc", 0),
     ("enrol", 1),
@@ -57,7 +60,7 @@ const SERVER_MODULES: &[(&str, u8)] = &[
 ];
 
 /// Modules of the providers crate with their levels; any other is a provider.
-const PROVIDER_MODULES: &[(&str, u8)] = &[
+const PROVIDER_MODULES: Levels = &[
     ("answer", 2),
     ("error", 1),
     ("redaction", 2),

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate_autojoin::bootstrap::{Contact, Standing};
+use quorate_autojoin::bootstrap::{BootstrapState, Contact};
 use quorate_autojoin::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, Table};
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::types::{
     Announcement, ClusterId, Member, MemberStatus, NodeId, RaftId, Reason, Role, ServerRole,
 };
@@ -215,7 +215,7 @@ fn client_uses_the_best_server_and_shows_its_reason() {
         let mut table = table_of(9, CLUSTER);
         let all: Vec<Probe> = table.servers().collect();
         for (probe, state) in all.iter().zip(&states) {
-            let answer = reasons[*state].map(|reason| Answer::Reason(Said::plain(reason)));
+            let answer = reasons[*state].map(|reason| Answer::Reason(Readiness::plain(reason)));
             table.record(*probe, outcome(answer), at(0), at((*state == 1).into()));
         }
         let order = |table: &Table| -> Vec<usize> {
@@ -246,7 +246,7 @@ fn client_does_not_quote_a_server_that_joins_or_leaves_while_another_answers() {
             let mut table = table_of(9, CLUSTER);
             let asked: Vec<Probe> = table.servers().take(2).collect();
             for (probe, reason) in asked.iter().zip([own, other]) {
-                let answer = Answer::Reason(Said::plain(reason));
+                let answer = Answer::Reason(Readiness::plain(reason));
                 table.record(*probe, outcome(Some(answer)), at(0), at(0));
             }
             assert_eq!(table.choose(&asked).unwrap().unwrap().said.reason, other);
@@ -270,7 +270,7 @@ fn timeout_keeps_last_standing() {
     let mut table = table_of(1, None);
     let (asked, standing) = (
         probe(2, Question::Standing),
-        CLUSTER.map(Standing::InCluster),
+        CLUSTER.map(BootstrapState::InCluster),
     );
     table.record(asked, outcome(standing.map(Answer::Standing)), at(0), at(0));
     assert_eq!(table.standing(id(2), at(0)), (Contact::Answered, standing));

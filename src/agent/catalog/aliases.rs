@@ -5,11 +5,11 @@ use std::sync::Arc;
 use quorate_api::{AccessControl, Resolution};
 use quorate_base::acl::{Authorizer, DefaultPolicy, Grant, Holder};
 
-use crate::components::Parts;
+use crate::components::Components;
 
 /// Runs until the agent stops.
-pub(crate) async fn guard_aliases(parts: Arc<Parts>) {
-    let access = &parts.access;
+pub(crate) async fn guard_aliases(components: Arc<Components>) {
+    let access = &components.access;
     let resolve = |caller| async move {
         match access.authorizer(caller, Resolution::Cached).await {
             // `acl.down_policy` must not make a check fail.
@@ -22,5 +22,5 @@ pub(crate) async fn guard_aliases(parts: Arc<Parts>) {
             }),
         }
     };
-    parts.services.guard_aliases(resolve).await;
+    components.services.guard_aliases(resolve).await;
 }

@@ -30,7 +30,7 @@ use rand::RngExt as _;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::machine::OwnMachine;
 use crate::route::Router;
 
@@ -61,13 +61,13 @@ pub(crate) struct AgentCatalog {
 }
 
 impl AgentCatalog {
-    pub(crate) fn new(parts: &Parts) -> Self {
+    pub(crate) fn new(components: &Components) -> Self {
         Self {
-            router: Arc::clone(&parts.router),
-            gossip: parts.gossip.clone(),
-            settings: parts.settings.watch(),
-            raft_view: parts.raft_view.clone(),
-            machine: Arc::clone(&parts.machine),
+            router: Arc::clone(&components.router),
+            gossip: components.gossip.clone(),
+            settings: components.settings.watch(),
+            raft_view: components.raft_view.clone(),
+            machine: Arc::clone(&components.machine),
             was_refused: Arc::default(),
             epoch: Arc::default(),
             caller: ApiCaller::default(),
@@ -259,24 +259,24 @@ impl Catalogue for AgentCatalog {
 /// reloaded service definitions to `services`. A rejoin triggers one too, because the leader may
 /// have deregistered this node while it was away.
 pub(crate) async fn sync_on_changes(
-    parts: Arc<Parts>,
+    components: Arc<Components>,
     mut settings: watch::Receiver<Arc<AgentConfig>>,
 ) {
-    let (services, mut view) = (&parts.services, parts.raft_view.clone());
+    let (services, mut view) = (&components.services, components.raft_view.clone());
     let servers = || {
-        let mut servers: Vec<SocketAddr> = parts.router.servers();
+        let mut servers: Vec<SocketAddr> = components.router.servers();
         servers.sort_unstable();
         servers
     };
-    let mut members = parts.gossip.watch_servers();
-    let mut rejoins = parts.gossip.watch_rejoins();
+    let mut members = components.gossip.watch_servers();
+    let mut rejoins = components.gossip.watch_rejoins();
     let mut known = (servers(), view.borrow().leader, *rejoins.borrow());
     let mut due = None;
     loop {
         tokio::select! {
             Ok(()) = settings.changed() => {
                 let now = Arc::clone(&settings.borrow_and_update());
-                parts.access.tokens.reload(&now.acl.tokens);
+                components.access.tokens.reload(&now.acl.tokens);
                 services.configure(service_store::rules(&now), now.tls_of_checks());
                 let definitions = &now.definitions;
                 services.take_files(&definitions.services, &definitions.checks).await;
@@ -295,7 +295,7 @@ pub(crate) async fn sync_on_changes(
         let now = (servers(), view.borrow().leader, *rejoins.borrow());
         if now != known {
             known = now;
-            let pause = SYNC_JITTER.at(parts.peers.fleet());
+            let pause = SYNC_JITTER.at(components.peers.fleet());
             due.get_or_insert_with(|| Instant::now() + pause.mul_f64(rand::rng().random()));
         }
     }

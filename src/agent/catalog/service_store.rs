@@ -8,16 +8,16 @@ use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::Host;
 use quorate_base::types::chain;
 use quorate_config::{Config, ScriptChecks};
-use quorate_services::{FileChange, Keeper, Rules};
+use quorate_services::{FileChange, FileStore, Rules};
 
 /// Persists the services and checks that were registered through the API.
 #[derive(Debug)]
-pub(crate) struct DirKeeper {
+pub(crate) struct DataDirFiles {
     pub(crate) dir: DataDir,
     pub(crate) host: Arc<dyn Host>,
 }
 
-impl Keeper for DirKeeper {
+impl FileStore for DataDirFiles {
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>> {
         if self.dir.location().is_none() {
             return std::future::ready(Ok(())).boxed();

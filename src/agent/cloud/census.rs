@@ -9,27 +9,27 @@ use quorate_base::host::every;
 use quorate_base::types::{Member, MemberStatus, NodeName, short_list};
 use quorate_state::State;
 
-use super::Parts;
+use super::Components;
 
 /// A client is reported at its second count, because a new one first has to learn its place.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops. Returns at once on a client.
-pub(super) async fn run(parts: &Parts) {
+pub(super) async fn run(components: &Components) {
     let mut tick = every(INTERVAL);
     let mut earlier = BTreeSet::new();
-    while let Some(raft) = parts.raft() {
+    while let Some(raft) = components.raft() {
         tick.tick().await;
         let mut lacking = BTreeSet::new();
         if raft.status().is_leader() {
             let state = raft.shared_state();
-            let roster = parts.gossip.roster();
+            let roster = components.gossip.roster();
             let clients = roster.iter().filter(|member| lacks_cloud(member, &state));
             lacking.extend(clients.map(|member| member.says.name.clone()));
         }
         let lasting: Vec<&NodeName> = lacking.intersection(&earlier).collect();
         let warning = (!lasting.is_empty()).then(|| warning(&lasting));
-        parts
+        components
             .why
             .warnings
             .set(WarningCode::ClientsWithoutCloud, warning);

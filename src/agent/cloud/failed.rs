@@ -24,7 +24,7 @@ use quorate_state::enrolment::GroupMember;
 use quorate_state::{Command, SERF_HEALTH, State};
 use tokio::time::Instant;
 
-use super::{Parts, asked_pause, trouble};
+use super::{Components, asked_pause, trouble};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How many members are pinged and removed at the same time.
@@ -43,7 +43,7 @@ enum Cause {
 }
 
 struct Sweeper<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     raft: &'a Raft,
     began: Instant,
     inquiry: Inquiry,
@@ -57,10 +57,12 @@ struct Sweeper<'a> {
 
 /// Runs on every server, so that a new leader knows since when a member is failed.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
-    let Some(raft) = parts.raft() else { return };
+pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
+    let Some(raft) = components.raft() else {
+        return;
+    };
     let mut sweeper = Sweeper {
-        parts,
+        components,
         raft,
         began: Instant::now(),
         inquiry: Inquiry::default(),
@@ -71,7 +73,7 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
     let (mut tick, mut seen) = (every(TICK), Roster::default());
     loop {
         tick.tick().await;
-        let (roster, now) = (parts.gossip.roster(), sweeper.began.elapsed());
+        let (roster, now) = (components.gossip.roster(), sweeper.began.elapsed());
         for (old, new) in roster.changes_since(&seen) {
             let failed =
                 new.filter(|it| it.status == MemberStatus::Failed && it.says.server().is_none());
@@ -87,12 +89,15 @@ pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
             sweeper.note_non_members(&roster);
         }
         seen = roster;
-        let leads = parts.raft_view.borrow().is_leader && raft.contact().leader.is_some();
+        let leads = components.raft_view.borrow().is_leader && raft.contact().leader.is_some();
         if leads && sweeper.inquiry.failed(now).next().is_some() {
             Box::pin(sweeper.sweep(cloud)).await;
         } else {
             sweeper.unread.clear();
-            parts.why.warnings.set(WarningCode::CloudLookupFailed, None);
+            components
+                .why
+                .warnings
+                .set(WarningCode::CloudLookupFailed, None);
         }
     }
 }
@@ -128,7 +133,7 @@ impl Sweeper<'_> {
         if let Some(cloud) = cloud {
             let gone = self.ask(cloud).await;
             self.remove_all(gone, Cause::Terminated).await;
-        } else if !self.parts.config.cloud.enabled {
+        } else if !self.components.config.cloud.enabled {
             let mut failed = self.inquiry.failed(self.began.elapsed());
             let instance = failed.find_map(|(node, _)| state.node_meta(node, META_INSTANCE));
             let warning = instance.map(|instance| {
@@ -137,7 +142,7 @@ impl Sweeper<'_> {
                     "Set `cloud.enabled` on all servers. Until then, terminated clients stay listed.",
                 )
             });
-            self.parts
+            self.components
                 .why
                 .warnings
                 .set(WarningCode::CloudLookupFailed, warning);
@@ -169,8 +174,12 @@ impl Sweeper<'_> {
 
     /// Reads the lists that are due, and returns the members that two complete ones have lacked.
     async fn ask_lists(&mut self, cloud: Option<&OwnCloud>) -> Vec<NodeId> {
-        let parts = self.parts;
-        let Some(local) = parts.router.local().filter(|_| parts.config.cloud.enabled) else {
+        let components = self.components;
+        let Some(local) = components
+            .router
+            .local()
+            .filter(|_| components.config.cloud.enabled)
+        else {
             return Vec::new();
         };
         let groups = self.listed_members(cloud);
@@ -196,7 +205,7 @@ impl Sweeper<'_> {
         });
         // The warning may also be that of the server's own cloud.
         if was_warning || warning.is_some() {
-            parts
+            components
                 .why
                 .warnings
                 .set(WarningCode::CloudLookupFailed, warning);
@@ -227,7 +236,7 @@ impl Sweeper<'_> {
 
     /// Runs a round if one is due, and returns the members whose machines are gone.
     async fn ask(&mut self, cloud: &OwnCloud) -> Vec<NodeId> {
-        let (state, own) = (self.raft.shared_state(), self.parts.machine.id());
+        let (state, own) = (self.raft.shared_state(), self.components.machine.id());
         let due = self.inquiry.due(self.began.elapsed()).into_iter();
         let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name(), &own)?)));
         let (nodes, mut machines): (Vec<_>, Vec<_>) = claims
@@ -238,9 +247,9 @@ impl Sweeper<'_> {
         }
         // The answer about this running machine shows whether the cloud's answers can be trusted.
         machines.insert(0, own.clone());
-        self.parts.machine.take_turn().await;
+        self.components.machine.take_turn().await;
         let answers = cloud.states(&own, &machines).await;
-        let (now, warnings) = (self.began.elapsed(), &self.parts.why.warnings);
+        let (now, warnings) = (self.began.elapsed(), &self.components.why.warnings);
         self.inquiry
             .end_round(now, answers.as_ref().err().map(asked_pause));
         match answers.as_deref() {
@@ -274,7 +283,7 @@ impl Sweeper<'_> {
             );
             self.doubted.take_if(|it| *it == node);
             // A node that is no member goes by itself when its sessions end.
-            let needs_operator = report == Report::Unknown && self.parts.gossip.knows(node);
+            let needs_operator = report == Report::Unknown && self.components.gossip.knows(node);
             unknown = unknown.or_else(|| needs_operator.then_some((node, answer)));
         }
         if self
@@ -302,7 +311,7 @@ impl Sweeper<'_> {
                 ),
             }
         });
-        self.parts
+        self.components
             .why
             .warnings
             .set(WarningCode::CloudLookupFailed, warning);
@@ -322,7 +331,7 @@ impl Sweeper<'_> {
 
     /// The enrolment goes first, because a next leader finishes only the later steps by itself.
     async fn remove(&self, node: NodeId, cause: Cause) -> Result<(), String> {
-        let (gossip, raft) = (&self.parts.gossip, self.raft);
+        let (gossip, raft) = (&self.components.gossip, self.raft);
         // The member may have returned while the cloud was asked, and this server may be the one that is cut off.
         let is_down =
             gossip.is_unreachable(node).await && raft.read_barrier(Freshness::Quorum).await.is_ok();
@@ -334,7 +343,7 @@ impl Sweeper<'_> {
             return Ok(());
         };
         if let Some(local) = self
-            .parts
+            .components
             .router
             .local()
             .filter(|_| cause == Cause::Terminated)

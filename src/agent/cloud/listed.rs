@@ -14,7 +14,7 @@ use quorate_server::enrol::{Joiner, read_list};
 use quorate_state::enrolment::ListedMachine;
 use tokio::time::sleep;
 
-use super::{Parts, asked_pause, publish_place, trouble};
+use super::{Components, asked_pause, publish_place, trouble};
 
 /// The first and the longest pause while the list lacks this server. A new machine is listed late.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
@@ -25,38 +25,41 @@ const ADVICE: &str = "Set `cloud.provider` if this machine is in AWS, Azure, Goo
     lasting token whose rule has `machines`. Or set `locality.zone`, or remove `cloud.enabled`.";
 
 /// `no_cloud` says why the machine's own cloud cannot be asked.
-pub(super) async fn learn_place(parts: &Parts, io: &Io, no_cloud: &str) {
-    let entries = parts
+pub(super) async fn learn_place(components: &Components, io: &Io, no_cloud: &str) {
+    let entries = components
         .config
         .retry_join
         .iter()
-        .chain(parts.config.start_join.iter());
+        .chain(components.config.start_join.iter());
     let queries: Vec<_> = entries
         .filter(|entry| JoinSource::is_query(entry))
         .collect();
-    if let Some(joiner) = &parts.joiner {
-        follow_enrolment(parts, joiner, no_cloud).await;
-    } else if parts.is_server() && !queries.is_empty() {
-        find_server(parts, io, &queries).await;
-    } else if !parts.config.enrolment.secure_join.lists_machines() {
+    if let Some(joiner) = &components.joiner {
+        follow_enrolment(components, joiner, no_cloud).await;
+    } else if components.is_server() && !queries.is_empty() {
+        find_server(components, io, &queries).await;
+    } else if !components.config.enrolment.secure_join.lists_machines() {
         // A server with such a rule needs the setting to remove terminated clients.
-        report(parts, Err(Warning::new(no_cloud, ADVICE)));
+        report(components, Err(Warning::new(no_cloud, ADVICE)));
     }
 }
 
-async fn follow_enrolment(parts: &Parts, joiner: &Joiner, no_cloud: &str) {
+async fn follow_enrolment(components: &Components, joiner: &Joiner, no_cloud: &str) {
     let mut changes = joiner.stored.context.subscribe();
     changes.mark_changed();
     while changes.changed().await.is_ok() {
         let machine = changes.borrow_and_update().machine.clone();
         if !joiner.stored.awaits_keys() {
-            report(parts, machine.ok_or_else(|| Warning::new(no_cloud, ADVICE)));
+            report(
+                components,
+                machine.ok_or_else(|| Warning::new(no_cloud, ADVICE)),
+            );
         }
     }
 }
 
-async fn find_server(parts: &Parts, io: &Io, entries: &[&str]) {
-    let address = parts.config.advertise_addr;
+async fn find_server(components: &Components, io: &Io, entries: &[&str]) {
+    let address = components.config.advertise_addr;
     let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     loop {
         let mut pause = backoff.next_pause();
@@ -67,7 +70,7 @@ async fn find_server(parts: &Parts, io: &Io, entries: &[&str]) {
             .collect();
         let found = listed_server(io, &queries, address, &mut pause).await;
         let is_found = found.is_ok();
-        report(parts, found);
+        report(components, found);
         if is_found {
             return;
         }
@@ -100,15 +103,17 @@ pub(crate) async fn listed_server(
     Err(warning)
 }
 
-fn report(parts: &Parts, found: Result<ListedMachine, Warning>) {
+fn report(components: &Components, found: Result<ListedMachine, Warning>) {
     if let Ok(machine) = &found {
         let mut place = Place::default();
         place.zone.clone_from(&machine.zone);
         place.machine.id.clone_from(&machine.id);
-        publish_place(parts, &machine.provider, &place);
+        publish_place(components, &machine.provider, &place);
     }
     // A machine that has its zone from the settings need not be listed.
-    let warning = found.err().filter(|_| parts.config.cloud.zone.is_none());
-    let warnings = &parts.why.warnings;
+    let warning = found
+        .err()
+        .filter(|_| components.config.cloud.zone.is_none());
+    let warnings = &components.why.warnings;
     warnings.set(WarningCode::CloudPlaceUnknown, warning);
 }

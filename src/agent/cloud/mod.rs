@@ -22,7 +22,7 @@ use quorate_base::types::{FleetInterval, chain};
 use quorate_providers::{Io, Kind, MachineId, OwnCloud, Place, Query, ResolveError, Retry};
 use tokio::time::sleep;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::machine::Location;
 
 /// The pause before the place is read again after a failure. In Kubernetes the whole fleet asks one API.
@@ -32,8 +32,8 @@ const PLACE_RETRY: FleetInterval = FleetInterval {
 };
 
 /// Runs until the agent stops. `queries` are those of `retry_join`, which may have credentials.
-pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
-    let config = &parts.config.cloud;
+pub(crate) async fn run(components: Arc<Components>, io: Io, queries: Vec<Query>) {
+    let config = &components.config.cloud;
     let mut cloud = None;
     let mut no_cloud = None;
     if config.enabled {
@@ -43,7 +43,7 @@ pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
             Err(error) => {
                 let advice = "Correct or remove `cloud.provider`.";
                 let warning = Warning::new(chain(&error), advice);
-                parts
+                components
                     .why
                     .warnings
                     .set(WarningCode::CloudPlaceUnknown, Some(warning));
@@ -53,39 +53,39 @@ pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
     let with_cloud = async {
         if let Some(cloud) = &cloud {
             tokio::join!(
-                learn_place(&parts, cloud),
-                notices::run(&parts, cloud),
-                census::run(&parts)
+                learn_place(&components, cloud),
+                notices::run(&components, cloud),
+                census::run(&components)
             );
         } else if let Some(no_cloud) = &no_cloud {
-            listed::learn_place(&parts, &io, no_cloud).await;
+            listed::learn_place(&components, &io, no_cloud).await;
         }
     };
     tokio::join!(
         Box::pin(with_cloud),
-        Box::pin(failed::run(&parts, cloud.as_ref()))
+        Box::pin(failed::run(&components, cloud.as_ref()))
     );
 }
 
-async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
+async fn learn_place(components: &Components, cloud: &OwnCloud) {
     let mut place = Place::default();
     for failures in 0.. {
         let read = cloud.place(&mut place).await;
-        if publish_place(parts, cloud.name(), &place) {
+        if publish_place(components, cloud.name(), &place) {
             let (cloud, MachineId { scope, id }) = (cloud.name().to_owned(), place.machine.clone());
             let machine = Some(Machine { cloud, scope, id }).filter(|it| !it.id.is_empty());
-            *lock(&parts.backups.machine) = machine;
+            *lock(&components.backups.machine) = machine;
         }
         let warning = read.as_ref().err().map(|error| {
             let effect = "The agent keeps trying. Until then its zone or its instance is unknown.";
             trouble("the place of this machine cannot be read", error, effect)
         });
-        parts
+        components
             .why
             .warnings
             .set(WarningCode::CloudPlaceUnknown, warning);
         let Err(error) = read else { return };
-        let pause = PLACE_RETRY.backoff(parts.peers.fleet(), failures);
+        let pause = PLACE_RETRY.backoff(components.peers.fleet(), failures);
         sleep(
             pause
                 .mul_f64(rand::random_range(0.5..=1.0))
@@ -96,15 +96,15 @@ async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
 }
 
 /// Puts a place into the node's metadata, and returns whether it is new.
-fn publish_place(parts: &Parts, cloud: &str, place: &Place) -> bool {
-    if *place == parts.machine.location().place {
+fn publish_place(components: &Components, cloud: &str, place: &Place) -> bool {
+    if *place == components.machine.location().place {
         return false;
     }
     info!(target: "agent.cloud", cloud, region = place.region, zone = place.zone,
         instance = place.machine.id, "learnt the place of this machine");
-    let location = Location::new(&parts.config.cloud, cloud, place.clone());
-    parts.machine.location.store(location.into());
-    parts.services.look_again();
+    let location = Location::new(&components.config.cloud, cloud, place.clone());
+    components.machine.location.store(location.into());
+    components.services.look_again();
     true
 }
 

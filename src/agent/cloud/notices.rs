@@ -17,7 +17,7 @@ use quorate_raft::{Raft, TransferError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Parts, trouble};
+use super::{Components, trouble};
 
 /// How often the time of a notice is compared with the clock.
 const TICK: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ const COMPARE_EVERY: FleetInterval = FleetInterval {
 };
 
 struct Notices<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     cloud: &'a OwnCloud,
     began: Instant,
     ending: Mutex<Ending>,
@@ -47,13 +47,13 @@ struct Shown {
 }
 
 /// Runs until the agent stops, or returns at once if there is nothing to poll.
-pub(super) async fn run(parts: &Parts, cloud: &OwnCloud) {
-    let is_allowed = cloud.name() != "azure" || parts.config.cloud.azure_scheduled_events;
+pub(super) async fn run(components: &Components, cloud: &OwnCloud) {
+    let is_allowed = cloud.name() != "azure" || components.config.cloud.azure_scheduled_events;
     let Some(interval) = cloud.machines().notice_interval().filter(|_| is_allowed) else {
         return;
     };
     let notices = Notices {
-        parts,
+        components,
         cloud,
         began: Instant::now(),
         ending: Mutex::default(),
@@ -76,7 +76,7 @@ impl Notices<'_> {
         let (mut found, now, own) = (
             Vec::new(),
             self.began.elapsed(),
-            self.parts.machine.location(),
+            self.components.machine.location(),
         );
         let read = self.cloud.notices(&own.place, &mut found).await;
         let found = found.into_iter().map(|notice| Announced {
@@ -93,7 +93,7 @@ impl Notices<'_> {
                           that it knows stays in force.";
             trouble("the notices for this machine cannot be read", &error, effect)
         });
-        self.parts
+        self.components
             .why
             .warnings
             .set(WarningCode::CloudNoticesUnread, warning);
@@ -101,14 +101,14 @@ impl Notices<'_> {
 
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     async fn act(&self) {
-        let parts = self.parts;
+        let components = self.components;
         let mut shown: Option<Shown> = None;
         let mut compare_at = Duration::ZERO;
         loop {
             let _read_or_ticked = timeout(TICK, self.read.notified()).await;
             if let Some(Shown { notice, stage, .. }) = &shown
                 && *stage > Stage::Serve
-                && !parts.services.has_cloud_notice()
+                && !components.services.has_cloud_notice()
             {
                 lock(&self.ending).dismiss(notice);
             }
@@ -129,11 +129,17 @@ impl Notices<'_> {
                 self.show(shown.as_ref(), now);
             }
             if stage > Stage::Serve && now >= compare_at {
-                compare_at = now + COMPARE_EVERY.at(parts.peers.fleet());
-                parts.services.look_again();
+                compare_at = now + COMPARE_EVERY.at(components.peers.fleet());
+                components.services.look_again();
             }
-            let may_leave = is_ending && parts.raft().is_none_or(|it| is_replaceable(parts, it));
-            parts.machine.is_ending.store(may_leave, Ordering::Relaxed);
+            let may_leave = is_ending
+                && components
+                    .raft()
+                    .is_none_or(|it| is_replaceable(components, it));
+            components
+                .machine
+                .is_ending
+                .store(may_leave, Ordering::Relaxed);
             if stage > Stage::Serve && !self.withdraw(stage == Stage::Leave && may_leave).await {
                 sleep(RETRY_DELAY).await;
             }
@@ -143,7 +149,7 @@ impl Notices<'_> {
     /// A lifecycle hook may give a machine's programs many minutes, in which they need DNS and the
     /// API. So a client that is told no time leaves only at SIGTERM.
     fn leaves_by_itself(&self, notice: &Announced) -> bool {
-        notice.is_final && (notice.has_time || self.parts.is_server())
+        notice.is_final && (notice.has_time || self.components.is_server())
     }
 
     fn stage(&self, notice: &Announced, now: Duration) -> Stage {
@@ -164,12 +170,12 @@ impl Notices<'_> {
 
     /// Brings the log, the warning and the check in line with a notice, or with the end of the last.
     fn show(&self, shown: Option<&Shown>, now: Duration) {
-        let Parts {
+        let Components {
             why,
             services,
             host,
             ..
-        } = self.parts;
+        } = self.components;
         let Some(Shown {
             notice,
             stage,
@@ -216,10 +222,10 @@ impl Notices<'_> {
 
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
     async fn withdraw(&self, leaves: bool) -> bool {
-        let parts = self.parts;
-        if let Some(raft) = parts.raft()
+        let components = self.components;
+        if let Some(raft) = components.raft()
             && raft.status().is_leader()
-            && let Err(error) = parts.pass_leadership(raft, Outlook::Drains).await
+            && let Err(error) = components.pass_leadership(raft, Outlook::Drains).await
             && !matches!(error, TransferError::NoTarget)
         {
             warn!(target: "agent.server", error = %chain(&error), "cannot hand leadership over");
@@ -241,15 +247,16 @@ impl Notices<'_> {
         }
         info!(target: "agent.cloud", "this machine is about to end, trying to leave");
         // `leave` has logged why it refused, and has ended the agent otherwise.
-        let _left_or_refused = Box::pin(parts.leave(false)).await;
+        let _left_or_refused = Box::pin(components.leave(false)).await;
         false
     }
 }
 
 /// Whether the cluster goes on without this server. If all voters have a notice, none leaves: each
 /// one that returns may be needed for the quorum.
-fn is_replaceable(parts: &Parts, raft: &Raft) -> bool {
+fn is_replaceable(components: &Components, raft: &Raft) -> bool {
     let status = raft.status();
     let stays = |voter: &Candidate| voter.outlook == Outlook::Stays;
-    status.voters().all(|voter| voter.id != status.id) || parts.other_voters(raft).iter().any(stays)
+    status.voters().all(|voter| voter.id != status.id)
+        || components.other_voters(raft).iter().any(stays)
 }

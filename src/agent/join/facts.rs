@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_autojoin::join::Event;
-use quorate_autojoin::why::Told;
+use quorate_autojoin::why::ServerReport;
 use quorate_base::types::MemberStatus;
 use quorate_gossip::Roster;
 use quorate_gossip::members::{alive, other_servers};
@@ -139,6 +139,6 @@ impl JoinDriver {
         let said = reported
             .as_ref()
             .and_then(|reported| reported.as_ref().ok());
-        said.is_some_and(Told::is_leaderless)
+        said.is_some_and(ServerReport::is_leaderless)
     }
 }

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::datadir::Home;
+use quorate_base::datadir::PeerAddress;
 use quorate_base::types::{Member, NodeId};
 use quorate_gossip::Roster;
 use quorate_gossip::members::other_servers;
@@ -39,7 +39,7 @@ pub(super) struct StoredAddresses {
 /// The member addresses at one point in time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Addresses {
-    all: Vec<Home>,
+    all: Vec<PeerAddress>,
     /// The live servers.
     servers: BTreeSet<SocketAddr>,
 }
@@ -47,7 +47,7 @@ struct Addresses {
 impl StoredAddresses {
     /// Returns the member addresses to save to disk, or `None` if no write is due now. Changes of
     /// clients make it walk the roster only once in `WRITE_INTERVAL`.
-    pub(super) fn due_in(&mut self, roster: &Roster, own: NodeId) -> Option<Vec<Home>> {
+    pub(super) fn due_in(&mut self, roster: &Roster, own: NodeId) -> Option<Vec<PeerAddress>> {
         let before = std::mem::replace(&mut self.servers, Arc::clone(roster.servers()));
         self.is_stale = true;
         if before == self.servers && !self.is_overdue() {
@@ -58,7 +58,7 @@ impl StoredAddresses {
         due
     }
 
-    fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<Home>> {
+    fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<PeerAddress>> {
         let now = addresses_of(members, own);
         self.is_stale = !now.all.is_empty() && now.all != self.stored.all;
         let is_urgent = self.tried_at.is_none() || now.servers != self.stored.servers;

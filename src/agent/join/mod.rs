@@ -179,7 +179,7 @@ impl JoinDriver {
         );
         let is_default = is_interval_unset(&inputs.settings.borrow());
         let mut engine =
-            Engine::new(policy, sources.manners()).polling(has_no_cluster && is_default);
+            Engine::new(policy, sources.options()).polling(has_no_cluster && is_default);
         if inputs.raft.is_none() {
             engine = engine.of_client(!has_no_cluster && sources.is_stored(SourceId(0)));
         }

@@ -3,7 +3,7 @@
 //! This module does no I/O. Failed servers are kept too: an agent that crashes while the servers
 //! are down has to find them again, and may have no other source. Members that left are not kept.
 
-use quorate_base::datadir::Home;
+use quorate_base::datadir::PeerAddress;
 use quorate_base::types::{Member, MemberStatus, NodeId};
 
 /// Maximum number of addresses to store: the servers of a large cluster, as many failed ones, and the
@@ -21,7 +21,7 @@ const MIX: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 ///
 /// Within each group the order follows from both node ids. So it differs between machines, but does
 /// not change on one, which would cause writes.
-pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<Home> {
+pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<PeerAddress> {
     let (mut servers, mut clients) = (Vec::new(), Vec::new());
     for member in members.iter().filter(|member| member.says.node_id != own) {
         let (says, Some(rank)) = (&member.says, rank(member)) else {
@@ -105,7 +105,7 @@ pub(super) mod tests {
             .map(|n| member(n, n <= 3, MemberStatus::Alive))
             .collect();
         let (mut stored, mut first) = ([0; 201], [0; 4]);
-        let number = |home: &Home| usize::try_from(home.0.bits()).unwrap();
+        let number = |home: &PeerAddress| usize::try_from(home.0.bits()).unwrap();
         for own in 4..=200 {
             let kept = addresses_to_store(&members, NodeId::new(own));
             first[number(&kept[0])] += 1;

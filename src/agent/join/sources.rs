@@ -4,8 +4,8 @@
 
 use std::net::SocketAddr;
 
-use quorate_autojoin::join::{self, Cost, Engine, Kind, Manner, SourceId};
-use quorate_base::datadir::Home;
+use quorate_autojoin::join::{self, Cost, Engine, Kind, SourceId, SourceOptions};
+use quorate_base::datadir::PeerAddress;
 use quorate_base::types::Address;
 use quorate_config::{AgentConfig, JoinSource};
 use quorate_providers::{Query, Secret};
@@ -75,7 +75,7 @@ impl Sources {
 
     /// Adds the member addresses that the agent saved before its restart. They are tried before the
     /// `retry_join` entries.
-    pub(crate) fn with_remembered(mut self, homes: Vec<Home>) -> Self {
+    pub(crate) fn with_remembered(mut self, homes: Vec<PeerAddress>) -> Self {
         if !homes.is_empty() {
             // Earlier versions stored more.
             let peers = homes.into_iter().take(KEPT_MAX).map(|(_, addr)| addr);
@@ -106,8 +106,8 @@ impl Sources {
             .collect()
     }
 
-    pub(super) fn manners(&self) -> impl Iterator<Item = Manner> {
-        self.entries.iter().map(|entry| Manner {
+    pub(super) fn options(&self) -> impl Iterator<Item = SourceOptions> {
+        self.entries.iter().map(|entry| SourceOptions {
             kind: Kind::Retry,
             cost: match entry {
                 Entry::Remembered(_) => Cost::Light,
@@ -249,7 +249,7 @@ mod tests {
     }
 
     fn costs(sources: &Sources) -> Vec<Cost> {
-        sources.manners().map(|manner| manner.cost).collect()
+        sources.options().map(|options| options.cost).collect()
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
         );
         assert_eq!(costs(&sources), [Cost::Light, Cost::Call, Cost::Light]);
         let (engine, actions) =
-            Engine::new(Policy::default(), sources.manners()).handle(Event::Started);
+            Engine::new(Policy::default(), sources.options()).handle(Event::Started);
         let engine = actions
             .into_iter()
             .fold(engine, |engine, action| match action {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_autojoin::join::{Kind, Phase};
-use quorate_autojoin::why::{Said, Told};
+use quorate_autojoin::why::{Readiness, ServerReport};
 use quorate_base::host::Real;
 use quorate_base::types::MemberStatus::{self, Alive, Failed};
 use quorate_base::types::testing::{member, server};
@@ -139,9 +139,9 @@ async fn client_without_servers_starts_join_round() {
 async fn join_round_starts_after_ten_seconds_without_leader() {
     for leaves in [true, false] {
         let mut world = World::resting();
-        let told = Told {
+        let told = ServerReport {
             by: "192.0.2.1:8300".to_owned(),
-            said: Said::plain(Reason::NoLeader),
+            said: Readiness::plain(Reason::NoLeader),
         };
         world.reported.send_replace(Some(Ok(told)));
         world.driver.check_leader();
@@ -154,9 +154,11 @@ async fn join_round_starts_after_ten_seconds_without_leader() {
         }
         // A leader returns in time, and is lost again.
         for reported in [Reason::Ready, Reason::NoLeader] {
-            let said = Said::plain(reported);
+            let said = Readiness::plain(reported);
             let by = String::new();
-            world.reported.send_replace(Some(Ok(Told { by, said })));
+            world
+                .reported
+                .send_replace(Some(Ok(ServerReport { by, said })));
             world.driver.check_leader();
         }
         advance(Duration::from_millis(9_900)).await;

@@ -30,7 +30,7 @@ use quorate_server::serve::stopping::draining_servers;
 use quorate_state::{Command, SessionsOf};
 use tokio::time::{Instant, timeout};
 
-use crate::components::{Parts, ServerParts};
+use crate::components::{Components, ServerComponents};
 use crate::server::autopilot::{ANSWERING, peers, servers, zones};
 
 use catalog::Catalog;
@@ -52,30 +52,30 @@ const WITHOUT_GOSSIP_MAX: Duration = Duration::from_secs(10);
 /// Carries out a leader's duties while this server leads.
 #[derive(Debug)]
 pub(crate) struct Reconciler {
-    parts: Arc<Parts>,
+    components: Arc<Components>,
     raft: Raft,
     local: Local,
     health: Health,
 }
 
 impl Reconciler {
-    pub(crate) fn new(parts: Arc<Parts>, server: &ServerParts) -> Self {
+    pub(crate) fn new(components: Arc<Components>, server: &ServerComponents) -> Self {
         Self {
-            health: Health::new(Arc::clone(&parts.host), server.local.report()),
+            health: Health::new(Arc::clone(&components.host), server.local.report()),
             raft: server.raft.clone(),
             local: server.local.clone(),
-            parts,
+            components,
         }
     }
 
     /// Runs until the agent stops.
     pub(crate) async fn run(self) {
-        let mut view = self.parts.raft_view.clone();
+        let mut view = self.components.raft_view.clone();
         while until(&mut view, |view| view.is_leader).await {
             info!(target: "agent.server", "cluster leadership acquired");
             self.lead().await;
             self.health.forget();
-            self.parts
+            self.components
                 .why
                 .warnings
                 .set(WarningCode::ClientsOnConsul, None);
@@ -86,16 +86,16 @@ impl Reconciler {
     async fn lead(&self) {
         let mut stability = Stability::default();
         let mut catalog = Catalog::default();
-        let mut checks = Checks::new(self.raft.clone(), self.parts.gossip.clone());
-        let mut members = self.parts.gossip.watch_roster();
-        let mut view = self.parts.raft_view.clone();
+        let mut checks = Checks::new(self.raft.clone(), self.components.gossip.clone());
+        let mut members = self.components.gossip.watch_roster();
+        let mut view = self.components.raft_view.clone();
         let (mut is_start, mut had_gossip) = (true, Instant::now());
         loop {
             members.borrow_and_update();
             self.yield_without_gossip(&mut had_gossip).await;
             checks.collect();
             let cluster = self
-                .parts
+                .components
                 .membership
                 .cluster()
                 .filter(|_| self.raft.status().is_leader());
@@ -110,7 +110,9 @@ impl Reconciler {
                 self.prune_replaced_servers();
                 self.mark_removed_servers_left(&mut checks);
                 catalog
-                    .sweep(&self.raft, &self.parts.gossip, |node| checks.is_gone(node))
+                    .sweep(&self.raft, &self.components.gossip, |node| {
+                        checks.is_gone(node)
+                    })
                     .await;
                 self.keep_clients_on_consul(&catalog.stale_nodes);
             }
@@ -126,7 +128,7 @@ impl Reconciler {
     /// Warns of the clients that still run Consul, and renews their sessions. The holder of a lock
     /// there would not learn that its session has ended here.
     fn keep_clients_on_consul(&self, nodes: &StaleNodes) {
-        self.parts
+        self.components
             .why
             .warnings
             .set(WarningCode::ClientsOnConsul, nodes.warning());
@@ -152,7 +154,7 @@ impl Reconciler {
     /// answer over raft. Such a leader notices neither new members nor failed ones.
     async fn yield_without_gossip(&self, had_gossip: &mut Instant) {
         let status = self.raft.status();
-        let mut failed = answering_voters(&status, &self.parts.gossip.servers());
+        let mut failed = answering_voters(&status, &self.components.gossip.servers());
         failed.retain(|it| it.status == MemberStatus::Failed);
         if failed.len() * 2 <= status.voters().count() {
             *had_gossip = Instant::now();
@@ -167,7 +169,8 @@ impl Reconciler {
     /// Records a higher cluster version once all servers run it. The same task adds servers, so no
     /// older one can be added in between.
     async fn raise_version(&self) {
-        let Some(version) = Versions::observe(&self.raft, &self.parts.gossip).to_record() else {
+        let Some(version) = Versions::observe(&self.raft, &self.components.gossip).to_record()
+        else {
             return;
         };
         match self.raft.write(Command::RaiseVersion(version)).await {
@@ -183,7 +186,7 @@ impl Reconciler {
         if let Some(entry) = self.raft.state().autopilot().entry() {
             return entry.config.clone();
         }
-        let config = self.parts.config.autopilot.clone();
+        let config = self.components.config.autopilot.clone();
         let command = Command::SetAutopilot {
             config: config.clone(),
             cas: Some(0),
@@ -202,11 +205,11 @@ impl Reconciler {
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
         // pending changes.
-        for _ in 0..=(self.parts.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
+        for _ in 0..=(self.components.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
             let mut stopping = self
                 .local
                 .stopping_servers
-                .ids(&self.parts.gossip.servers());
+                .ids(&self.components.gossip.servers());
             stopping.extend(draining_servers(&self.raft));
             let Some(mut view) = self.view(cluster, &config, stability, &stopping) else {
                 return;
@@ -241,7 +244,7 @@ impl Reconciler {
     /// given up its vote under the previous leader.
     async fn admit_returned(&self, view: &mut View) {
         for peer in view.returned(|id| self.raft.has_been_voter(id)) {
-            if self.parts.peers.stays(peer.raft_id, peer.addr).await {
+            if self.components.peers.stays(peer.raft_id, peer.addr).await {
                 view.stable.push(peer.raft_id);
             }
         }
@@ -250,7 +253,7 @@ impl Reconciler {
     /// The update for a server that has kept its raft data under a new node id. Raft's entry would
     /// otherwise go on pointing to the failed member with the old id.
     fn new_node_id(&self, view: &View) -> Option<Duty> {
-        let (status, members) = (self.raft.status(), self.parts.gossip.servers());
+        let (status, members) = (self.raft.status(), self.components.gossip.servers());
         status.peers.iter().find_map(|entry| {
             let member = holder(&members, entry.id, Some(&entry.peer.name))?;
             let node_id = member.says.node_id;
@@ -284,15 +287,20 @@ impl Reconciler {
         let Duty::Remove { raft_id, cause } = duty else {
             return None;
         };
-        let members = self.parts.gossip.servers();
+        let members = self.components.gossip.servers();
         let listed = holder(&members, *raft_id, self.name_of(*raft_id).as_deref());
         let node = match listed {
             Some(member) => member.says.node_id,
             None => self.raft.status().peer(*raft_id)?.peer.node_id,
         };
         // A node that is back with another raft id would pass the check for its lost disk.
-        let is_back =
-            self.parts.gossip.roster().get(node).map(|it| it.status) == Some(MemberStatus::Alive);
+        let is_back = self
+            .components
+            .gossip
+            .roster()
+            .get(node)
+            .map(|it| it.status)
+            == Some(MemberStatus::Alive);
         (*cause != Cause::Removed && !is_back).then_some(node)
     }
 
@@ -300,18 +308,18 @@ impl Reconciler {
     /// needs its entry.
     fn prune_replaced_servers(&self) {
         let status = self.raft.status();
-        for old in servers(&self.parts.gossip.servers()) {
+        for old in servers(&self.components.gossip.servers()) {
             let is_successor = |it: &Member| it.status == MemberStatus::Alive;
             if matches!(old.status, MemberStatus::Failed | MemberStatus::Left)
                 && (status.peer(old.raft_id)).is_none_or(|it| it.peer.node_id != old.node_id)
                 && self
-                    .parts
+                    .components
                     .gossip
                     .named(old.name.as_str())
                     .iter()
                     .any(is_successor)
             {
-                self.parts.gossip.prune(old.node_id);
+                self.components.gossip.prune(old.node_id);
             }
         }
     }
@@ -320,16 +328,16 @@ impl Reconciler {
     /// them. A restore would otherwise wait for them. They may still rejoin.
     fn mark_removed_servers_left(&self, checks: &mut Checks) {
         // After a revert of all disks, such servers may be the ones with the newer data.
-        if self.parts.backups.may_be_replaced() {
+        if self.components.backups.may_be_replaced() {
             return;
         }
         let status = self.raft.status();
-        for server in servers(&self.parts.gossip.servers()) {
+        for server in servers(&self.components.gossip.servers()) {
             if server.status == MemberStatus::Failed
                 && status.peer(server.raft_id).is_none()
                 && checks.is_gone(server.node_id)
             {
-                self.parts.gossip.mark_left(server.node_id);
+                self.components.gossip.mark_left(server.node_id);
             }
         }
     }
@@ -359,7 +367,7 @@ impl Reconciler {
             heartbeat: self.raft.heartbeat(),
         };
         // A stalled server is not healthy, however few entries it lacks.
-        let stalled = self.parts.peers.table(|table, _| table.stalled());
+        let stalled = self.components.peers.table(|table, _| table.stalled());
         for peer in &mut view.peers {
             if peer.raft_id != status.id && stalled.contains(&peer.raft_id) {
                 peer.matched = 0;
@@ -376,21 +384,21 @@ impl Reconciler {
     /// the TLS handshake, is left out unless it is already a raft peer. A peer that was pruned from the
     /// member list counts as one that has left.
     fn eligible_servers(&self, status: &Status) -> Vec<Member> {
-        let required = Versions::observe(&self.raft, &self.parts.gossip).required();
+        let required = Versions::observe(&self.raft, &self.components.gossip).required();
         let is_eligible = |member: &&Member| {
             let Some(role) = member.says.server() else {
                 return false;
             };
             // A new server would serve, and the others would take that as proof that they may.
-            if self.parts.backups.may_be_replaced() && status.peer(role.raft_id).is_none() {
+            if self.components.backups.may_be_replaced() && status.peer(role.raft_id).is_none() {
                 return false;
             }
-            let fails_tls = self.parts.tls.dials_tls() && self.fails_tls(role.raft_id);
+            let fails_tls = self.components.tls.dials_tls() && self.fails_tls(role.raft_id);
             status.peer(role.raft_id).is_some()
                 || (upgrade::runs(required, &member.says) && !fails_tls)
         };
-        let (listed, peers) = (self.parts.gossip.servers(), status.peers.iter());
-        let pruned = peers.filter_map(|entry| self.parts.gossip.pruned(entry.peer.node_id));
+        let (listed, peers) = (self.components.gossip.servers(), status.peers.iter());
+        let pruned = peers.filter_map(|entry| self.components.gossip.pruned(entry.peer.node_id));
         listed
             .iter()
             .filter(is_eligible)
@@ -400,7 +408,7 @@ impl Reconciler {
     }
 
     fn fails_tls(&self, server: RaftId) -> bool {
-        self.parts
+        self.components
             .peers
             .table(|table, now| table.fails_tls(server, now))
     }
@@ -412,11 +420,11 @@ impl Reconciler {
     /// A server with a bad certificate can still be a gossip member, because gossip checks only the
     /// gossip encryption key.
     async fn may_add(&self, server: &Server) -> bool {
-        if !self.parts.tls.dials_tls() {
+        if !self.components.tls.dials_tls() {
             return true;
         }
         let (to, addr, question) = (server.raft_id, server.addr, Question::Reason);
-        self.parts
+        self.components
             .peers
             .probe(vec![Probe { to, addr, question }])
             .await;

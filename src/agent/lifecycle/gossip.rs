@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::start::Base;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::AgentError;
 use crate::membership::gossip_keys;
 
@@ -81,12 +81,12 @@ pub(crate) async fn start(
 
 /// Takes the keys of this client's server whenever a live member has others. Unlike an enrolment,
 /// that needs no proof and no leader, so it is done before the client is taken for failed.
-pub(super) async fn follow_keys(parts: Arc<Parts>) {
+pub(super) async fn follow_keys(components: Arc<Components>) {
     let (adopted, mut unstored) = watch::channel(());
     let fetching = async {
         while !adopted.is_closed() {
-            parts.gossip.doubted_keys().await;
-            if fetch_keys(&parts).await {
+            components.gossip.doubted_keys().await;
+            if fetch_keys(&components).await {
                 adopted.send_replace(());
             }
             sleep(KEYS_PAUSE).await;
@@ -95,7 +95,7 @@ pub(super) async fn follow_keys(parts: Arc<Parts>) {
     // The next step of a key change can come before a slow disk has stored the last one.
     let storing = async {
         while unstored.changed().await.is_ok() {
-            parts.gossip.store_keys().await;
+            components.gossip.store_keys().await;
         }
     };
     tokio::join!(fetching, storing);
@@ -104,61 +104,64 @@ pub(super) async fn follow_keys(parts: Arc<Parts>) {
 /// Drops the keys that were removed while this agent was away. It still shares the primary key with
 /// the others, so no mismatch would tell it.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn drop_removed_keys(parts: Arc<Parts>) {
+pub(super) async fn drop_removed_keys(components: Arc<Components>) {
     loop {
-        let before = parts.gossip.keys().filter(|it| it.all().count() > 1);
-        let fleet = parts.raft().map_or_else(|| parts.peers.fleet(), |_| 0);
+        let before = components.gossip.keys().filter(|it| it.all().count() > 1);
+        let fleet = components
+            .raft()
+            .map_or_else(|| components.peers.fleet(), |_| 0);
         sleep(REMOVAL_CHECK.at(fleet)).await;
         // An operator who changes the keys by reloads does so on one agent after the other.
-        if let Some(own) = before.filter(|_| parts.settings.now().encrypt_accept.is_empty())
-            && let Some(theirs) = Box::pin(keys_of_servers(&parts)).await
+        if let Some(own) = before.filter(|_| components.settings.now().encrypt_accept.is_empty())
+            && let Some(theirs) = Box::pin(keys_of_servers(&components)).await
             && theirs.is_part_of(&own)
-            && parts.gossip.keys() == Some(own)
+            && components.gossip.keys() == Some(own)
         {
             info!(target: "agent", "dropped gossip keys that the servers have removed");
-            parts.gossip.adopt_keys(Some(theirs));
-            parts.gossip.store_keys().await;
+            components.gossip.adopt_keys(Some(theirs));
+            components.gossip.store_keys().await;
         }
     }
 }
 
 /// The keys of this client's server, or those that a majority of the servers has without this one.
-async fn keys_of_servers(parts: &Parts) -> Option<Keys> {
-    let members = parts.gossip.servers();
+async fn keys_of_servers(components: &Components) -> Option<Keys> {
+    let members = components.gossip.servers();
     if upgrade::has_server_before(upgrade::V0_5, &members) {
         return None;
     }
     let keys_of = |offer: KeyOffer| {
         gossip_keys::of_offer(&offer)
-            .filter(|_| gossip_keys::outranks(&offer, parts.membership.cluster()))
+            .filter(|_| gossip_keys::outranks(&offer, components.membership.cluster()))
     };
-    if !parts.is_server() {
-        return keys_of(parts.router.ask(call::gossip_keys()).await.ok()?);
+    if !components.is_server() {
+        return keys_of(components.router.ask(call::gossip_keys()).await.ok()?);
     }
-    let others = other_servers(&members, parts.gossip.own().node_id);
+    let others = other_servers(&members, components.gossip.own().node_id);
     let addresses = others.filter_map(|it| Some(it.says.server()?.rpc_addr));
-    let asked = addresses.map(|to| call::gossip_keys().send(parts.router.pool(), to, KEYS_TIMEOUT));
+    let asked =
+        addresses.map(|to| call::gossip_keys().send(components.router.pool(), to, KEYS_TIMEOUT));
     let all: Vec<Keys> = join_all(asked)
         .await
         .into_iter()
         .flatten()
         .filter_map(keys_of)
         .collect();
-    let servers = parts.raft_view.borrow().peers.len();
+    let servers = components.raft_view.borrow().peers.len();
     let is_shared = |keys: &&Keys| all.iter().filter(|it| it == keys).count() * 2 > servers;
     all.iter().find(is_shared).cloned()
 }
 
 /// Asks a server for its keys. Returns whether this client has switched to them.
-async fn fetch_keys(parts: &Parts) -> bool {
+async fn fetch_keys(components: &Components) -> bool {
     // Not the keys after the answer: a keyring operation may have overtaken that.
-    let before = parts.gossip.keys();
-    if let Some(keys) = keys_of_servers(parts).await
+    let before = components.gossip.keys();
+    if let Some(keys) = keys_of_servers(components).await
         && before.as_ref() != Some(&keys)
-        && !parts.gossip.has_retired(&keys)
+        && !components.gossip.has_retired(&keys)
     {
         info!(target: "agent", key = %keys.own().fingerprint(), "took the gossip keys from a server");
-        parts.gossip.adopt_keys(Some(keys));
+        components.gossip.adopt_keys(Some(keys));
         return true;
     }
     false

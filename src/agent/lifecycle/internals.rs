@@ -9,7 +9,7 @@ use quorate_config::AgentConfig;
 use quorate_raft::Raft;
 
 use super::Agent;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::listeners::dns;
 use crate::settings::Reloader;
 
@@ -17,7 +17,7 @@ use crate::settings::Reloader;
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct Internals {
-    parts: Arc<Parts>,
+    components: Arc<Components>,
     reader: Reader,
 }
 
@@ -26,7 +26,7 @@ impl Agent {
     #[doc(hidden)]
     pub fn internals(&self) -> Internals {
         Internals {
-            parts: Arc::clone(&self.parts),
+            components: Arc::clone(&self.components),
             reader: self.reader.clone(),
         }
     }
@@ -35,14 +35,14 @@ impl Agent {
 impl Internals {
     /// The raft node; `None` on a client.
     pub fn raft(&self) -> Option<&Raft> {
-        self.parts.raft()
+        self.components.raft()
     }
 
     /// Answers a DNS message as if it had come over TCP, even if no DNS port is open.
     pub fn answer_dns<'a>(&self, message: &'a [u8]) -> BoxFuture<'a, Option<Vec<u8>>> {
         let (settings, backend) = (
-            self.parts.settings.now(),
-            dns::backend(&self.parts, &self.reader),
+            self.components.settings.now(),
+            dns::backend(&self.components, &self.reader),
         );
         Box::pin(async move { quorate_dns::answer(&settings, backend, message).await })
     }
@@ -52,7 +52,7 @@ impl Internals {
     /// # Errors
     /// A file cannot be used. Nothing is applied then.
     pub fn reload(&self, config: AgentConfig) -> Result<(), String> {
-        self.parts.settings.reload(&Reloader {
+        self.components.settings.reload(&Reloader {
             load: Box::new(move || Ok(config.clone())),
             set_log_level: Box::new(drop),
         })

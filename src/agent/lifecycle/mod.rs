@@ -24,7 +24,7 @@ use quorate_http::{Api, Node};
 use quorate_providers::Io;
 use tokio::sync::mpsc;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::{AgentError, End};
 use crate::node::AgentNode;
 use crate::server::rejoin_age;
@@ -34,7 +34,7 @@ use crate::tasks::Tasks;
 /// A running agent. If it is dropped without [`Agent::stop`], its tasks end with the runtime.
 #[derive(Debug)]
 pub struct Agent {
-    parts: Arc<Parts>,
+    components: Arc<Components>,
     tasks: Tasks,
     api: Api,
     reader: Reader,
@@ -87,7 +87,7 @@ impl Agent {
     /// Like [`Agent::node`], with an ACL token for the requests to servers. What the agent does by
     /// itself, such as [`Node::leave`], checks no token; to serve other callers, use [`Agent::api`].
     pub fn node_with_token(&self, token: &str) -> Arc<dyn Node> {
-        let node = AgentNode::new(Arc::clone(&self.parts));
+        let node = AgentNode::new(Arc::clone(&self.components));
         Arc::new(node.for_caller(ApiCaller::with_token(token)))
     }
 
@@ -109,7 +109,7 @@ impl Agent {
 
     /// The address of the gossip port.
     pub fn gossip_addr(&self) -> SocketAddr {
-        self.parts.gossip.local_addr()
+        self.components.gossip.local_addr()
     }
 
     /// The leader's address, if it is known. A client learns it from the servers' gossip.
@@ -118,7 +118,7 @@ impl Agent {
     }
 
     pub(super) fn settings(&self) -> Arc<settings::Settings> {
-        Arc::clone(&self.parts.settings)
+        Arc::clone(&self.components.settings)
     }
 
     /// Takes the receiver for reload requests. Later calls return a closed receiver.
@@ -132,7 +132,7 @@ impl Agent {
         let end = tokio::select! {
             Some(end) = self.ends.recv() => end,
             Some(task) = self.panics.recv() => End::Failed(format!("task `{task}` panicked")),
-            () = self.parts.gossip.ended() => End::Failed("gossip stopped unexpectedly".to_owned()),
+            () = self.components.gossip.ended() => End::Failed("gossip stopped unexpectedly".to_owned()),
         };
         self.comes_back = end != End::Left;
         end
@@ -145,24 +145,27 @@ impl Agent {
     ///
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
-        self.parts.why.leave();
+        self.components.why.leave();
         if self.comes_back {
-            self.parts.step_down().await;
+            self.components.step_down().await;
         } else {
-            self.parts.announce_stop().boxed().await;
+            self.components.announce_stop().boxed().await;
         }
         self.tasks.stop().await;
         let mut before = None;
-        if let Some(raft) = self.parts.raft() {
-            rejoin_age::note(&self.parts.dir, self.parts.clock.latest_ms()).await;
-            before = Some((raft.status(), self.parts.clock.now_ms()));
+        if let Some(raft) = self.components.raft() {
+            rejoin_age::note(&self.components.dir, self.components.clock.latest_ms()).await;
+            before = Some((raft.status(), self.components.clock.now_ms()));
             raft.shutdown().await;
         }
-        self.parts.gossip.stop().await;
+        self.components.gossip.stop().await;
         if let Some((status, at_ms)) = before.filter(|_| !self.comes_back) {
-            self.parts.take_last_backup(&status, at_ms).boxed().await;
+            self.components
+                .take_last_backup(&status, at_ms)
+                .boxed()
+                .await;
         }
-        if let Some(path) = &self.parts.config.pid_file {
+        if let Some(path) = &self.components.config.pid_file {
             // Best effort: the file may already be gone.
             drop(std::fs::remove_file(path));
         }

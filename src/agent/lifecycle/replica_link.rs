@@ -10,11 +10,11 @@ use quorate_server::protocol::{Request, Response};
 use quorate_server::serve::acl::Link;
 use quorate_state::Version;
 
-use crate::components::Parts;
+use crate::components::Components;
 
-/// The ACL replica's way to other datacenters. It is weak, because the agent's parts hold the replica.
+/// The ACL replica's way to other datacenters. It is weak, because the agent's components hold the replica.
 #[derive(Debug)]
-pub(crate) struct ReplicaLink(pub(crate) Weak<Parts>);
+pub(crate) struct ReplicaLink(pub(crate) Weak<Components>);
 
 impl Link for ReplicaLink {
     fn token(&self) -> Option<Secret> {
@@ -22,13 +22,14 @@ impl Link for ReplicaLink {
     }
 
     fn all_run(&self, version: Version, datacenter: &str) -> bool {
-        let parts = self.0.upgrade();
-        parts.is_some_and(|it| it.router.all_run(version, datacenter))
+        let components = self.0.upgrade();
+        components.is_some_and(|it| it.router.all_run(version, datacenter))
     }
 
     fn linked(&self) -> Vec<String> {
-        let parts = self.0.upgrade();
-        let listed = parts.and_then(|it| Some(it.router.datacenters()?.table(|it| it.listed())));
+        let components = self.0.upgrade();
+        let listed =
+            components.and_then(|it| Some(it.router.datacenters()?.table(|it| it.listed())));
         listed
             .iter()
             .flatten()
@@ -42,7 +43,10 @@ impl Link for ReplicaLink {
         caller: ApiCaller,
         request: Request,
     ) -> BoxFuture<'static, Result<Response, NodeError>> {
-        let router = self.0.upgrade().map(|parts| Arc::clone(&parts.router));
+        let router = self
+            .0
+            .upgrade()
+            .map(|components| Arc::clone(&components.router));
         let caller = caller.in_datacenter(datacenter);
         async move {
             let router = router.ok_or(NodeError::NoServers)?;

@@ -171,9 +171,13 @@ async fn supervise(
         &mut signals.hangup,
     );
     manager.started();
-    let updating = manager.keep_updated(agent.parts.why.clone());
+    let updating = manager.keep_updated(agent.components.why.clone());
     let with_network = settings_with_network(settings.now(), reload);
-    let moving = settings_after_move(settings.now(), agent.parts.why.warnings.clone(), reload);
+    let moving = settings_after_move(
+        settings.now(),
+        agent.components.why.warnings.clone(),
+        reload,
+    );
     let code = tokio::select! {
         end = agent.ended() => {
             if end != End::Restart {
@@ -201,7 +205,7 @@ async fn supervise(
         () = point_to_metrics(&mut signals.user) => 1,
         _ = signals.terminate.recv() => {
             manager.stopping("terminated");
-            let leaves = leaves_on_term || agent.parts.machine.is_ending();
+            let leaves = leaves_on_term || agent.components.machine.is_ending();
             stop(agent, "terminated", leaves, signals).await
         }
         _ = signals.interrupt.recv() => {
@@ -419,7 +423,7 @@ mod tests {
             set_log_level: Box::new(|_| {}),
         });
         agent.settings().reload(&reload).unwrap();
-        agent.parts.end.try_send(End::Restart).unwrap();
+        agent.components.end.try_send(End::Restart).unwrap();
         let (manager, mut signals) = (Manager::of_process(), Signals::new().unwrap());
         let code = supervise(agent, &mut config, &reload, &manager, &mut signals).await;
         assert_eq!(code, None);

@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::gossip::KEYS_TIMEOUT;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::AgentError;
 use crate::membership::evidence::Evidence;
 use crate::membership::gossip_keys;
@@ -113,19 +113,22 @@ pub(crate) fn load_tls(config: &AgentConfig, now_ms: u64) -> Result<(Tls, Tls), 
 }
 
 /// Signs a new certificate every hour, and after the clock has jumped. Runs until the agent stops.
-async fn renew(parts: &Parts, secret: Option<&ClusterSecret>) {
+async fn renew(components: &Components, secret: Option<&ClusterSecret>) {
     let Some(secret) = secret else { return };
-    let (name, mut signed_ms) = (parts.config.tls_of_rpc().server_name, parts.host.now_ms());
-    while !parts.end.is_closed() {
+    let (name, mut signed_ms) = (
+        components.config.tls_of_rpc().server_name,
+        components.host.now_ms(),
+    );
+    while !components.end.is_closed() {
         sleep(POLL_INTERVAL).await;
-        let now_ms = parts.host.now_ms();
+        let now_ms = components.host.now_ms();
         if now_ms.abs_diff(signed_ms) < RENEWAL_MS {
             continue;
         }
         signed_ms = now_ms;
         let renewed = secret.sign_server(&name, now_ms).and_then(|signed| {
-            parts.settings.https().set_issued(signed.clone())?;
-            parts.tls.set_signed(signed)
+            components.settings.https().set_issued(signed.clone())?;
+            components.tls.set_signed(signed)
         });
         if let Err(error) = renewed {
             error!(target: "agent", %error, "cannot renew this server's certificate");
@@ -139,13 +142,13 @@ async fn renew(parts: &Parts, secret: Option<&ClusterSecret>) {
 /// its addresses were asked for their gossip keys. Otherwise new servers with a retired key would take
 /// the old ones for unreachable, and could outvote them. It also tells the bootstrap which addresses
 /// are clients that wait to enrol.
-pub(super) struct Upkeep {
+pub(super) struct SecretRenewer {
     secret: Option<ClusterSecret>,
     found: watch::Receiver<Evidence>,
     asked: watch::Sender<Evidence>,
 }
 
-impl Upkeep {
+impl SecretRenewer {
     /// Replaces `evidence` with a receiver of what was asked.
     pub(super) fn new(
         config: &AgentConfig,
@@ -165,7 +168,7 @@ impl Upkeep {
     }
 
     /// Runs until the agent stops.
-    pub(super) async fn run(self, parts: Arc<Parts>) {
+    pub(super) async fn run(self, components: Arc<Components>) {
         let (mut found, asked) = (self.found, self.asked);
         let mut latest = found.clone();
         // A silent address delays the asking, but has to count as a possible server at once.
@@ -181,10 +184,10 @@ impl Upkeep {
                 let mut evidence = found.borrow_and_update().clone();
                 if self.secret.is_some() {
                     let before =
-                        std::mem::replace(&mut mismatches, parts.gossip.counters().turned_key);
-                    Box::pin(fetch_keys(&parts, &evidence, mismatches > before)).await;
+                        std::mem::replace(&mut mismatches, components.gossip.counters().turned_key);
+                    Box::pin(fetch_keys(&components, &evidence, mismatches > before)).await;
                 }
-                let clients = waiting_clients(&parts, &evidence);
+                let clients = waiting_clients(&components, &evidence);
                 evidence.reached.extend(clients);
                 evidence.add_doubts(&found.borrow());
                 if *asked.borrow() != evidence {
@@ -192,17 +195,17 @@ impl Upkeep {
                 }
             }
         };
-        tokio::join!(count, relay, renew(&parts, self.secret.as_ref()));
+        tokio::join!(count, relay, renew(&components, self.secret.as_ref()));
     }
 }
 
 /// The listed addresses at which an agent with another gossip key answers, if their host has asked
 /// to enrol and is listed only once. Servers never enrol.
-fn waiting_clients(parts: &Parts, evidence: &Evidence) -> Vec<SocketAddr> {
-    let Some(local) = parts
+fn waiting_clients(components: &Components, evidence: &Evidence) -> Vec<SocketAddr> {
+    let Some(local) = components
         .router
         .local()
-        .filter(|_| parts.membership.cluster().is_none())
+        .filter(|_| components.membership.cluster().is_none())
     else {
         return Vec::new();
     };
@@ -210,22 +213,26 @@ fn waiting_clients(parts: &Parts, evidence: &Evidence) -> Vec<SocketAddr> {
         let host = SocketAddr::new(addr.ip(), 0)..=SocketAddr::new(addr.ip(), u16::MAX);
         local.issuer().is_awaited_by(addr.ip()) && evidence.listed.range(host).count() == 1
     };
-    let refused = parts.why.sources().into_iter().flat_map(|it| it.refused);
+    let refused = components
+        .why
+        .sources()
+        .into_iter()
+        .flat_map(|it| it.refused);
     let refused = refused.filter(|it| it.reason == Reason::KeyMismatch);
     let addresses = refused.filter_map(|it| it.address.parse::<SocketAddr>().ok());
     addresses.filter(is_client).collect()
 }
 
 /// The gossip addresses and server ports of the servers that raft or gossip knows, alive or not.
-fn known_servers(parts: &Parts) -> BTreeMap<SocketAddr, SocketAddr> {
+fn known_servers(components: &Components) -> BTreeMap<SocketAddr, SocketAddr> {
     let (peers, port) = (
-        parts.raft_view.borrow().peers.clone(),
-        parts.config.ports.serf_lan,
+        components.raft_view.borrow().peers.clone(),
+        components.config.ports.serf_lan,
     );
     let in_raft = peers
         .into_iter()
         .map(|(_, to)| (SocketAddr::new(to.ip(), port), to));
-    let members = parts.gossip.servers();
+    let members = components.gossip.servers();
     let says = members.iter().map(|it| &it.says);
     let in_gossip = says.filter_map(|it| Some((it.gossip_addr, it.server()?.rpc_addr)));
     in_raft.chain(in_gossip).collect()
@@ -245,23 +252,28 @@ struct Offered {
 
 /// Asks the hosts that gossip does not reach for their keys, if this server may lack them: it is new
 /// or alone, or it has just met other keys (`has_mismatch`) and gossips with no majority.
-async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
-    let cluster = parts.membership.cluster();
-    let is_alone = cluster.is_none() || parts.gossip.is_alone();
-    if !is_alone && (!has_mismatch || is_majority(parts, &parts.router.servers())) {
+async fn fetch_keys(components: &Components, evidence: &Evidence, has_mismatch: bool) {
+    let cluster = components.membership.cluster();
+    let is_alone = cluster.is_none() || components.gossip.is_alone();
+    if !is_alone && (!has_mismatch || is_majority(components, &components.router.servers())) {
         return;
     }
-    let mut known = known_servers(parts);
+    let mut known = known_servers(components);
     known.retain(|_, _| has_mismatch);
-    let members = parts.gossip.members();
+    let members = components.gossip.members();
     let is_alive = |addr: &SocketAddr| alive(&members).any(|it| it.says.gossip_addr == *addr);
     let listed = evidence.listed.iter().filter(|it| !known.contains_key(it));
-    let listed = listed.map(|it| (*it, SocketAddr::new(it.ip(), parts.config.ports.server)));
+    let listed = listed.map(|it| {
+        (
+            *it,
+            SocketAddr::new(it.ip(), components.config.ports.server),
+        )
+    });
     let all = listed.chain(known.clone());
     let mut targets: Vec<_> = all.filter(|(addr, _)| !is_alive(addr)).collect();
     targets.shuffle(&mut rand::rng());
     targets.sort_by_key(|(addr, _)| !known.contains_key(addr));
-    let pool = &parts.router.pool().without_cluster();
+    let pool = &components.router.pool().without_cluster();
     let asked = targets
         .into_iter()
         .take(ASKED_MAX)
@@ -280,26 +292,31 @@ async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
             })
         });
     let offers: Vec<Offered> = join_all(asked).await.into_iter().flatten().collect();
-    let Some(Offered { addr, keys, .. }) = best_offer(parts, &offers).cloned() else {
+    let Some(Offered { addr, keys, .. }) = best_offer(components, &offers).cloned() else {
         return;
     };
-    if keys.is_some() && keys != parts.gossip.keys() {
-        parts.gossip.adopt_keys(keys);
-        parts.gossip.store_keys().await;
+    if keys.is_some() && keys != components.gossip.keys() {
+        components.gossip.adopt_keys(keys);
+        components.gossip.store_keys().await;
         info!(target: "agent", %addr, "took the gossip keys from another server");
     }
-    parts.gossip.join(&[addr]).await;
+    components.gossip.join(&[addr]).await;
 }
 
 /// Every change of the keys has reached a majority of the servers, so a majority has the current ones,
 /// whoever leads. Where no side is a majority, the leader's keys count, so that two sides never swap,
 /// unless this server has seen them removed.
-fn best_offer<'a>(parts: &Parts, offers: &'a [Offered]) -> Option<&'a Offered> {
+fn best_offer<'a>(components: &Components, offers: &'a [Offered]) -> Option<&'a Offered> {
     let is_shared = |offer: &Offered| {
         let same = offers.iter().filter(|it| it.keys == offer.keys);
-        is_majority(parts, &same.map(|it| it.to).collect::<Vec<_>>())
+        is_majority(components, &same.map(|it| it.to).collect::<Vec<_>>())
     };
-    let is_retired = |offer: &Offered| offer.keys.iter().any(|it| parts.gossip.has_retired(it));
+    let is_retired = |offer: &Offered| {
+        offer
+            .keys
+            .iter()
+            .any(|it| components.gossip.has_retired(it))
+    };
     let valid = offers
         .iter()
         .filter(|it| it.suffices && !is_retired(it) || is_shared(it));
@@ -307,7 +324,7 @@ fn best_offer<'a>(parts: &Parts, offers: &'a [Offered]) -> Option<&'a Offered> {
 }
 
 /// Whether the servers with these server ports are more than half of the raft configuration.
-fn is_majority(parts: &Parts, servers: &[SocketAddr]) -> bool {
-    let peers = &parts.raft_view.borrow().peers;
+fn is_majority(components: &Components, servers: &[SocketAddr]) -> bool {
+    let peers = &components.raft_view.borrow().peers;
     peers.iter().filter(|it| servers.contains(&it.1)).count() * 2 > peers.len()
 }

@@ -23,7 +23,7 @@ use quorate_server::serve::local::Local;
 use tokio::sync::watch;
 
 use super::start::{Base, Network};
-use crate::components::ServerParts;
+use crate::components::ServerComponents;
 use crate::error::AgentError;
 use crate::join::Sources;
 use crate::membership::cluster_id::Membership;
@@ -66,7 +66,7 @@ impl Server {
         rules: Rules,
         evidence: watch::Receiver<Evidence>,
         sources: &Sources,
-    ) -> Result<(ServerParts, TaskResources), AgentError> {
+    ) -> Result<(ServerComponents, TaskResources), AgentError> {
         let (raft, gossip) = (self.raft, &network.gossip);
         let inputs = datacenters::Inputs {
             gossip: gossip.clone(),
@@ -116,7 +116,7 @@ impl Server {
             BootstrapDriver::new(self.bootstrap_settings, dependencies, self.ledger_store);
         let queries: Vec<_> = sources.queries().cloned().collect();
         let stores = Stores::new(config, &base.io, &queries);
-        let server = ServerParts {
+        let server = ServerComponents {
             raft,
             bootstrap: Arc::new(bootstrap),
             local,
@@ -167,7 +167,7 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
         // Votes must not wait behind the requests that this server forwards to the leader.
         pool: base.pool.sibling(),
         bulk: base.pool.sibling(),
-        speech: ledger_store.speech(),
+        sender: ledger_store.sender(),
         generations: base.generations.clone(),
     };
     let settings = RaftConfig {

@@ -10,8 +10,8 @@ use super::enrolled::ca_file;
 use super::replica_link::ReplicaLink;
 use super::server::TaskResources;
 use crate::catalog::AgentCatalog;
-use crate::components::Parts;
-use crate::components::ServerParts;
+use crate::components::Components;
+use crate::components::ServerComponents;
 use crate::error::End;
 use crate::join::lookup::wan::WanLookup;
 use crate::join::{self, JoinDriver, SourceStatus, Sources};
@@ -36,24 +36,28 @@ use crate::why;
 use crate::{catalog, restore};
 
 /// Starts the tasks that run on both servers and clients.
-pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks) {
-    let (gossip, membership, evidence) = (&parts.gossip, &parts.membership, &parts.evidence);
-    limits(parts, tasks);
-    services(parts, tasks);
-    if parts.config.auto_reload_config {
+pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {
+    let (gossip, membership, evidence) = (
+        &components.gossip,
+        &components.membership,
+        &components.evidence,
+    );
+    limits(components, tasks);
+    services(components, tasks);
+    if components.config.auto_reload_config {
         tasks.spawn(
             "auto-reload",
-            auto_reload::watch(Arc::clone(&parts.settings)),
+            auto_reload::watch(Arc::clone(&components.settings)),
         );
     }
-    if parts.config.https_port.is_some() && parts.config.awaits_https_certificate() {
-        tasks.spawn("ca-file", ca_file::run(Arc::clone(parts)));
+    if components.config.https_port.is_some() && components.config.awaits_https_certificate() {
+        tasks.spawn("ca-file", ca_file::run(Arc::clone(components)));
     }
-    tasks.spawn("acl-warnings", acl::run(Arc::clone(parts)));
-    tasks.spawn("unknown-tokens", acl::watch_tokens(Arc::clone(parts)));
-    tasks.spawn("failed-servers", parts.router.close_failed());
-    tasks.spawn("clocks", clocks::run(Arc::clone(parts)));
-    tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
+    tasks.spawn("acl-warnings", acl::run(Arc::clone(components)));
+    tasks.spawn("unknown-tokens", acl::watch_tokens(Arc::clone(components)));
+    tasks.spawn("failed-servers", components.router.close_failed());
+    tasks.spawn("clocks", clocks::run(Arc::clone(components)));
+    tasks.spawn("coordinate", coordinate::publish(Arc::clone(components)));
     tasks.spawn("member-log", member_log::run(gossip.watch_roster()));
     tasks.spawn(
         "announce",
@@ -62,86 +66,94 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks) {
     tasks.spawn("open", conflicts::open(gossip.clone(), evidence.clone()));
     tasks.spawn(
         "succession",
-        restore::run(Arc::clone(parts), evidence.clone()),
+        restore::run(Arc::clone(components), evidence.clone()),
     );
-    let outranked = generation::run(gossip.clone(), parts.dir.clone(), parts.end.clone());
+    let outranked = generation::run(
+        gossip.clone(),
+        components.dir.clone(),
+        components.end.clone(),
+    );
     tasks.spawn("generation", outranked);
-    let end = parts.end.clone();
-    let is_id_configured = parts.config.node_id.is_some();
+    let end = components.end.clone();
+    let is_id_configured = components.config.node_id.is_some();
     tasks.spawn(
         "duplicate",
         duplicate::run(
             gossip.clone(),
             evidence.clone(),
-            parts.raft().cloned(),
-            parts.dir.clone(),
+            components.raft().cloned(),
+            components.dir.clone(),
             is_id_configured,
-            parts.joiner.clone(),
+            components.joiner.clone(),
             end,
         ),
     );
 }
 
 /// Starts the tasks that run only on clients.
-pub(super) fn client(parts: &Parts, tasks: &Tasks, prober: Prober) {
-    let (gossip, membership, evidence) = (&parts.gossip, &parts.membership, &parts.evidence);
+pub(super) fn client(components: &Components, tasks: &Tasks, prober: Prober) {
+    let (gossip, membership, evidence) = (
+        &components.gossip,
+        &components.membership,
+        &components.evidence,
+    );
     let correction = adopt::restart_when_corrected(
         gossip.clone(),
         Arc::clone(membership),
         evidence.clone(),
-        parts.dir.clone(),
-        parts.end.clone(),
+        components.dir.clone(),
+        components.end.clone(),
     );
     tasks.spawn("correction", correction);
     let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence.clone());
     tasks.spawn("adopt", adoption);
     let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));
     tasks.spawn("lost-cluster", warning);
-    tasks.spawn("prober", prober.run_client(parts.registered.clone()));
+    tasks.spawn("prober", prober.run_client(components.registered.clone()));
 }
 
 /// Starts the tasks that run only on servers.
 pub(super) fn server(
-    parts: &Arc<Parts>,
-    server: &ServerParts,
+    components: &Arc<Components>,
+    server: &ServerComponents,
     tasks: &Tasks,
     prober: Prober,
     resources: TaskResources,
 ) {
-    let ServerParts { raft, local, .. } = server;
-    let warnings = &parts.why.warnings;
-    let (failing, end) = (raft.clone(), parts.end.clone());
+    let ServerComponents { raft, local, .. } = server;
+    let warnings = &components.why.warnings;
+    let (failing, end) = (raft.clone(), components.end.clone());
     tasks.spawn("raft-failure", async move {
         let reason = failing.failed().await;
         let _already_ending = end.try_send(End::Failed(format!("raft failed: {reason}")));
     });
-    let link = ReplicaLink(Arc::downgrade(parts));
+    let link = ReplicaLink(Arc::downgrade(components));
     local.replica().connect(Box::new(link));
     tasks.spawn(
         "reconcile",
-        Reconciler::new(Arc::clone(parts), server).run(),
+        Reconciler::new(Arc::clone(components), server).run(),
     );
-    let sessions = session_timers::run(raft.clone(), parts.raft_view.clone(), local.timers());
+    let sessions = session_timers::run(raft.clone(), components.raft_view.clone(), local.timers());
     tasks.spawn("sessions", sessions);
-    let servers = parts.gossip.watch_servers();
-    let addresses = addresses::run(servers, raft.clone(), parts.raft_view.clone());
+    let servers = components.gossip.watch_servers();
+    let addresses = addresses::run(servers, raft.clone(), components.raft_view.clone());
     tasks.spawn("addresses", addresses);
-    if parts.config.acl.enabled {
+    if components.config.acl.enabled {
         tasks.spawn("acl-replication", Arc::clone(local.replica()).run());
-        let watch = secondaries::watch(Arc::clone(&parts.router), warnings.clone());
+        let watch = secondaries::watch(Arc::clone(&components.router), warnings.clone());
         tasks.spawn("acl-secondaries", watch);
     }
     let reviewer = local.clone();
     tasks.spawn("enrolled-nodes", async move {
-        reviewer.issuer().run(&reviewer).await
+        reviewer.issuer().run(&reviewer).await;
     });
     tasks.spawn("quota", limits::watch(local.clone(), warnings.clone()));
-    tasks.spawn("removed", removal::run(Arc::clone(parts)));
-    let clock = Arc::clone(&parts.clock);
-    tasks.spawn("age", rejoin_age::run(parts.dir.clone(), clock));
+    tasks.spawn("removed", removal::run(Arc::clone(components)));
+    let clock = Arc::clone(&components.clock);
+    tasks.spawn("age", rejoin_age::run(components.dir.clone(), clock));
     tasks.spawn("bootstrap", Arc::clone(&server.bootstrap).run());
     let port = Arc::new(ServerPort {
-        parts: Arc::clone(parts),
+        components: Arc::clone(components),
         server: server.clone(),
         generations: resources.generations,
     });
@@ -152,77 +164,81 @@ pub(super) fn server(
     );
     tasks.spawn(
         "prober",
-        prober.run_server(raft.clone(), parts.membership.watch()),
+        prober.run_server(raft.clone(), components.membership.watch()),
     );
-    datacenters(parts, tasks, resources.datacenters);
-    backups(parts, tasks, resources.gate);
+    datacenters(components, tasks, resources.datacenters);
+    backups(components, tasks, resources.gate);
 }
 
 /// Starts a server's scheduled backups, and its restore at bootstrap.
-fn backups(parts: &Arc<Parts>, tasks: &Tasks, gate: watch::Sender<Gate>) {
-    let Some((raft, stores)) = parts.raft_and_stores() else {
+fn backups(components: &Arc<Components>, tasks: &Tasks, gate: watch::Sender<Gate>) {
+    let Some((raft, stores)) = components.raft_and_stores() else {
         return;
     };
-    let restore = restore::restore::run(Arc::clone(parts), gate, parts.evidence.clone());
+    let restore =
+        restore::at_bootstrap::run(Arc::clone(components), gate, components.evidence.clone());
     tasks.spawn("restore", Box::pin(restore));
     let backups = Backups {
         stores: stores.clone(),
         raft: raft.clone(),
-        status: Arc::clone(&parts.backups),
-        raft_view: parts.raft_view.clone(),
-        cluster: parts.membership.watch(),
-        predecessors: parts.membership.watch_predecessors(),
-        gossip: parts.gossip.clone(),
-        pool: parts.router.pool().clone(),
-        clock: Arc::clone(&parts.clock),
-        warnings: parts.why.warnings.clone(),
+        status: Arc::clone(&components.backups),
+        raft_view: components.raft_view.clone(),
+        cluster: components.membership.watch(),
+        predecessors: components.membership.watch_predecessors(),
+        gossip: components.gossip.clone(),
+        pool: components.router.pool().clone(),
+        clock: Arc::clone(&components.clock),
+        warnings: components.why.warnings.clone(),
     };
     tasks.spawn("backups", backups.run());
 }
 
 /// Starts the tasks that find, probe and store the other datacenters.
-fn datacenters(parts: &Parts, tasks: &Tasks, table: Arc<Datacenters>) {
-    let lookup = WanLookup::new(&parts.config, &parts.lookup, Arc::clone(&table));
-    tasks.spawn("wan-lookup", lookup.run(parts.why.warnings.clone()));
+fn datacenters(components: &Components, tasks: &Tasks, table: Arc<Datacenters>) {
+    let lookup = WanLookup::new(&components.config, &components.lookup, Arc::clone(&table));
+    tasks.spawn("wan-lookup", lookup.run(components.why.warnings.clone()));
     tasks.spawn("datacenters-record", Arc::clone(&table).keep_stored());
-    tasks.spawn("datacenters", table.run(parts.why.warnings.clone()));
+    tasks.spawn("datacenters", table.run(components.why.warnings.clone()));
 }
 
 /// Starts the tasks that determine whether the agent is ready, and that raise and report warnings.
-pub(super) fn why(parts: &Arc<Parts>, tasks: &Tasks, publisher: Publisher) {
-    tasks.spawn("monitor", warnings::run(Arc::clone(parts)));
-    tasks.spawn("reporter", warnings::reporter::run(Arc::clone(parts)));
-    tasks.spawn("why", why::run(Arc::clone(parts), publisher));
+pub(super) fn why(components: &Arc<Components>, tasks: &Tasks, publisher: Publisher) {
+    tasks.spawn("monitor", warnings::run(Arc::clone(components)));
+    tasks.spawn("reporter", warnings::reporter::run(Arc::clone(components)));
+    tasks.spawn("why", why::run(Arc::clone(components), publisher));
 }
 
 /// Starts the tasks that keep the rates up to date.
-fn limits(parts: &Parts, tasks: &Tasks) {
-    let (limiter, mut settings) = (Arc::clone(&parts.router.limiter), parts.settings.watch());
+fn limits(components: &Components, tasks: &Tasks) {
+    let (limiter, mut settings) = (
+        Arc::clone(&components.router.limiter),
+        components.settings.watch(),
+    );
     limiter.configure(settings.borrow_and_update().rates);
     tasks.spawn("rates", async move {
         while settings.changed().await.is_ok() {
             limiter.configure(settings.borrow_and_update().rates);
         }
     });
-    let refusals = parts.router.workers().refusals().clone();
+    let refusals = components.router.workers().refusals().clone();
     tasks.spawn(
         "refusals",
-        limits::warn_of_refusals(refusals, parts.why.warnings.clone()),
+        limits::warn_of_refusals(refusals, components.why.warnings.clone()),
     );
 }
 
 /// Starts the tasks that run health checks and sync this agent's services to the catalog.
-fn services(parts: &Arc<Parts>, tasks: &Tasks) {
-    let sync = catalog::sync_on_changes(Arc::clone(parts), parts.settings.watch());
+fn services(components: &Arc<Components>, tasks: &Tasks) {
+    let sync = catalog::sync_on_changes(Arc::clone(components), components.settings.watch());
     tasks.spawn("services-sync", sync);
-    if parts.config.acl.enabled || parts.joiner.is_some() {
+    if components.config.acl.enabled || components.joiner.is_some() {
         tasks.spawn(
             "alias-rights",
-            catalog::aliases::guard_aliases(Arc::clone(parts)),
+            catalog::aliases::guard_aliases(Arc::clone(components)),
         );
     }
-    let catalog = AgentCatalog::new(parts);
-    let services = parts.services.clone();
+    let catalog = AgentCatalog::new(components);
+    let services = components.services.clone();
     tasks.spawn("services", async move {
         services
             .run_for(Arc::new(move |caller| Arc::new(catalog.for_caller(caller))))
@@ -231,49 +247,54 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
 }
 
 /// Starts the tasks that keep gossip keys and the credentials of enrolled clients up to date.
-pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
-    let gets_keys = parts
+pub(super) fn renewal(components: &Arc<Components>, tasks: &Tasks) {
+    let gets_keys = components
         .joiner
         .as_ref()
         .is_some_and(|it| it.stored.gets_keys());
     if gets_keys {
-        tasks.spawn("gossip-keys", super::gossip::follow_keys(Arc::clone(parts)));
+        tasks.spawn(
+            "gossip-keys",
+            super::gossip::follow_keys(Arc::clone(components)),
+        );
     }
-    if gets_keys || parts.config.secret.content.is_some() {
+    if gets_keys || components.config.secret.content.is_some() {
         tasks.spawn(
             "removed-keys",
-            super::gossip::drop_removed_keys(Arc::clone(parts)),
+            super::gossip::drop_removed_keys(Arc::clone(components)),
         );
     }
 }
 
 /// Starts the task that joins other agents.
 pub(super) fn join(
-    parts: &Parts,
+    components: &Components,
     tasks: &Tasks,
     sources: Sources,
     evidence: watch::Sender<Evidence>,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
 ) {
-    let own = parts.gossip.own();
+    let own = components.gossip.own();
     if let Some(mdns) = join::Announcement::new(sources.queries(), own.node_id, own.gossip_addr) {
         tasks.spawn("mdns", mdns.run());
     }
-    if let Some(waiting) = crate::cloud::late_plugin::watch(&parts.config, parts.end.clone()) {
+    if let Some(waiting) =
+        crate::cloud::late_plugin::watch(&components.config, components.end.clone())
+    {
         tasks.spawn("plug-in", waiting);
     }
     let inputs = join::Inputs {
-        settings: parts.settings.watch(),
-        server_status: parts.peers.reason(),
-        lookup: parts.lookup.clone(),
-        joiner: parts.joiner.clone(),
-        gossip: parts.gossip.clone(),
-        raft: parts.raft().cloned(),
-        raft_view: parts.raft_view.clone(),
-        membership: Arc::clone(&parts.membership),
-        dir: parts.dir.clone(),
-        host: Arc::clone(&parts.host),
-        end: parts.end.clone(),
+        settings: components.settings.watch(),
+        server_status: components.peers.reason(),
+        lookup: components.lookup.clone(),
+        joiner: components.joiner.clone(),
+        gossip: components.gossip.clone(),
+        raft: components.raft().cloned(),
+        raft_view: components.raft_view.clone(),
+        membership: Arc::clone(&components.membership),
+        dir: components.dir.clone(),
+        host: Arc::clone(&components.host),
+        end: components.end.clone(),
     };
     tasks.spawn(
         "join",

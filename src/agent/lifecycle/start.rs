@@ -9,7 +9,7 @@ use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::datadir::{DataDir, Home};
+use quorate_base::datadir::{DataDir, PeerAddress};
 use quorate_base::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
 use quorate_base::log::warn;
 use quorate_base::tls::Tls;
@@ -28,16 +28,16 @@ use quorate_server::serve::local::Local;
 use quorate_services::Services;
 use tokio::sync::{mpsc, watch};
 
-use super::enrolled::{Keeper, inherit};
+use super::enrolled::{CredentialRenewer, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
 use crate::access::Access;
 use crate::access::DeniedLookup;
 use crate::access::tokens::Inherited;
 use crate::access::tokens::Tokens;
 use crate::catalog;
-use crate::catalog::service_store::{self, DirKeeper};
+use crate::catalog::service_store::{self, DataDirFiles};
 use crate::cloud;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::AgentError;
 use crate::error::End;
 use crate::join::Sources;
@@ -72,7 +72,7 @@ pub(crate) struct Base {
     /// The cluster id on disk from an earlier run.
     pub(crate) former: Option<ClusterId>,
     /// Addresses of members from the last run.
-    pub(crate) remembered: Vec<Home>,
+    pub(crate) remembered: Vec<PeerAddress>,
 }
 
 /// The components that both servers and clients have once gossip runs.
@@ -94,7 +94,11 @@ pub(super) fn boxed(
     Box::pin(start(host, io, config))
 }
 
-#[expect(clippy::too_many_lines, reason = "one sequence whose order matters")]
+#[expect(
+    clippy::too_many_lines,
+    clippy::cognitive_complexity,
+    reason = "one sequence whose order matters"
+)]
 async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent, AgentError> {
     let sources = Sources::parse(&config)?.with_servers(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
@@ -125,7 +129,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
     let (evidence, mut seen) = watch::channel(sources.initial_evidence());
-    let upkeep = secret::Upkeep::new(&config, &mut seen);
+    let secret_renewer = secret::SecretRenewer::new(&config, &mut seen);
     let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
     let network = Network {
         gossip,
@@ -208,7 +212,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
             None => tokens.guard_until_enrolled(),
         }
     }
-    let parts = Arc::new(Parts {
+    let components = Arc::new(Components {
         access: Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host)),
         denied_lookup: DeniedLookup::default(),
         joiner,
@@ -239,28 +243,31 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         config,
     });
 
-    spawn::renewal(&parts, &tasks);
-    if let Some(upkeep) = upkeep {
-        tasks.spawn("secret", upkeep.run(Arc::clone(&parts)));
+    spawn::renewal(&components, &tasks);
+    if let Some(secret_renewer) = secret_renewer {
+        tasks.spawn("secret", secret_renewer.run(Arc::clone(&components)));
     }
-    if let Some(keeper) = Keeper::new(&parts, host_name, inherited) {
-        tasks.spawn("enrolled", keeper.run());
+    if let Some(renewer) = CredentialRenewer::new(&components, host_name, inherited) {
+        tasks.spawn("enrolled", renewer.run());
     }
-    let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
-    let (api, http_addr) = http::serve(api, &parts, reader.clone(), &tasks);
-    let dns_addr = dns::serve(dns, &parts, &reader, &tasks);
-    match parts.server.as_ref().zip(resources) {
-        Some((server, resources)) => spawn::server(&parts, server, &tasks, prober, resources),
-        None => spawn::client(&parts, &tasks, prober),
+    let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&components))));
+    let (api, http_addr) = http::serve(api, &components, reader.clone(), &tasks);
+    let dns_addr = dns::serve(dns, &components, &reader, &tasks);
+    match components.server.as_ref().zip(resources) {
+        Some((server, resources)) => spawn::server(&components, server, &tasks, prober, resources),
+        None => spawn::client(&components, &tasks, prober),
     }
-    spawn::common(&parts, &tasks);
-    spawn::why(&parts, &tasks, publisher);
+    spawn::common(&components, &tasks);
+    spawn::why(&components, &tasks, publisher);
     let queries = sources.queries().cloned().collect();
     let sources = sources.with_remembered(base.remembered);
-    spawn::join(&parts, &tasks, sources, evidence, source_statuses);
-    tasks.spawn("cloud", cloud::run(Arc::clone(&parts), base.io, queries));
+    spawn::join(&components, &tasks, sources, evidence, source_statuses);
+    tasks.spawn(
+        "cloud",
+        cloud::run(Arc::clone(&components), base.io, queries),
+    );
     Ok(Agent {
-        parts,
+        components,
         tasks,
         api,
         reader,
@@ -325,12 +332,12 @@ async fn tokens(
 /// Loads this agent's services from the configuration files, then restores the services that were
 /// registered before the last restart.
 async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMachine) -> Services {
-    let keeper = DirKeeper {
+    let file_store = DataDirFiles {
         dir: base.dir.clone(),
         host: Arc::clone(&base.host),
     };
     let node = catalog::own_node(gossip, machine, config);
-    let services = Services::new(service_store::rules(config), node, Arc::new(keeper));
+    let services = Services::new(service_store::rules(config), node, Arc::new(file_store));
     services.limit_to(base.host.memory());
     services.configure(service_store::rules(config), config.tls_of_checks());
     let definitions = &config.definitions;

@@ -113,7 +113,7 @@ impl AsRef<SocketAddr> for DevAgent {
 
 impl Agent {
     pub(crate) fn source(&self) -> impl quorate_api::Source + use<> {
-        AgentNode::new(Arc::clone(&self.parts))
+        AgentNode::new(Arc::clone(&self.components))
     }
 
     /// Starts an agent with all settings, like the command does.
@@ -130,8 +130,8 @@ impl Agent {
 
     pub(crate) async fn wait_until_ready(&self) {
         loop {
-            let changed = self.parts.why.next_change();
-            if self.parts.why.report().is_ready() {
+            let changed = self.components.why.next_change();
+            if self.components.why.report().is_ready() {
                 return;
             }
             changed.await;
@@ -140,6 +140,6 @@ impl Agent {
 
     #[cfg(test)]
     pub(crate) fn pool(&self) -> &quorate_server::rpc::Pool {
-        self.parts.router.pool()
+        self.components.router.pool()
     }
 }

@@ -11,7 +11,7 @@ use quorate_base::log::info;
 use quorate_config::Config;
 use quorate_dns::{Backend, DnsError, Ports, ZonePreference};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::tasks::Tasks;
 use crate::tasks::runtime;
 
@@ -34,7 +34,7 @@ pub(crate) async fn open(config: &Config) -> Result<Ports, DnsError> {
 /// Answers DNS queries until the agent stops. Returns the first listening address.
 pub(crate) fn serve(
     dns: Ports,
-    parts: &Arc<Parts>,
+    components: &Arc<Components>,
     reader: &Reader,
     tasks: &Tasks,
 ) -> Option<SocketAddr> {
@@ -44,8 +44,8 @@ pub(crate) fn serve(
             info!(target: "agent", address = %addr, network, "Started DNS server");
         }
     }
-    let backend = backend(parts, reader);
-    let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {
+    let backend = backend(components, reader);
+    let reloads = futures_util::stream::unfold(components.settings.watch(), |mut settings| async {
         settings.changed().await.ok()?;
         let now = Arc::clone(&settings.borrow_and_update());
         Some(((now.dns.clone(), now.dns_cache), settings))
@@ -55,24 +55,24 @@ pub(crate) fn serve(
     let stopping = tasks.stopping().cancelled_owned();
     tasks.spawn_to_end(
         "dns",
-        dns.serve_with(backend, parts.config.dns_cache, reloads, stopping),
+        dns.serve_with(backend, components.config.dns_cache, reloads, stopping),
     );
     Some(first)
 }
 
 /// What the DNS server reads the catalog with.
-pub(crate) fn backend(parts: &Parts, reader: &Reader) -> Backend {
-    let host = Arc::clone(&parts.host);
-    let machine = Arc::clone(&parts.machine);
-    let cloud = &parts.config.cloud;
+pub(crate) fn backend(components: &Components, reader: &Reader) -> Backend {
+    let host = Arc::clone(&components.host);
+    let machine = Arc::clone(&components.machine);
+    let cloud = &components.config.cloud;
     Backend {
         preference: cloud.prefers_zone.then(|| ZonePreference {
             own: Arc::new(move || machine.location().locality.clone()),
             least: cloud.preferred_min,
         }),
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
-        warnings: parts.why.warnings.clone(),
-        node: parts.config.node_name.to_string(),
+        warnings: components.why.warnings.clone(),
+        node: components.config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),
     }
 }

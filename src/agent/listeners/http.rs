@@ -22,7 +22,7 @@ use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::AgentError;
 use crate::node::AgentNode;
 use crate::tasks::Tasks;
@@ -179,14 +179,14 @@ fn set_owner_and_mode(path: &Path, owner: &UnixSockets) -> io::Result<()> {
 /// Serves the API on every listener. Returns it, and the first TCP address without TLS.
 pub(crate) fn serve(
     opened: Vec<ApiListener>,
-    parts: &Arc<Parts>,
+    components: &Arc<Components>,
     reader: Reader,
     tasks: &Tasks,
 ) -> (Api, Option<SocketAddr>) {
     let first = opened.iter().find_map(|one| one.plain);
-    let node = AgentNode::new(Arc::clone(parts));
+    let node = AgentNode::new(Arc::clone(components));
     tasks.spawn("statsd", statsd::run(node.clone()));
-    let warnings = parts.why.warnings.clone();
+    let warnings = components.why.warnings.clone();
     tasks.spawn(
         "cache",
         warn_of_stale_cache(reader.clone(), warnings.clone()),
@@ -213,8 +213,8 @@ pub(crate) fn serve(
         "watches",
         watches::run(
             api.clone(),
-            parts.settings.watch(),
-            parts.why.warnings.clone(),
+            components.settings.watch(),
+            components.why.warnings.clone(),
         ),
     );
     (api, first)
@@ -246,7 +246,7 @@ mod tests {
 
     use bytes::Bytes;
     use quorate_base::tls::Caller;
-    use quorate_base::tls::make::{Ca, Wish};
+    use quorate_base::tls::make::{Ca, CertificateParameters};
     use quorate_config::testing::dev_config;
     use quorate_http::{Access, Client, ClientError, Got};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -297,13 +297,13 @@ mod tests {
         let ca = ca.make().unwrap();
         fs::write(path("ca"), ca.certificate).unwrap();
         fs::write(path("ca-key"), ca.key).unwrap();
-        let wish = Wish {
+        let parameters = CertificateParameters {
             name: "server.dc1.consul".to_owned(),
             days: 1,
             dns_names: Vec::new(),
             addresses: Vec::new(),
         };
-        let own = wish.make(&path("ca"), &path("ca-key")).unwrap();
+        let own = parameters.make(&path("ca"), &path("ca-key")).unwrap();
         fs::write(path("own"), own.certificate).unwrap();
         fs::write(path("own-key"), own.key).unwrap();
     }

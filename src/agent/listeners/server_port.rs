@@ -8,9 +8,9 @@ use ecow::{EcoString, eco_format};
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
 use quorate_api::fleet::NodeReport;
-use quorate_autojoin::bootstrap::{Offer, Speech};
+use quorate_autojoin::bootstrap::{Offer, SenderCluster};
 use quorate_autojoin::peers::Table;
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::acl::Pass;
 use quorate_base::log::info;
 use quorate_base::tls::Fault;
@@ -25,7 +25,7 @@ use quorate_server::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
 use quorate_server::serve::local::Local;
 use quorate_state::Command;
 
-use crate::components::{Parts, ServerParts};
+use crate::components::{Components, ServerComponents};
 use crate::membership::gossip_keys;
 use crate::route::Router;
 use crate::tasks::runtime;
@@ -33,8 +33,8 @@ use crate::tasks::runtime;
 /// The server port of one server.
 #[derive(Debug)]
 pub(crate) struct ServerPort {
-    pub(crate) parts: Arc<Parts>,
-    pub(crate) server: ServerParts,
+    pub(crate) components: Arc<Components>,
+    pub(crate) server: ServerComponents,
     pub(crate) generations: Generations,
 }
 
@@ -53,7 +53,7 @@ impl ServerPort {
         Ok(match envelope.request.bounded() {
             Request::Raft(message) => {
                 self.admit_server(caller)?;
-                self.parts.peers.table(Table::note_raft_message);
+                self.components.peers.table(Table::note_raft_message);
                 let listed = |id| Some(self.server.raft.status().peer(id)?.peer.name.clone());
                 self.generations
                     .check_node(party.node_id, party.generation, listed)
@@ -63,7 +63,7 @@ impl ServerPort {
             Request::Founding(message) => {
                 self.admit_server(caller)?;
                 let from = party.node_id;
-                self.parts
+                self.components
                     .peers
                     .table(|table, now| table.note_bootstrap_message(from, now));
                 reply(async move {
@@ -74,16 +74,16 @@ impl ServerPort {
                 })
             }
             Request::Why => {
-                let mut said = self.parts.why.said();
+                let mut said = self.components.why.said();
                 if !self.server.local.guard().shows_details(&user) {
-                    said = Said::plain(said.reason);
+                    said = Readiness::plain(said.reason);
                 }
                 reply(ready(Ok(Response::Why(said.into()))))
             }
             Request::Predecessors => reply(ready(Ok(Response::Predecessors(Offer {
-                cluster: self.parts.membership.cluster(),
+                cluster: self.components.membership.cluster(),
                 has_leader: self.serves_with_leader(),
-                predecessors: self.parts.membership.predecessors(),
+                predecessors: self.components.membership.predecessors(),
             })))),
             Request::Time => reply(ready(Ok(self.time()))),
             Request::BackupView => {
@@ -117,10 +117,10 @@ impl ServerPort {
             }
             request => {
                 if envelope.is_last_hop {
-                    self.parts.peers.table(|table, _| table.note_request());
+                    self.components.peers.table(|table, _| table.note_request());
                 }
                 user.origin = Some(self.origin(caller, user.origin.take()));
-                let router = Arc::clone(&self.parts.router);
+                let router = Arc::clone(&self.components.router);
                 reply(serve(router, user, envelope.is_last_hop, request))
             }
         })
@@ -150,7 +150,7 @@ impl ServerPort {
     /// another node's name.
     fn origin(&self, caller: &Caller, forwarded: Option<EcoString>) -> EcoString {
         let party = &caller.remote.party;
-        let is_own = party.datacenter == self.parts.config.datacenter;
+        let is_own = party.datacenter == self.components.config.datacenter;
         let node = forwarded.filter(|_| caller.may_be_server || !is_own);
         let node = node.unwrap_or_else(|| party.name.as_str().into());
         if is_own {
@@ -166,7 +166,7 @@ impl ServerPort {
             member.status == MemberStatus::Alive
                 && (1..member.says.generation).contains(&party.generation)
         };
-        self.parts
+        self.components
             .gossip
             .roster()
             .get(party.node_id)
@@ -174,11 +174,14 @@ impl ServerPort {
     }
 
     fn gossip_keys(&self, caller: &Caller) -> Result<Response, Refusal> {
-        if self.parts.tls.lets_plain_be_server() {
+        if self.components.tls.lets_plain_be_server() {
             return Err(Refusal::new("this server does not verify other servers"));
         }
         self.admit_server(caller)?;
-        let offer = gossip_keys::offer(&self.parts.gossip, self.parts.membership.cluster());
+        let offer = gossip_keys::offer(
+            &self.components.gossip,
+            self.components.membership.cluster(),
+        );
         Ok(Response::GossipKeys(offer))
     }
 
@@ -187,7 +190,10 @@ impl ServerPort {
         if !self.server.local.issuer().gives_keys_to(name) {
             return Err(Refusal::new("this node was issued only a certificate"));
         }
-        let offer = gossip_keys::offer(&self.parts.gossip, self.parts.membership.cluster());
+        let offer = gossip_keys::offer(
+            &self.components.gossip,
+            self.components.membership.cluster(),
+        );
         Ok(Response::GossipKeys(offer))
     }
 
@@ -202,13 +208,14 @@ impl ServerPort {
         (target, mut user, mut envelope): (Option<Target>, quorate_api::ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
         let from = &caller.remote.party.datacenter;
-        let wan = self.parts.router.datacenters();
-        let is_proven = certified == Certified::Server || self.parts.tls.lets_plain_be_server();
+        let wan = self.components.router.datacenters();
+        let is_proven =
+            certified == Certified::Server || self.components.tls.lets_plain_be_server();
         if let (Request::Wan(WanRequest::Hello(hello)), Some(wan)) = (&envelope.request, wan) {
             let greeting = wan.greet(hello, is_proven && hello.claim.name == *from);
             return Ok(reply(ready(Ok(Response::Greeting(Box::new(greeting))))));
         }
-        let is_own = *from == self.parts.config.datacenter;
+        let is_own = *from == self.components.config.datacenter;
         let Some(target) = target else {
             if is_own {
                 user.is_server =
@@ -217,7 +224,7 @@ impl ServerPort {
             }
             return Err(Refusal::new(format!(
                 "this server is in the datacenter {}, not in {from}",
-                self.parts.config.datacenter
+                self.components.config.datacenter
             )));
         };
         if envelope.request.is_internal() {
@@ -228,7 +235,7 @@ impl ServerPort {
         let refused = match (target.clusters, wan) {
             (None, _) if is_own => None,
             (Some(clusters), Some(wan))
-                if target.datacenter == self.parts.config.datacenter.as_str() =>
+                if target.datacenter == self.components.config.datacenter.as_str() =>
             {
                 let refused = wan.admit_request(from, clusters, is_proven).err();
                 refused.or_else(|| {
@@ -238,7 +245,7 @@ impl ServerPort {
             }
             _ => Some(Response::NotLinked(format!(
                 "a server of {} answers there",
-                self.parts.config.datacenter
+                self.components.config.datacenter
             ))),
         };
         if let Some(refused) = refused {
@@ -266,7 +273,7 @@ impl ServerPort {
     }
 
     fn backup_view(&self) -> Response {
-        let view = self.parts.backups.view(self.server.raft.status().id);
+        let view = self.components.backups.view(self.server.raft.status().id);
         Response::BackupView(Box::new(view))
     }
 
@@ -280,7 +287,7 @@ impl ServerPort {
 
     /// A server that may have been replaced must keep no client from following its successor.
     fn serves_with_leader(&self) -> bool {
-        self.server.raft.status().leader.is_some() && !self.parts.backups.may_be_replaced()
+        self.server.raft.status().leader.is_some() && !self.components.backups.may_be_replaced()
     }
 
     async fn note_stop(&self, server: RaftId, generation: u64) -> Response {
@@ -300,8 +307,8 @@ impl ServerPort {
 
     fn time(&self) -> Response {
         Response::Time(Time {
-            wall_ms: self.parts.clock.wall_ms(),
-            agreed_ms: self.parts.clock.now_ms(),
+            wall_ms: self.components.clock.wall_ms(),
+            agreed_ms: self.components.clock.now_ms(),
         })
     }
 
@@ -310,7 +317,7 @@ impl ServerPort {
         let is_it = |member: &Member| {
             member.says.node_id == caller.remote.party.node_id && member.says.server().is_some()
         };
-        caller.may_be_server && self.parts.gossip.servers().iter().any(is_it)
+        caller.may_be_server && self.components.gossip.servers().iter().any(is_it)
     }
 
     /// Checks that the caller may send raft and bootstrap messages. If TLS certificates are
@@ -319,8 +326,8 @@ impl ServerPort {
         if caller.may_be_server {
             return Ok(());
         }
-        let fault = Fault::NotServer(self.parts.tls.server_name());
-        self.parts.tls.note(caller.remote.addr, true, &fault);
+        let fault = Fault::NotServer(self.components.tls.server_name());
+        self.components.tls.note(caller.remote.addr, true, &fault);
         Err(Refusal::new(fault.as_refusal()))
     }
 
@@ -331,13 +338,13 @@ impl ServerPort {
             has_committed,
             message,
         } = message;
-        let speech = Speech {
+        let sender = SenderCluster {
             cluster,
             has_committed,
         };
         self.server
             .bootstrap
-            .admit(speech, &message)
+            .admit(sender, &message)
             .await
             .map_err(Refusal::new)?;
         match self.server.raft.handle(message).await {
@@ -374,7 +381,7 @@ impl Dispatch for ServerPort {
 
     fn servers(&self) -> Vec<(String, IpAddr)> {
         // A new server is only in gossip, and after a restart raft knows the others first.
-        let members = self.parts.gossip.servers();
+        let members = self.components.gossip.servers();
         let peers = self.server.raft.status().peers;
         let in_gossip = alive_servers(&members)
             .map(|(member, role)| (member.says.name.to_string(), role.rpc_addr.ip()));

@@ -8,10 +8,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::tls::Tls;
 use quorate_base::types::{ClusterId, Member, Reason};
-use quorate_gossip::{Conflict, ConflictKind, Gossip, Party, RefusedBy, Roster, SeenConflict};
+use quorate_gossip::{
+    Conflict, ConflictKind, Gossip, PeerIdentity, RefusedBy, Roster, SeenConflict,
+};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -43,7 +45,7 @@ const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Explains why this agent cannot join, if its node id or name was recently rejected. Returns
 /// `None` once the agent has joined other members.
-pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
+pub(crate) fn refusal(gossip: &Gossip) -> Option<Readiness> {
     if !gossip.is_alone() {
         return None;
     }
@@ -60,7 +62,7 @@ pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
 
 /// Describes the agents whose join was recently refused because of their node id, name or
 /// datacenter. Each is listed once, most recent first, with advice for the operator.
-pub(crate) fn refused_agents(gossip: &Gossip) -> Vec<Said> {
+pub(crate) fn refused_agents(gossip: &Gossip) -> Vec<Readiness> {
     let conflicts = gossip.conflicts();
     let seen = Arc::clone(&conflicts.borrow());
     let mut reported = BTreeSet::new();
@@ -114,7 +116,7 @@ fn is_still_retrying(seen: &SeenConflict, now: Instant) -> bool {
 
 /// Describes a conflict between two agents, such as a duplicate name, and tells the operator how to
 /// fix it. Either of the two may be the agent that was refused.
-fn describe(conflict: &Conflict) -> Said {
+fn describe(conflict: &Conflict) -> Readiness {
     let what = match conflict.kind {
         ConflictKind::NodeId => "node id",
         ConflictKind::NodeName => "name",
@@ -126,7 +128,7 @@ fn describe(conflict: &Conflict) -> Said {
         None => format!("the agent at {}", conflict.theirs.addr),
         Some(_) => "one of the two".to_owned(),
     };
-    Said {
+    Readiness {
         reason: conflict.kind.reason(),
         line: format!("{conflict}; stop {who} or give it another {what}"),
         missing: vec![other_end(&conflict.theirs)],
@@ -135,7 +137,7 @@ fn describe(conflict: &Conflict) -> Said {
 
 /// Returns a recent conflict, such as a duplicate node name, to explain why this agent has not been
 /// able to join `cluster`. Returns `None` if gossip already lists a member of `cluster`.
-pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
+pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Readiness> {
     let members = gossip.roster();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
     let refused = latest(gossip, FRESH, |seen| is_identity_conflict(&seen.conflict));
@@ -144,7 +146,7 @@ pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
 
 /// Reports that this agent cannot choose a cluster to join, because it has met members of two
 /// different clusters.
-pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
+pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Readiness> {
     if !gossip.counters().is_torn {
         return None;
     }
@@ -170,7 +172,7 @@ pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
 
 /// Describes the latest TLS error, unless it is older than `TLS_FRESH`. Looks at incoming
 /// connections if `is_caller` is true, and at outgoing connections otherwise.
-pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Said> {
+pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Readiness> {
     let troubles = tls.troubles(TLS_FRESH);
     let mut troubles = troubles
         .iter()
@@ -188,7 +190,7 @@ pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Said> 
         None if is_caller => last.addr.ip().to_string(),
         None => last.addr.to_string(),
     };
-    Some(Said {
+    Some(Readiness {
         reason: Reason::TlsMismatch,
         line: format!("{who}: {}", last.fault),
         missing: vec![who],
@@ -207,11 +209,11 @@ fn latest(
     gossip: &Gossip,
     within: Duration,
     is_it: impl Fn(&SeenConflict) -> bool,
-) -> Option<Said> {
+) -> Option<Readiness> {
     let conflicts = gossip.conflicts();
     let seen = conflicts.borrow();
     let last = seen.iter().find(|seen| is_it(seen))?;
-    let said = || Said {
+    let said = || Readiness {
         reason: last.conflict.kind.reason(),
         line: last.conflict.to_string(),
         missing: vec![other_end(&last.conflict.theirs)],
@@ -220,7 +222,7 @@ fn latest(
 }
 
 /// Name and address of the other agent, as far as they are known.
-fn other_end(party: &Party) -> String {
+fn other_end(party: &PeerIdentity) -> String {
     match &party.name {
         Some(name) => format!("{name} ({})", party.addr),
         None => party.addr.to_string(),
@@ -232,7 +234,7 @@ mod tests {
     use super::*;
 
     fn conflict(refused_by: Option<RefusedBy>) -> Conflict {
-        let party = |last: u8, name: &str| Party {
+        let party = |last: u8, name: &str| PeerIdentity {
             addr: ([192, 0, 2, last], 8301).into(),
             node_id: Some(quorate_base::types::NodeId::new(7)),
             name: name.parse().ok(),

@@ -66,7 +66,7 @@ mod tests {
 
     use quorate_base::types::MemberStatus;
     use quorate_base::types::testing;
-    use quorate_gossip::Party;
+    use quorate_gossip::PeerIdentity;
 
     use super::*;
 
@@ -77,9 +77,9 @@ mod tests {
     }
 
     fn conflict(kind: ConflictKind) -> Conflict {
-        let party = |cluster| Party {
+        let party = |cluster| PeerIdentity {
             cluster: Some(ClusterId::new(cluster)),
-            ..Party::from(&*server(MemberStatus::Alive).says)
+            ..PeerIdentity::from(&*server(MemberStatus::Alive).says)
         };
         Conflict {
             kind,

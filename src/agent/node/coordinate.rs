@@ -16,7 +16,7 @@ use quorate_state::{Answer, Command, Query};
 use tokio::time::sleep;
 
 use super::AgentNode;
-use crate::components::Parts;
+use crate::components::Components;
 
 /// How long the agent waits before it first tries to publish its network coordinate. The coordinate
 /// needs about ten gossip probes to become usable.
@@ -46,12 +46,13 @@ const MOVE_MIN: f64 = 0.000_25;
 const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
-pub(crate) async fn publish(parts: Arc<Parts>) {
-    let node = AgentNode::new(Arc::clone(&parts)).for_caller(ApiCaller::of(TokenSetting::Agent));
+pub(crate) async fn publish(components: Arc<Components>) {
+    let node =
+        AgentNode::new(Arc::clone(&components)).for_caller(ApiCaller::of(TokenSetting::Agent));
     let mut pause = Duration::ZERO;
     sleep(FIRST_AFTER).await;
     loop {
-        let members = u32::try_from(parts.gossip.roster().len()).unwrap_or(u32::MAX);
+        let members = u32::try_from(components.gossip.roster().len()).unwrap_or(u32::MAX);
         sleep(pause + (SPREAD_PER_MEMBER * members).mul_f64(rand::random())).await;
         pause = pause.max(INTERVAL);
         let Some(own) = node.coordinate() else {
@@ -59,12 +60,12 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
         };
         // Skip this round if the node is not in the catalog yet, or if a server runs version 0.1.
         // That version can neither read nor store coordinates.
-        if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.servers())
-            || !*parts.registered.borrow()
+        if upgrade::has_server_before(upgrade::V0_2, &components.gossip.servers())
+            || !*components.registered.borrow()
         {
             continue;
         }
-        match update(&node, parts.config.node_name.as_str(), own).await {
+        match update(&node, components.config.node_name.as_str(), own).await {
             Ok(true) => pause = INTERVAL_MAX.min(pause * 2),
             Ok(false) => pause = INTERVAL.max(pause / 2),
             Err(error) => debug!(target: "agent", %error, "cannot publish the network coordinate"),

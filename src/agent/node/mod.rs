@@ -37,7 +37,7 @@ use quorate_services::Services;
 use quorate_state::{Applied, Command, SessionEntry};
 
 use crate::catalog;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::peers::Prober;
 use crate::why;
 
@@ -47,28 +47,28 @@ const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A running agent as the backend of HTTP and DNS. Its requests to servers name one caller.
 #[derive(Debug, Clone)]
 pub(crate) struct AgentNode {
-    parts: Arc<Parts>,
+    components: Arc<Components>,
     caller: ApiCaller,
 }
 
 impl AgentNode {
     /// The agent for the anonymous caller.
-    pub(crate) fn new(parts: Arc<Parts>) -> Self {
+    pub(crate) fn new(components: Arc<Components>) -> Self {
         let caller = ApiCaller::default();
-        Self { parts, caller }
+        Self { components, caller }
     }
 
     pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
-        let parts = Arc::clone(&self.parts);
-        Self { parts, caller }
+        let components = Arc::clone(&self.components);
+        Self { components, caller }
     }
 
     fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
-        self.parts.router.ask_for(self.caller(), call)
+        self.components.router.ask_for(self.caller(), call)
     }
 
     fn caller(&self) -> ApiCaller {
-        self.parts.access.identify(&self.caller)
+        self.components.access.identify(&self.caller)
     }
 
     /// Whether ACLs have hidden something from a DNS lookup that began before the agent had a token,
@@ -81,14 +81,15 @@ impl AgentNode {
         caller.setting == TokenSetting::Dns
             && caller.token.is_none()
             && reading.data.as_ref().is_some_and(|data| data.is_filtered())
-            && self.parts.access.identify(caller).token.is_some()
+            && self.components.access.identify(caller).token.is_some()
     }
 
     /// The names of those members that fetch gossip keys as soon as they lack one. Earlier versions
     /// do so only after they have failed. Without an answer from the leader, nobody counts.
     async fn fetching_keys(self, mut members: Vec<Arc<Announcement>>) -> BTreeSet<String> {
         members.retain(|member| member.server().is_none() && upgrade::runs(upgrade::V0_5, member));
-        let is_too_old = upgrade::has_server_before(upgrade::V0_5, &self.parts.gossip.servers());
+        let is_too_old =
+            upgrade::has_server_before(upgrade::V0_5, &self.components.gossip.servers());
         if members.is_empty() || is_too_old {
             return BTreeSet::new();
         }
@@ -109,7 +110,7 @@ impl AgentNode {
     /// gossip keys of a majority, or else the leader's, which could otherwise undo a change.
     async fn reaches_servers(&self) -> Result<(), String> {
         let voters = self.ask(call::peers()).await;
-        let alive = self.parts.router.servers();
+        let alive = self.components.router.servers();
         let mut missing = voters.map_err(|error| format!("cannot list the servers: {error}"))?;
         let all = missing.len();
         missing.retain(|voter| !alive.contains(voter));
@@ -120,7 +121,7 @@ impl AgentNode {
             ));
         }
         for server in missing {
-            let asked = call::leader().send(self.parts.router.pool(), server, SERVER_TIMEOUT);
+            let asked = call::leader().send(self.components.router.pool(), server, SERVER_TIMEOUT);
             if asked.await.is_ok() {
                 return Err(format!(
                     "the server at {server} runs, but gossip does not reach it; repair that, or stop it"
@@ -134,14 +135,14 @@ impl AgentNode {
     /// only a reason code.
     async fn add_details(&self, servers: &mut [ServerWord]) {
         let caller = self.caller();
-        let members = self.parts.gossip.servers();
+        let members = self.components.gossip.servers();
         let asked = servers.iter_mut().filter(|server| {
             !caller.is_anonymous()
                 && server.said.is_ok()
                 && upgrade::server_runs(upgrade::V0_3, server.address, &members)
         });
         let asked = asked.map(async |server| {
-            let pool = self.parts.router.pool();
+            let pool = self.components.router.pool();
             if let Ok(said) = Prober::ask_for(&caller, pool, server.address).await {
                 server.said = Ok(said);
             }
@@ -153,24 +154,24 @@ impl AgentNode {
 impl Source for AgentNode {
     fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         async move {
-            let confirmed = if self.parts.access.tokens.is_guessed(caller) {
-                Some(Box::pin(self.parts.access.confirm_for_dns(caller)).await?)
+            let confirmed = if self.components.access.tokens.is_guessed(caller) {
+                Some(Box::pin(self.components.access.confirm_for_dns(caller)).await?)
             } else {
                 None
             };
             let caller = confirmed.as_deref().unwrap_or(caller);
-            let outcome = self.parts.router.select(caller, &select).await;
+            let outcome = self.components.router.select(caller, &select).await;
             if matches!(&outcome, Err(error) if error.kind() == ErrorKind::UnknownToken) {
-                self.parts.access.tokens.note_unknown(caller);
+                self.components.access.tokens.note_unknown(caller);
             }
-            self.parts.denied_lookup.note_rate(caller, &outcome);
+            self.components.denied_lookup.note_rate(caller, &outcome);
             match outcome {
                 Ok(reading) if self.has_missed_token(caller, &reading) => Err(NodeError::of_kind(
                     ErrorKind::Denied,
                     ": the agent got its token during the lookup",
                 )),
                 Ok(mut reading) if caller.datacenter.is_some() => {
-                    if self.parts.translates() && self.parts.router.is_remote(caller) {
+                    if self.components.translates() && self.components.router.is_remote(caller) {
                         reading.data = reading.data.map(Selected::translated);
                     }
                     Ok(reading)
@@ -184,7 +185,7 @@ impl Source for AgentNode {
                     .await
                 }
                 outcome => {
-                    self.parts
+                    self.components
                         .denied_lookup
                         .note(caller, select.selection, &outcome);
                     outcome
@@ -201,31 +202,31 @@ impl Source for AgentNode {
     ) -> BoxFuture<'a, KeyringReport> {
         let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
         async move {
-            let parts = &self.parts;
-            let has_issued_keys = parts.config.secret.content.is_some()
-                || (parts.joiner.as_ref()).is_some_and(|joiner| joiner.stored.gets_keys());
+            let components = &self.components;
+            let has_issued_keys = components.config.secret.content.is_some()
+                || (components.joiner.as_ref()).is_some_and(|joiner| joiner.stored.gets_keys());
             if change.is_some()
                 && has_issued_keys
                 && let Err(why) = self.reaches_servers().await
             {
-                let member = Arc::new(parts.gossip.own());
+                let member = Arc::new(components.gossip.own());
                 let keys = Err(why);
                 let members = vec![MemberKeys { member, keys }];
                 let skipped = Vec::new();
                 return KeyringReport { members, skipped };
             }
-            parts.gossip.keyring_skipping(change, fetching).await
+            components.gossip.keyring_skipping(change, fetching).await
         }
         .boxed()
     }
 
     fn is_local(&self, consistency: Consistency) -> bool {
-        let local = self.parts.router.local();
+        let local = self.components.router.local();
         local.is_some_and(|local| consistency == Consistency::Stale || local.is_leader())
     }
 
     fn workers(&self) -> &Workers {
-        self.parts.router.workers()
+        self.components.router.workers()
     }
 
     fn operations(&self) -> Option<&dyn Operations> {
@@ -233,11 +234,11 @@ impl Source for AgentNode {
     }
 
     fn wan(&self) -> Option<&dyn Wan> {
-        Some(&*self.parts)
+        Some(&*self.components)
     }
 
     fn access(&self) -> Option<&dyn AccessControl> {
-        Some(&self.parts.access)
+        Some(&self.components.access)
     }
 }
 
@@ -272,7 +273,7 @@ impl Operations for AgentNode {
         caller: ApiCaller,
         change: AgentChange,
     ) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.parts
+        self.components
             .router
             .ask_for(caller, call::audit(change))
             .boxed()
@@ -280,8 +281,8 @@ impl Operations for AgentNode {
 
     fn show_restore(&self, taken_ms: Option<u64>) {
         show_manual_restore(
-            &self.parts.why.warnings,
-            self.parts.clock.now_ms(),
+            &self.components.why.warnings,
+            self.components.clock.now_ms(),
             taken_ms,
         );
     }
@@ -298,7 +299,7 @@ impl Operations for AgentNode {
         &self,
         replacement: quorate_api::backups::Replacement,
     ) -> BoxFuture<'_, Result<Option<quorate_api::backups::Replaced>, NodeError>> {
-        self.parts.replace_from_backup(replacement).boxed()
+        self.components.replace_from_backup(replacement).boxed()
     }
 
     fn enrolment<'a>(
@@ -323,24 +324,25 @@ impl Operations for AgentNode {
 
 impl Node for AgentNode {
     fn own(&self) -> Own {
-        let settings = self.parts.settings.now();
+        let settings = self.components.settings.now();
         Own {
-            meta: catalog::own_meta(&self.parts.machine, &settings),
-            says: self.parts.gossip.own(),
+            meta: catalog::own_meta(&self.components.machine, &settings),
+            says: self.components.gossip.own(),
             settings: settings.describe(),
-            stats: stats::collect(&self.parts),
+            stats: stats::collect(&self.components),
         }
     }
 
     fn members(&self) -> Vec<Member> {
-        self.parts.gossip.members().to_vec()
+        self.components.gossip.members().to_vec()
     }
 
     fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
         async {
             // Report no leader until this node is registered: an API client that sees a leader may
             // expect to find this node in the catalog.
-            let is_listed = self.caller.datacenter.is_some() || *self.parts.registered.borrow();
+            let is_listed =
+                self.caller.datacenter.is_some() || *self.components.registered.borrow();
             let leader = self.ask(call::leader()).await?;
             Ok(leader.filter(|_| is_listed))
         }
@@ -352,11 +354,11 @@ impl Node for AgentNode {
     }
 
     fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
-        self.parts.join_manually(address).boxed()
+        self.components.join_manually(address).boxed()
     }
 
     fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>> {
-        self.parts.leave(force).boxed()
+        self.components.leave(force).boxed()
     }
 
     fn force_leave<'a>(
@@ -365,7 +367,7 @@ impl Node for AgentNode {
         prune: bool,
     ) -> BoxFuture<'a, Result<(), NodeError>> {
         async move {
-            let made = self.parts.gossip.force_leave_now(name, prune).await;
+            let made = self.components.gossip.force_leave_now(name, prune).await;
             // "agent:" is the prefix of Consul's message.
             made.map_err(|error| NodeError::NotFound(format!("agent: {error}")))
         }
@@ -377,7 +379,7 @@ impl Node for AgentNode {
     }
 
     fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
-        let Some(older) = upgrade::for_older(&read.query, &self.parts.gossip.servers()) else {
+        let Some(older) = upgrade::for_older(&read.query, &self.components.gossip.servers()) else {
             return self.ask(call::read(read)).boxed();
         };
         read.query = older;
@@ -408,7 +410,7 @@ impl Node for AgentNode {
     }
 
     fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>> {
-        let through = self.parts.config.node_name.clone();
+        let through = self.components.config.node_name.clone();
         self.ask(call::remove_server(peer, through)).boxed()
     }
 
@@ -418,13 +420,13 @@ impl Node for AgentNode {
 
     fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {
         async {
-            let read = self.parts.settings.request_reload().await;
+            let read = self.components.settings.request_reload().await;
             read.map_err(NodeError::Failed)?;
             // Sync before returning, because the caller expects the reloaded services to be in the
             // catalog.
-            let settings = self.parts.settings.now();
-            self.parts.access.tokens.reload(&settings.acl.tokens);
-            let services = &self.parts.services;
+            let settings = self.components.settings.now();
+            self.components.access.tokens.reload(&settings.acl.tokens);
+            let services = &self.components.services;
             let definitions = &settings.definitions;
             services
                 .take_files(&definitions.services, &definitions.checks)
@@ -437,50 +439,50 @@ impl Node for AgentNode {
     }
 
     fn keyring(&self, change: Option<KeyChange>) -> BoxFuture<'_, Vec<MemberKeys>> {
-        self.parts.gossip.keyring(change).boxed()
+        self.components.gossip.keyring(change).boxed()
     }
 
     fn coordinate(&self) -> Option<Coordinate> {
-        self.parts.gossip.coordinate()
+        self.components.gossip.coordinate()
     }
 
     fn services(&self) -> Option<&Services> {
-        Some(&self.parts.services)
+        Some(&self.components.services)
     }
 
     fn save_snapshot(
         &self,
         consistency: Consistency,
     ) -> BoxFuture<'_, Result<SnapshotDownload, NodeError>> {
-        snapshot::save(Arc::clone(&self.parts), self.caller(), consistency).boxed()
+        snapshot::save(Arc::clone(&self.components), self.caller(), consistency).boxed()
     }
 
     fn state_counts(&self) -> Vec<(&'static str, usize)> {
-        let raft = self.parts.raft().into_iter();
+        let raft = self.components.raft().into_iter();
         raft.flat_map(|raft| raft.state().counts()).collect()
     }
 
     fn telemetry(&self) -> TelemetryConfig {
-        self.parts.settings.now().telemetry.clone()
+        self.components.settings.now().telemetry.clone()
     }
 
     fn why(&self) -> Report {
-        self.parts.why.report()
+        self.components.why.report()
     }
 
     fn why_details(&self) -> Details {
-        let bootstrap = self.parts.bootstrap();
+        let bootstrap = self.components.bootstrap();
         let mut details = Details::default();
         details.founding = bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone());
-        details.listings = self.parts.why.listings();
-        details.findings = self.parts.why.findings();
-        details.warnings = self.parts.why.warnings.now();
+        details.listings = self.components.why.listings();
+        details.findings = self.components.why.findings();
+        details.warnings = self.components.why.warnings.now();
         details
     }
 
     fn why_changed(&self) -> BoxFuture<'static, ()> {
-        let next_change = self.parts.why.next_change();
-        let Some(bootstrap) = self.parts.bootstrap() else {
+        let next_change = self.components.why.next_change();
+        let Some(bootstrap) = self.components.bootstrap() else {
             return next_change.boxed();
         };
         let mut progress = bootstrap.progress();
@@ -494,10 +496,14 @@ impl Node for AgentNode {
     }
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
-        let own = self.parts.is_server().then(|| self.parts.why.said());
+        let own = self
+            .components
+            .is_server()
+            .then(|| self.components.why.said());
         async {
-            let mut servers = why::of_servers(&self.parts.peers, &self.parts.gossip, own).await;
-            if !self.parts.is_server() {
+            let mut servers =
+                why::of_servers(&self.components.peers, &self.components.gossip, own).await;
+            if !self.components.is_server() {
                 self.add_details(&mut servers).await;
             }
             servers
@@ -506,15 +512,15 @@ impl Node for AgentNode {
     }
 
     fn ui(&self) -> UiConfig {
-        self.parts.config.ui.clone()
+        self.components.config.ui.clone()
     }
 
     fn http(&self) -> HttpConfig {
-        self.parts.settings.now().http.clone()
+        self.components.settings.now().http.clone()
     }
 
     fn now_ms(&self) -> u64 {
-        self.parts.host.now_ms()
+        self.components.host.now_ms()
     }
 
     fn replace_cluster(
@@ -522,12 +528,12 @@ impl Node for AgentNode {
         old: quorate_base::types::ClusterId,
         clients_follow: bool,
     ) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.parts.replace_cluster(old, clients_follow).boxed()
+        self.components.replace_cluster(old, clients_follow).boxed()
     }
 
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
         async {
-            match self.parts.bootstrap() {
+            match self.components.bootstrap() {
                 Some(bootstrap) => bootstrap.abandon().await,
                 None => Err(NodeError::Invalid(
                     "this agent is a client; run this command against a server".to_owned(),

@@ -13,7 +13,7 @@ use quorate_http::{Consistency, NodeError, SnapshotDownload};
 use quorate_server::protocol::wan::Part;
 use quorate_server::protocol::{call, upgrade};
 
-use crate::components::Parts;
+use crate::components::Components;
 
 /// Timeout for fetching one chunk. The timeout is long because a state that compresses well yields
 /// few chunks, and the server measures the whole state before the first.
@@ -21,46 +21,51 @@ const CHUNK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Asks a server to take a snapshot.
 pub(crate) async fn save(
-    parts: Arc<Parts>,
+    components: Arc<Components>,
     caller: ApiCaller,
     consistency: Consistency,
 ) -> Result<SnapshotDownload, NodeError> {
-    if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.servers()) {
+    if upgrade::has_server_before(upgrade::V0_2, &components.gossip.servers()) {
         let text = "servers of version 0.1 cannot save snapshots; upgrade them first";
         return Err(NodeError::Failed(text.to_owned()));
     }
-    let (server, id, saved) = parts
+    let (server, id, saved) = components
         .router
         .ask_for(caller.clone(), call::save_snapshot(consistency))
         .await?;
     // Fetch the first chunk before the HTTP response starts, while an error message can still be
     // returned to the client.
-    let first = fetch(&parts, &caller, server, id).await?;
-    let rest = stream::try_unfold((parts, caller), move |(parts, caller)| async move {
-        let chunk = fetch(&parts, &caller, server, id).await?;
-        Ok((!chunk.is_empty()).then_some((chunk, (parts, caller))))
-    });
+    let first = fetch(&components, &caller, server, id).await?;
+    let rest = stream::try_unfold(
+        (components, caller),
+        move |(components, caller)| async move {
+            let chunk = fetch(&components, &caller, server, id).await?;
+            Ok((!chunk.is_empty()).then_some((chunk, (components, caller))))
+        },
+    );
     Ok((saved, stream::iter([Ok(first)]).chain(rest).boxed()))
 }
 
 async fn fetch(
-    parts: &Parts,
+    components: &Components,
     caller: &ApiCaller,
     server: SocketAddr,
     id: u64,
 ) -> Result<Bytes, NodeError> {
-    if parts.router.is_remote(caller) {
+    if components.router.is_remote(caller) {
         let relayed = call::relay(server, Part::Snapshot(id));
-        return parts.router.ask_for(caller.clone(), relayed).await;
+        return components.router.ask_for(caller.clone(), relayed).await;
     }
     let call = call::snapshot_chunk(id);
-    if let Some(local) = parts
+    if let Some(local) = components
         .router
         .local()
         .filter(|local| local.addr() == Some(server))
     {
         return (call.answer)(local.answer(&ApiCaller::default(), &call.request).await);
     }
-    let fetched = call.send(parts.router.pool(), server, CHUNK_TIMEOUT).await;
+    let fetched = call
+        .send(components.router.pool(), server, CHUNK_TIMEOUT)
+        .await;
     fetched.map_err(|error| NodeError::Failed(format!("snapshot from {server}: {}", chain(&error))))
 }

@@ -11,46 +11,49 @@ use quorate_server::protocol::cluster_version::cluster_version;
 use quorate_server::serve::local::Local;
 use quorate_services::Counts;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::peers::datacenters::Datacenters;
 
 /// The keys and values of one section of `quorate info`, such as `raft`.
 type Group = BTreeMap<String, String>;
 
 /// The current values of all sections.
-pub(crate) fn collect(parts: &Parts) -> Stats {
+pub(crate) fn collect(components: &Components) -> Stats {
     let mut stats = Stats::new();
-    stats.insert("agent".to_owned(), agent(parts.services.counts()));
+    stats.insert("agent".to_owned(), agent(components.services.counts()));
     stats.insert("build".to_owned(), build());
-    stats.insert("runtime".to_owned(), runtime(parts.host.cores()));
-    stats.insert("serf_lan".to_owned(), gossip(&parts.gossip.counters()));
-    if let Some(shown) = parts.gossip.shown_keys() {
+    stats.insert("runtime".to_owned(), runtime(components.host.cores()));
+    stats.insert("serf_lan".to_owned(), gossip(&components.gossip.counters()));
+    if let Some(shown) = components.gossip.shown_keys() {
         stats.insert("gossip_keys".to_owned(), keys(&shown));
     }
-    let expiries = [parts.tls.expiry(), parts.settings.https().expiry()];
+    let expiries = [
+        components.tls.expiry(),
+        components.settings.https().expiry(),
+    ];
     if let Some(first) = expiries.into_iter().flatten().min() {
-        let left = first.left(parts.host.now_ms()).as_secs();
+        let left = first.left(components.host.now_ms()).as_secs();
         let rows = [("certificate_expires_in", left.to_string())];
         stats.insert("tls".to_owned(), group(rows));
     }
-    stats.insert("quorate".to_owned(), quorate(parts));
-    match parts.raft() {
+    stats.insert("quorate".to_owned(), quorate(components));
+    match components.raft() {
         Some(raft) => {
             let node = raft.status();
-            stats.insert("consul".to_owned(), server(parts, &node));
+            stats.insert("consul".to_owned(), server(components, &node));
             stats.insert("raft".to_owned(), consensus(&node));
-            if let Some(report) = parts.router.local().and_then(Local::health) {
+            if let Some(report) = components.router.local().and_then(Local::health) {
                 stats.insert("autopilot".to_owned(), autopilot(&report));
             }
-            if let Some(summary) = parts.router.local().and_then(Local::fleet) {
+            if let Some(summary) = components.router.local().and_then(Local::fleet) {
                 stats.insert("fleet".to_owned(), fleet(&summary));
             }
             stats.extend(
-                backup(&parts.backups.report()).map(|section| ("backup".to_owned(), section)),
+                backup(&components.backups.report()).map(|section| ("backup".to_owned(), section)),
             );
         }
         None => {
-            stats.insert("consul".to_owned(), client(parts));
+            stats.insert("consul".to_owned(), client(components));
         }
     }
     stats
@@ -110,34 +113,34 @@ fn tasks() -> usize {
     tokio::runtime::Handle::try_current().map_or(0, |handle| handle.metrics().num_alive_tasks())
 }
 
-fn quorate(parts: &Parts) -> Group {
-    let cluster = parts
+fn quorate(components: &Components) -> Group {
+    let cluster = components
         .membership
         .cluster()
         .map(|id| id.to_string())
         .unwrap_or_default();
     let mut own = group([
         ("cluster_id", cluster),
-        ("founding", parts.bootstrap_state()),
+        ("founding", components.bootstrap_state()),
     ]);
-    let replaces = parts.membership.predecessors().to_string();
+    let replaces = components.membership.predecessors().to_string();
     if !replaces.is_empty() {
         own.insert("replaces".to_owned(), replaces);
     }
-    if let Some(raft) = parts.raft()
-        && parts.membership.cluster().is_some()
+    if let Some(raft) = components.raft()
+        && components.membership.cluster().is_some()
     {
-        let version = cluster_version(raft, &parts.gossip);
+        let version = cluster_version(raft, &components.gossip);
         own.insert("cluster_version".to_owned(), version.to_string());
     }
-    if let Some(count @ 1..) = parts
+    if let Some(count @ 1..) = components
         .router
         .local()
         .map(|local| local.issuer().reduced_by_reload())
     {
         own.insert("nodes_reduced_by_reload".to_owned(), count.to_string());
     }
-    if let Some(server) = parts.gossip.own().server() {
+    if let Some(server) = components.gossip.own().server() {
         own.insert("raft_id".to_owned(), server.raft_id.to_string());
     }
     own
@@ -192,32 +195,35 @@ fn keys(shown: &ShownKeys) -> Group {
     group
 }
 
-fn acl(parts: &Parts) -> String {
-    let policy = parts.access.default_policy();
+fn acl(components: &Components) -> String {
+    let policy = components.access.default_policy();
     policy.map_or("disabled", |_| "enabled").to_owned()
 }
 
-fn client(parts: &Parts) -> Group {
+fn client(components: &Components) -> Group {
     group([
-        ("acl", acl(parts)),
-        ("known_servers", parts.router.servers().len().to_string()),
+        ("acl", acl(components)),
+        (
+            "known_servers",
+            components.router.servers().len().to_string(),
+        ),
         ("server", "false".to_owned()),
     ])
 }
 
-fn server(parts: &Parts, status: &Status) -> Group {
+fn server(components: &Components, status: &Status) -> Group {
     let leader = status
         .leader
         .as_ref()
         .map(|(_, peer)| peer.rpc_addr.to_string());
-    let known = parts.router.datacenters().map(Datacenters::listed);
+    let known = components.router.datacenters().map(Datacenters::listed);
     let known = known.unwrap_or_default();
     let silent = known
         .iter()
         .skip(1)
         .filter(|datacenter| datacenter.is_silent())
         .count();
-    let (bytes, quota) = parts
+    let (bytes, quota) = components
         .router
         .local()
         .map(Local::size_and_quota)
@@ -225,8 +231,8 @@ fn server(parts: &Parts, status: &Status) -> Group {
     group([
         ("state_bytes", bytes.to_string()),
         ("state_quota", quota.to_string()),
-        ("acl", acl(parts)),
-        ("bootstrap", parts.config.bootstrap.to_string()),
+        ("acl", acl(components)),
+        ("bootstrap", components.config.bootstrap.to_string()),
         ("known_datacenters", known.len().to_string()),
         ("unreachable_datacenters", silent.to_string()),
         // Raft keeps the role without a quorum, but alerts count the servers that really lead.

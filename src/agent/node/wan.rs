@@ -11,11 +11,11 @@ use quorate_base::types::Member;
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::{call, upgrade};
 
-use crate::components::{Parts, join_address};
+use crate::components::{Components, join_address};
 use crate::join::lookup::wan::server_port;
 use crate::peers::datacenters::Datacenters;
 
-impl Parts {
+impl Components {
     fn table(&self) -> Result<&Datacenters, NodeError> {
         let text = "Must be a server to link datacenters over the WAN";
         let table = self.router.datacenters();
@@ -64,7 +64,7 @@ impl Parts {
     }
 }
 
-impl Wan for Parts {
+impl Wan for Components {
     fn translates(&self) -> bool {
         self.config.wan.translates
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub(crate) use prober::{Prober, loses_large};
 use quorate_autojoin::peers::{Probe, Question, Table, WriteTimeouts};
-use quorate_autojoin::why::Told;
+use quorate_autojoin::why::ServerReport;
 use quorate_base::host::lock;
 use quorate_base::types::{Member, NodeId, RaftId, Reason};
 use quorate_gossip::Gossip;
@@ -25,7 +25,7 @@ const BATCHES_MAX: usize = 256;
 
 /// The outcome of a client's last attempt to ask the servers whether the cluster is ready. It is
 /// `None` before the first attempt, and `Some(Err(_))` if no server responded.
-pub(crate) type ServerReason = Option<Result<Told, String>>;
+pub(crate) type ServerReason = Option<Result<ServerReport, String>>;
 
 /// A group of probes to send together. The channel notifies the requester once all results have
 /// been recorded.

@@ -12,7 +12,7 @@ use quorate_autojoin::bootstrap::Message;
 use quorate_autojoin::peers::{
     Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS,
 };
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::acl::ApiCaller;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, FleetInterval, RaftId, chain};
@@ -85,7 +85,7 @@ impl Prober {
         caller: &ApiCaller,
         pool: &Pool,
         addr: SocketAddr,
-    ) -> Result<Said, CallError> {
+    ) -> Result<Readiness, CallError> {
         call::why().send_for(caller, pool, addr, TIMEOUT).await
     }
 

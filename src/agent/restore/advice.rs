@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use quorate_autojoin::backup::decide::Cause;
 use quorate_autojoin::backup::observed::{Observed, Role};
-use quorate_autojoin::backup::{Fork, Head, Location};
+use quorate_autojoin::backup::{Fork, Location, Manifest};
 use quorate_autojoin::why::Warning;
 use quorate_base::types::{ClusterId, short_list};
 use quorate_server::bucket::BucketError;
@@ -20,25 +20,27 @@ pub(super) struct Advice<'a> {
     observed: &'a Observed,
     place: &'a Location,
     /// An empty store counts as this server's own.
-    head: Head,
+    manifest: Manifest,
     own: Option<ClusterId>,
 }
 
 impl<'a> Advice<'a> {
     pub(super) fn new(observed: &'a Observed, place: &'a Location) -> Self {
         let own = observed.member.as_ref().map(|member| member.cluster);
-        let empty = || Head::new(own.unwrap_or(const { ClusterId::new(0) }));
+        let empty = || Manifest::new(own.unwrap_or(const { ClusterId::new(0) }));
         Self {
             observed,
             place,
-            head: observed.head.clone().unwrap_or_else(empty),
+            manifest: observed.manifest.clone().unwrap_or_else(empty),
             own,
         }
     }
 
     fn line(&self, cause: &Cause) -> String {
-        let Self { place, head, .. } = self;
-        let old = head.cluster;
+        let Self {
+            place, manifest, ..
+        } = self;
+        let old = manifest.cluster;
         match cause {
             Cause::EmptyStore => format!("this server finds {place} empty"),
             Cause::SeveralClusters(all) => format!(
@@ -54,8 +56,12 @@ impl<'a> Advice<'a> {
             }
             Cause::Released => released(old).line,
             Cause::OtherSources => {
-                let entries =
-                    short_list(head.sources.iter().chain(head.addresses.iter().flatten()));
+                let entries = short_list(
+                    manifest
+                        .sources
+                        .iter()
+                        .chain(manifest.addresses.iter().flatten()),
+                );
                 let entries = if entries.is_empty() { "none" } else { &entries };
                 format!(
                     "the backups belong to cluster {old}, whose servers have another retry_join: {entries}"
@@ -106,7 +112,7 @@ impl<'a> Advice<'a> {
     /// The warning of a server without data.
     pub(super) fn for_blank(&self, cause: &Cause) -> Warning {
         let place = self.place;
-        let old = self.head.cluster;
+        let old = self.manifest.cluster;
         let command = command(old);
         let advice = match cause {
             Cause::Released => return released(old),
@@ -187,7 +193,7 @@ impl<'a> Advice<'a> {
     }
 
     fn moved(&self, cause: &Cause) -> Warning {
-        let command = command(self.head.cluster);
+        let command = command(self.manifest.cluster);
         let advice = match cause {
             Cause::AwaitsLeader => {
                 "This takes about 25 s once most servers run. If it lasts, `quorate \
@@ -217,10 +223,10 @@ impl<'a> Advice<'a> {
     }
 
     pub(super) fn replaced(&self) -> Warning {
-        let command = command(self.head.cluster);
+        let command = command(self.manifest.cluster);
         let was_asked = self
             .own
-            .is_some_and(|own| self.head.has_replaced(own, &self.observed.own));
+            .is_some_and(|own| self.manifest.has_replaced(own, &self.observed.own));
         let if_copied = if was_asked {
             String::new()
         } else {
@@ -241,8 +247,8 @@ impl<'a> Advice<'a> {
 
     /// The warning of a leader whose backups come from more than one history.
     pub(super) fn fork(&self) -> Option<Warning> {
-        let command = command(self.own.filter(|own| *own == self.head.cluster)?);
-        match self.head.fork? {
+        let command = command(self.own.filter(|own| *own == self.manifest.cluster)?);
+        match self.manifest.fork? {
             Fork::Reverted(backup) => {
                 let url = self.place.below(&backup.to_string());
                 Some(Warning::new(
@@ -270,8 +276,10 @@ impl<'a> Advice<'a> {
 
     /// What else would keep new servers from restoring the backup of this leader's cluster.
     pub(super) fn obstacle_to_restore(&self, is_exclusive: bool) -> Option<Warning> {
-        let Self { place, head, .. } = self;
-        let others = [&head.cluster].into_iter().chain(&head.rivals);
+        let Self {
+            place, manifest, ..
+        } = self;
+        let others = [&manifest.cluster].into_iter().chain(&manifest.rivals);
         let others: Vec<_> = others.filter(|other| Some(**other) != self.own).collect();
         if let Some(first) = others.first() {
             return Some(Warning::new(

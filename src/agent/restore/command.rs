@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_api::backups::{Replaced, Replacement};
-use quorate_autojoin::backup::{Backup, Fork, Head, Name, Order, SuccessorRecord};
+use quorate_autojoin::backup::{Backup, Fork, Manifest, Name, Order, SuccessorRecord};
 use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
 use quorate_base::types::{ClusterId, short_list};
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::advice::{released, unusable};
 use super::observe::{OBJECTION_TIME, POLL_INTERVAL, check_empty_store};
 use super::partners::found_by_others;
-use crate::components::Parts;
+use crate::components::Components;
 
 /// The caller waits, so a large backup is verified only before the bootstrap.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,13 +32,13 @@ const HOLD_REFUSED: &str = "these servers restore the backup by themselves, and 
 /// `None` if the command still has its usual meaning.
 type Outcome = Result<Option<Replaced>, NodeError>;
 
-impl Parts {
+impl Components {
     /// Takes `replace-cluster` on a server whose store has a say in it.
     pub(crate) async fn replace_from_backup(&self, replacement: Replacement) -> Outcome {
         let own = self.membership.cluster();
         let command = self.raft_and_stores();
         let command = command.map(|(raft, stores)| Command {
-            parts: self,
+            components: self,
             stores,
             raft,
             replacement,
@@ -79,7 +79,7 @@ impl Parts {
 
 /// One call on a server that has a store.
 struct Command<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     stores: &'a Stores,
     raft: &'a Raft,
     replacement: Replacement,
@@ -87,34 +87,34 @@ struct Command<'a> {
 
 impl Command<'_> {
     fn awaits_restore(&self) -> bool {
-        let Parts {
+        let Components {
             backups,
             membership,
             ..
-        } = self.parts;
+        } = self.components;
         let is_empty = backups.awaits_restore(self.raft) && !backups.may_be_replaced();
         backups.restores && (membership.cluster().is_none() || is_empty)
     }
 
     /// On a server that has no data yet.
     async fn restore(&self) -> Outcome {
-        let parts = self.parts;
+        let components = self.components;
         let Replacement {
             old,
             backup: wanted,
             ..
         } = self.replacement;
-        parts.check_replacement(old)?;
+        components.check_replacement(old)?;
         let bucket = self.stores.first().await.map_err(failed)?;
-        let Some(head) = bucket.head().await.map_err(failed)? else {
-            let checked = check_empty_store(parts, self.stores, self.raft.status().id).await;
+        let Some(manifest) = bucket.manifest().await.map_err(failed)? else {
+            let checked = check_empty_store(components, self.stores, self.raft.status().id).await;
             return checked.map(|()| None).or_else(refuse);
         };
-        let own = parts.membership.cluster();
-        let Some(newest) = self.newest(&bucket, &head, own.unwrap_or(old)).await? else {
+        let own = components.membership.cluster();
+        let Some(newest) = self.newest(&bucket, &manifest, own.unwrap_or(old)).await? else {
             return Ok(None);
         };
-        self.check_restore(&head)?;
+        self.check_restore(&manifest)?;
         let name = wanted.unwrap_or(newest);
         if let Ok(Err(error)) =
             timeout(VERIFY_TIMEOUT, bucket.verify(name, &self.stores.keys)).await
@@ -122,23 +122,23 @@ impl Command<'_> {
             return refuse(unusable(&error, old));
         }
         if let Some(own) = own {
-            let choose = |head: &mut Head| {
-                if let Some(backup) = head
+            let choose = |manifest: &mut Manifest| {
+                if let Some(backup) = manifest
                     .backup
                     .as_mut()
-                    .filter(|backup| head.cluster == own && backup.name != name)
+                    .filter(|backup| manifest.cluster == own && backup.name != name)
                 {
                     backup.name = name;
-                    head.inherited.clear();
+                    manifest.inherited.clear();
                 }
             };
-            bucket.change_head(own, choose).await.map_err(failed)?;
+            bucket.change_manifest(own, choose).await.map_err(failed)?;
         } else if name != newest
-            || !head.is_lost()
-            || !parts.membership.predecessors().contains(old)
+            || !manifest.is_lost()
+            || !components.membership.predecessors().contains(old)
         {
-            let is_chosen = wanted.is_some() || old != head.cluster;
-            self.order(&bucket, &head, is_chosen.then_some(Backup::named(name)))
+            let is_chosen = wanted.is_some() || old != manifest.cluster;
+            self.order(&bucket, &manifest, is_chosen.then_some(Backup::named(name)))
                 .await?;
         }
         Ok(Some(Replaced::Restores(
@@ -147,19 +147,20 @@ impl Command<'_> {
     }
 
     /// On a server that will form an empty cluster: leaves the order in the store, so that this cluster
-    /// gets the head.
+    /// gets the manifest.
     async fn start_without_backup(&self) -> Result<(), NodeError> {
         let old = self.replacement.old;
         // With held clients, the operator repeats the command after the restore.
         if !self.replacement.clients_follow {
             return Ok(());
         }
-        let head = self.read_head().await;
-        let Some((bucket, head)) = head.filter(|(_, head)| head.cluster == old) else {
+        let manifest = self.read_manifest().await;
+        let Some((bucket, manifest)) = manifest.filter(|(_, manifest)| manifest.cluster == old)
+        else {
             return Ok(());
         };
-        self.parts.check_replacement(old)?;
-        match self.order(&bucket, &head, None).await {
+        self.components.check_replacement(old)?;
+        match self.order(&bucket, &manifest, None).await {
             // The new cluster does not need the store.
             Err(NodeError::Failed(_)) => Ok(()),
             ordered => ordered,
@@ -170,7 +171,7 @@ impl Command<'_> {
     async fn newest(
         &self,
         bucket: &Bucket,
-        head: &Head,
+        manifest: &Manifest,
         cluster: ClusterId,
     ) -> Result<Option<Name>, NodeError> {
         let last = async |cluster| {
@@ -180,20 +181,20 @@ impl Command<'_> {
                 .map(|mut all| all.pop())
                 .map_err(failed)
         };
-        let source = head.source(last(head.cluster).await?.map(Backup::named));
-        let newest = if head.rivals.contains(&cluster) {
+        let source = manifest.source(last(manifest.cluster).await?.map(Backup::named));
+        let newest = if manifest.rivals.contains(&cluster) {
             last(cluster).await?
         } else {
             source
-                .filter(|_| cluster == head.cluster)
+                .filter(|_| cluster == manifest.cluster)
                 .map(|backup| backup.name)
         };
-        let mut latest = head.rivals.clone();
-        latest.extend(source.map(|_| head.cluster));
+        let mut latest = manifest.rivals.clone();
+        latest.extend(source.map(|_| manifest.cluster));
         // Clients may belong to a cluster that has no backup. Any other id is a mistake.
         let old = self.replacement.old;
-        let is_unrelated =
-            !head.lineage().contains(&old) && self.parts.follower().await.heard.contains(&old);
+        let is_unrelated = !manifest.lineage().contains(&old)
+            && self.components.follower().await.heard.contains(&old);
         if newest.is_some() || latest.is_empty() || is_unrelated {
             return Ok(newest);
         }
@@ -203,7 +204,7 @@ impl Command<'_> {
         ))
     }
 
-    fn check_restore(&self, head: &Head) -> Result<(), NodeError> {
+    fn check_restore(&self, manifest: &Manifest) -> Result<(), NodeError> {
         let Replacement {
             old,
             backup,
@@ -212,17 +213,27 @@ impl Command<'_> {
         } = self.replacement;
         let is_related = |name: Name| {
             name.cluster == old
-                || head.lineage().contains(&name.cluster) && !head.rivals.contains(&old)
+                || manifest.lineage().contains(&name.cluster) && !manifest.rivals.contains(&old)
         };
         if !clients_follow {
             invalid(HOLD_REFUSED.to_owned())
-        } else if self.parts.membership.predecessors().clients_follow(old) == Some(true) {
+        } else if self
+            .components
+            .membership
+            .predecessors()
+            .clients_follow(old)
+            == Some(true)
+        {
             refuse(released(old))
         } else if backup.is_some_and(|name| !is_related(name)) {
             invalid(format!(
                 "that backup is not from cluster {old} or its predecessors"
             ))
-        } else if backup.is_none() && old == head.cluster && head.is_disputed() && !head.is_lost() {
+        } else if backup.is_none()
+            && old == manifest.cluster
+            && manifest.is_disputed()
+            && !manifest.is_lost()
+        {
             invalid(format!(
                 "a copy of cluster {old} has stored backups too; choose one with `quorate snapshot list`, and add -backup=URL before the id"
             ))
@@ -238,18 +249,18 @@ impl Command<'_> {
             clients_follow,
             ..
         } = self.replacement;
-        let needs_store = self.parts.backups.may_be_replaced() || old == own;
+        let needs_store = self.components.backups.may_be_replaced() || old == own;
         if !clients_follow || !needs_store && !self.is_in_store(old).await {
             return Ok(None);
         }
         if old != own {
-            self.parts.check_replacement(old)?;
+            self.components.check_replacement(old)?;
         }
         match self.keep_in_store(own).await {
             // A serving cluster lets the other's clients in, even if its store is down.
             Err(NodeError::Failed(_)) if !needs_store => Ok(None),
             Ok(Some(_)) if !needs_store => {
-                self.parts.record_replacement(old, true).await?;
+                self.components.record_replacement(old, true).await?;
                 Ok(Some(Replaced::Continues(format!(
                     "Cluster {old} will be replaced in the store unless its leader objects within {} s. Its clients follow once this cluster has a leader. `quorate snapshot list` shows the result",
                     OBJECTION_TIME.as_secs()
@@ -259,53 +270,56 @@ impl Command<'_> {
         }
     }
 
-    /// Reads the head, because a follower may not watch it. A store that is down has none.
-    async fn read_head(&self) -> Option<(Bucket, Head)> {
+    /// Reads the manifest, because a follower may not watch it. A store that is down has none.
+    async fn read_manifest(&self) -> Option<(Bucket, Manifest)> {
         let reading = async {
             let bucket = self.stores.first().await.ok()?;
-            let head = bucket.head().await.ok()??;
-            Some((bucket, head))
+            let manifest = bucket.manifest().await.ok()??;
+            Some((bucket, manifest))
         };
         timeout(HEAD_TIMEOUT, reading).await.ok()?
     }
 
     async fn is_in_store(&self, cluster: ClusterId) -> bool {
-        let head = self.read_head().await;
-        head.is_some_and(|(_, head)| head.cluster == cluster || head.rivals.contains(&cluster))
+        let manifest = self.read_manifest().await;
+        manifest.is_some_and(|(_, manifest)| {
+            manifest.cluster == cluster || manifest.rivals.contains(&cluster)
+        })
     }
 
     async fn keep_in_store(&self, own: ClusterId) -> Outcome {
         let old = self.replacement.old;
         let bucket = self.stores.first().await.map_err(failed)?;
-        let head = bucket
-            .head()
+        let manifest = bucket
+            .manifest()
             .await
             .map_err(failed)?
-            .unwrap_or_else(|| Head::new(own));
-        let is_replaced = head.has_replaced(own, &self.parts.as_server(self.raft.status().id));
-        if head.cluster == own && !is_replaced && !self.parts.backups.may_be_replaced() {
-            return self.end_conflict(&bucket, &head).await.map_err(failed);
+            .unwrap_or_else(|| Manifest::new(own));
+        let is_replaced =
+            manifest.has_replaced(own, &self.components.as_server(self.raft.status().id));
+        if manifest.cluster == own && !is_replaced && !self.components.backups.may_be_replaced() {
+            return self.end_conflict(&bucket, &manifest).await.map_err(failed);
         }
-        if old != head.cluster {
+        if old != manifest.cluster {
             return invalid(format!(
                 "{} belongs to cluster {}; give that id",
-                bucket.location, head.cluster
+                bucket.location, manifest.cluster
             ));
         }
-        self.order(&bucket, &head, None).await?;
+        self.order(&bucket, &manifest, None).await?;
         Ok(Some(Replaced::Continues(format!(
             "Cluster {own} goes on with the data on these servers, unless another leader objects within {} s. `quorate info -why` shows how far it is",
             OBJECTION_TIME.as_secs()
         ))))
     }
 
-    /// Removes a rival or a fork from this cluster's own head.
+    /// Removes a rival or a fork from this cluster's own manifest.
     async fn end_conflict(
         &self,
         bucket: &Bucket,
-        head: &Head,
+        manifest: &Manifest,
     ) -> Result<Option<Replaced>, BucketError> {
-        let own = head.cluster;
+        let own = manifest.cluster;
         let old = self.replacement.old;
         if old != own {
             let claim = SuccessorRecord {
@@ -316,12 +330,16 @@ impl Command<'_> {
             };
             bucket.claim(old, &claim).await?;
             bucket
-                .change_head(own, |head| head.rivals.retain(|rival| *rival != old))
+                .change_manifest(own, |manifest| {
+                    manifest.rivals.retain(|rival| *rival != old);
+                })
                 .await?;
             return Ok(None);
         }
-        bucket.change_head(own, |head| head.confirm(own)).await?;
-        Ok(head.fork.map(|fork| {
+        bucket
+            .change_manifest(own, |manifest| manifest.confirm(own))
+            .await?;
+        Ok(manifest.fork.map(|fork| {
             let effect = match fork {
                 Fork::Reverted(_) => {
                     "The backup with the undone writes is now pruned like any other"
@@ -338,41 +356,41 @@ impl Command<'_> {
     async fn order(
         &self,
         bucket: &Bucket,
-        head: &Head,
+        manifest: &Manifest,
         backup: Option<Backup>,
     ) -> Result<(), NodeError> {
         let Replacement { old, is_forced, .. } = self.replacement;
-        let given_to = self.parts.as_server(self.raft.status().id);
+        let given_to = self.components.as_server(self.raft.status().id);
         let order = Order {
             given_to,
             cluster: old,
             backup,
         };
-        if head.order() == Some(&order) {
+        if manifest.order() == Some(&order) {
             return Ok(());
         }
-        let existing = short_list(lock(&self.parts.backups.existing_machines).iter());
-        if !existing.is_empty() && !is_forced && old == head.cluster {
+        let existing = short_list(lock(&self.components.backups.existing_machines).iter());
+        if !existing.is_empty() && !is_forced && old == manifest.cluster {
             return invalid(format!(
                 "the cloud still has machines of cluster {old}: {existing}. For a drill, use a copy of \
                  the backups. Add -force only if they will never serve again; the flag goes before the id"
             ));
         }
-        let challenge = |now: &mut Head| {
-            if now.cluster == head.cluster && now.order() != Some(&order) {
+        let challenge = |now: &mut Manifest| {
+            if now.cluster == manifest.cluster && now.order() != Some(&order) {
                 *now = now.challenged(Some(order.clone()));
             }
         };
         bucket
-            .change_head(head.cluster, challenge)
+            .change_manifest(manifest.cluster, challenge)
             .await
             .map_err(failed)?;
         let deadline = Instant::now() + LISTENING_TIME;
         while Instant::now() < deadline {
             sleep(LISTENING_PAUSE).await;
-            if let Ok(Some(now)) = bucket.head().await
+            if let Ok(Some(now)) = bucket.manifest().await
                 && now.challenge.is_none()
-                && now.cluster == head.cluster
+                && now.cluster == manifest.cluster
                 && !now.is_lost()
             {
                 return invalid(format!(

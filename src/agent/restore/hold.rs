@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use super::TIMEOUT;
 use super::advice;
-use crate::components::Parts;
+use crate::components::Components;
 
 /// The record of the machine on which this data directory has last served.
 const RECORD: &str = "machine";
@@ -37,13 +37,13 @@ pub(crate) fn fenced_cluster(dir: &DataDir) -> Result<Option<ClusterId>, DataDir
     dir.load(FENCE)
 }
 
-pub(super) async fn set_fenced(parts: &Parts, cluster: ClusterId, is_fenced: bool) {
-    parts.backups.set_fenced(is_fenced);
+pub(super) async fn set_fenced(components: &Components, cluster: ClusterId, is_fenced: bool) {
+    components.backups.set_fenced(is_fenced);
     if is_fenced {
         warn!(target: "agent.backup", cluster_id = %cluster, "the store records that this cluster was given up; no longer serving");
     }
-    show(parts, cluster);
-    let stored = parts.dir.work(move |dir| {
+    show(components, cluster);
+    let stored = components.dir.work(move |dir| {
         if is_fenced {
             dir.store(FENCE, &cluster)
         } else {
@@ -56,55 +56,61 @@ pub(super) async fn set_fenced(parts: &Parts, cluster: ClusterId, is_fenced: boo
 }
 
 /// Raises or clears the warning of a hold, until the store has named a cause.
-pub(super) fn show(parts: &Parts, cluster: ClusterId) {
+pub(super) fn show(components: &Components, cluster: ClusterId) {
     let why = "asking the other servers and the store";
-    let warning = advice::held(cluster, parts.backups.is_fenced(), &why);
-    let warning = parts.backups.may_be_replaced().then_some(warning);
-    parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
+    let warning = advice::held(cluster, components.backups.is_fenced(), &why);
+    let warning = components.backups.may_be_replaced().then_some(warning);
+    components
+        .why
+        .warnings
+        .set(WarningCode::RestoreWaiting, warning);
 }
 
 /// Gives the cloud a moment to name this machine, so that an ordinary restart does not look like a move.
-pub(super) async fn await_machine(parts: &Parts, cluster: ClusterId) {
+pub(super) async fn await_machine(components: &Components, cluster: ClusterId) {
     let stayed = async {
-        while parts.backups.has_moved() && !parts.backups.is_fenced() {
+        while components.backups.has_moved() && !components.backups.is_fenced() {
             sleep(PAUSE / 10).await;
         }
     };
     drop(timeout(PAUSE, stayed).await);
-    if parts.backups.may_be_replaced() {
-        show(parts, cluster);
+    if components.backups.may_be_replaced() {
+        show(components, cluster);
     }
-    if parts.backups.has_moved() {
-        drop(timeout(MACHINE_TIMEOUT, own_machine(parts)).await);
+    if components.backups.has_moved() {
+        drop(timeout(MACHINE_TIMEOUT, own_machine(components)).await);
     }
 }
 
 /// Ends the hold of a disk that has not moved, or whose cluster serves, and then records its machine.
-pub(super) async fn run(parts: &Parts, raft: &Raft, cluster: ClusterId) {
-    if !parts.config.cloud.enabled || !parts.backups.restores {
+pub(super) async fn run(components: &Components, raft: &Raft, cluster: ClusterId) {
+    if !components.config.cloud.enabled || !components.backups.restores {
         return;
     }
-    let last = parts.dir.work(last_machine).await.ok().flatten();
-    if parts.backups.has_moved() {
-        let has_stayed = async { Some(own_machine(parts).await) == last };
+    let last = components.dir.work(last_machine).await.ok().flatten();
+    if components.backups.has_moved() {
+        let has_stayed = async { Some(own_machine(components).await) == last };
         tokio::select! {
             true = has_stayed => {}
-            () = until_member_serves(parts, raft, cluster) => {}
+            () = until_member_serves(components, raft, cluster) => {}
         }
-        parts.backups.set_moved(false);
-        show(parts, cluster);
+        components.backups.set_moved(false);
+        show(components, cluster);
     }
-    let machine = own_machine(parts).await;
+    let machine = own_machine(components).await;
     if last.as_ref() != Some(&machine)
-        && let Err(error) = parts.dir.work(move |dir| dir.store(RECORD, &machine)).await
+        && let Err(error) = components
+            .dir
+            .work(move |dir| dir.store(RECORD, &machine))
+            .await
     {
         warn!(target: "agent.backup", error = %chain(&error), "cannot record this server's machine");
     }
 }
 
-async fn own_machine(parts: &Parts) -> Machine {
+async fn own_machine(components: &Components) -> Machine {
     loop {
-        if let Some(machine) = lock(&parts.backups.machine).clone() {
+        if let Some(machine) = lock(&components.backups.machine).clone() {
             return machine;
         }
         sleep(PAUSE / 5).await;
@@ -112,13 +118,14 @@ async fn own_machine(parts: &Parts) -> Machine {
 }
 
 /// A serving member is enough, so a rolling update needs no store. That member may be this server,
-/// once it has taken the head over as the leader.
-async fn until_member_serves(parts: &Parts, raft: &Raft, cluster: ClusterId) {
-    while parts.backups.has_moved() {
+/// once it has taken the manifest over as the leader.
+async fn until_member_serves(components: &Components, raft: &Raft, cluster: ClusterId) {
+    while components.backups.has_moved() {
         sleep(PAUSE).await;
         let status = raft.status();
         for other in status.peers.iter().filter(|entry| entry.id != status.id) {
-            if serves_with_this_server(parts, other.peer.rpc_addr, cluster).await == Some(true) {
+            if serves_with_this_server(components, other.peer.rpc_addr, cluster).await == Some(true)
+            {
                 return;
             }
         }
@@ -128,11 +135,11 @@ async fn until_member_serves(parts: &Parts, raft: &Raft, cluster: ClusterId) {
 /// Whether the server at `addr` serves, and has this server at its present address. A copy may reach the
 /// original's servers too, but those list the original's address.
 async fn serves_with_this_server(
-    parts: &Parts,
+    components: &Components,
     addr: SocketAddr,
     cluster: ClusterId,
 ) -> Option<bool> {
-    let pool = parts.router.pool();
+    let pool = components.router.pool();
     let offer = call::predecessors().send(pool, addr, TIMEOUT).await.ok()?;
     let caller = ApiCaller {
         is_server: true,
@@ -140,7 +147,7 @@ async fn serves_with_this_server(
     };
     let asked = call::raft_configuration(true).send_for(&caller, pool, addr, TIMEOUT);
     let listed = asked.await.ok()?.peers;
-    let own = parts.gossip.own();
+    let own = components.gossip.own();
     let own = own.server()?;
     let is_listed = listed
         .iter()

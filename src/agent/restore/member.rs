@@ -1,11 +1,11 @@
-//! Watches the head on a server that is in a cluster, and carries out what [`decide`] says: the leader
-//! keeps the head current, a replaced server stops serving, and a survivor hands its data over.
+//! Watches the manifest on a server that is in a cluster, and carries out what [`decide`] says: the leader
+//! keeps the manifest current, a replaced server stops serving, and a survivor hands its data over.
 
 use std::time::Duration;
 
 use quorate_autojoin::backup::decide::{Cause, Stage, decide};
 use quorate_autojoin::backup::observed::{Observed, Role};
-use quorate_autojoin::backup::{Head, Name};
+use quorate_autojoin::backup::{Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::lock;
@@ -22,7 +22,7 @@ use super::hold;
 use super::observe::{Observer, POLL_INTERVAL, READ_INTERVAL};
 use super::partners::peers;
 use super::role::last_state;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::End;
 use crate::server::identity::HandedOver;
 
@@ -37,18 +37,18 @@ enum Outcome {
     RestartBlank,
 }
 
-/// A head, with the store from which it was read.
+/// A manifest, with the store from which it was read.
 struct FullRead {
     bucket: Bucket,
-    head: Option<Head>,
+    manifest: Option<Manifest>,
     read_at: Instant,
     /// The leader's backup at that time. A new one may mean that the store was emptied.
     verified: Option<Name>,
 }
 
-/// A member's task for the head.
+/// A member's task for the manifest.
 pub(super) struct Watcher<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     raft: &'a Raft,
     cluster: ClusterId,
     observer: Observer<'a>,
@@ -60,7 +60,7 @@ pub(super) struct Watcher<'a> {
 impl<'a> Watcher<'a> {
     pub(super) const fn new(observer: Observer<'a>, raft: &'a Raft, cluster: ClusterId) -> Self {
         Self {
-            parts: observer.parts,
+            components: observer.components,
             raft,
             cluster,
             observer,
@@ -71,14 +71,14 @@ impl<'a> Watcher<'a> {
 
     /// Runs until raft stops.
     pub(super) async fn run(mut self) {
-        let mut view = self.parts.raft_view.clone();
+        let mut view = self.components.raft_view.clone();
         let mut backoff = ExponentialBackoff::new(PAUSE_MIN, POLL_INTERVAL);
         loop {
             let before = view.borrow_and_update().clone();
             if !before.is_leader {
                 self.show_as_leader(None, true);
             }
-            if before.leader.is_some() && !self.parts.backups.may_be_replaced() {
+            if before.leader.is_some() && !self.components.backups.may_be_replaced() {
                 self.show_wait(None);
             }
             let mut changing = view.clone();
@@ -104,7 +104,7 @@ impl<'a> Watcher<'a> {
     }
 
     async fn round(&mut self, is_leader: bool) -> Outcome {
-        let Parts { backups, why, .. } = self.parts;
+        let Components { backups, why, .. } = self.components;
         let done = if is_leader || backups.restores {
             self.try_round().await
         } else {
@@ -116,13 +116,13 @@ impl<'a> Watcher<'a> {
             done.as_ref().err().filter(|_| is_leader),
         );
         if is_leader && backups.has_failed() {
-            Box::pin(self.parts.hand_over_for_store(self.raft)).await;
+            Box::pin(self.components.hand_over_for_store(self.raft)).await;
         }
         let error = match done {
             Ok(outcome) => return outcome,
             Err(error) => error,
         };
-        let peers = peers(self.parts).await;
+        let peers = peers(self.components).await;
         let roles = self.observer.roles.as_mut();
         if roles.is_some_and(|roles| roles.is_survivor(&peers)) {
             self.show_wait(Some(advice::survivor_waits(&error)));
@@ -137,22 +137,26 @@ impl<'a> Watcher<'a> {
     }
 
     async fn try_round(&mut self) -> Result<Outcome, BucketError> {
-        let parts = self.parts;
+        let components = self.components;
         let (stage, observed, bucket) = self.look().await?;
-        let head = observed.head.as_ref();
-        lock(&parts.backups.head).clone_from(&observed.head);
-        match (stage, head) {
+        let manifest = observed.manifest.as_ref();
+        lock(&components.backups.manifest).clone_from(&observed.manifest);
+        match (stage, manifest) {
             (Stage::Fence(is_fenced), _) => {
-                hold::set_fenced(parts, self.cluster, is_fenced).await;
+                hold::set_fenced(components, self.cluster, is_fenced).await;
                 self.is_waiting = true;
             }
-            (Stage::Succeed(claim), Some(head)) => {
-                let recorded = parts.record(Predecessors::of(head.cluster, true)).await;
+            (Stage::Succeed(claim), Some(manifest)) => {
+                let recorded = components
+                    .record(Predecessors::of(manifest.cluster, true))
+                    .await;
                 recorded.map_err(|error| BucketError::store(chain(&error)))?;
-                bucket.claim_by_hand(head.cluster, &claim).await?;
+                bucket.claim_by_hand(manifest.cluster, &claim).await?;
             }
-            (Stage::Upload, Some(head)) => self.upload(&bucket, head).await?,
-            (Stage::HandOver, Some(head)) => return self.hand_over(&bucket, head, &observed).await,
+            (Stage::Upload, Some(manifest)) => self.upload(&bucket, manifest).await?,
+            (Stage::HandOver, Some(manifest)) => {
+                return self.hand_over(&bucket, manifest, &observed).await;
+            }
             (stage, _) => {
                 return self
                     .settle(&stage, &observed, &bucket)
@@ -163,7 +167,7 @@ impl<'a> Watcher<'a> {
         Ok(Outcome::Repeat)
     }
 
-    /// While neither the head nor the cluster changes, a round costs a single request.
+    /// While neither the manifest nor the cluster changes, a round costs a single request.
     async fn look(&mut self) -> Result<(Stage, Observed, Bucket), BucketError> {
         let is_steady = |stage: &Stage| {
             matches!(
@@ -171,14 +175,17 @@ impl<'a> Watcher<'a> {
                 Stage::Idle | Stage::Blocked(Cause::Replaced | Cause::SeveralClusters(_))
             )
         };
-        let verified = self.parts.backups.verified();
+        let verified = self.components.backups.verified();
         if let Some(last) = self.last_read.take()
             && last.read_at.elapsed() < READ_INTERVAL
             && last.verified == verified
-            && let number = last.head.as_ref().map_or(0, |head| head.number)
-            && last.bucket.has_head_after(number).await == Ok(false)
+            && let number = last.manifest.as_ref().map_or(0, |manifest| manifest.number)
+            && last.bucket.has_manifest_after(number).await == Ok(false)
         {
-            let observed = self.observer.observe(last.head.clone(), last.read_at).await;
+            let observed = self
+                .observer
+                .observe(last.manifest.clone(), last.read_at)
+                .await;
             let stage = decide(&observed);
             if is_steady(&stage) {
                 let bucket = last.bucket.clone();
@@ -191,7 +198,7 @@ impl<'a> Watcher<'a> {
         if is_steady(&stage) {
             self.last_read = Some(FullRead {
                 bucket: bucket.clone(),
-                head: observed.head.clone(),
+                manifest: observed.manifest.clone(),
                 read_at,
                 verified,
             });
@@ -206,7 +213,7 @@ impl<'a> Watcher<'a> {
         observed: &Observed,
         bucket: &Bucket,
     ) -> Result<(), BucketError> {
-        let backups = &self.parts.backups;
+        let backups = &self.components.backups;
         let role = observed.member.as_ref().map(|member| member.role);
         let is_leader = matches!(role, Some(Role::Leader(_)));
         let advice = Advice::new(observed, &bucket.location);
@@ -234,11 +241,11 @@ impl<'a> Watcher<'a> {
 
     fn show_wait(&mut self, warning: Option<Warning>) {
         // The warning also keeps a server that does not serve from calling itself ready.
-        if warning.is_none() && self.parts.backups.may_be_replaced() {
+        if warning.is_none() && self.components.backups.may_be_replaced() {
             return;
         }
         if std::mem::replace(&mut self.is_waiting, warning.is_some()) || self.is_waiting {
-            self.parts
+            self.components
                 .why
                 .warnings
                 .set(WarningCode::RestoreWaiting, warning);
@@ -247,7 +254,7 @@ impl<'a> Watcher<'a> {
 
     /// Raises the warnings of a leader that serves, or clears them.
     fn show_as_leader(&self, found: Option<(&Advice<'_>, Option<&Cause>)>, is_exclusive: bool) {
-        let Parts { backups, why, .. } = self.parts;
+        let Components { backups, why, .. } = self.components;
         let found = found.filter(|_| !backups.may_be_replaced());
         let replaced = found.filter(|(_, cause)| *cause == Some(&Cause::Replaced));
         why.warnings.set(
@@ -268,12 +275,12 @@ impl<'a> Watcher<'a> {
             .set(WarningCode::RestoreNeedsOperator, obstacle);
     }
 
-    async fn upload(&self, bucket: &Bucket, head: &Head) -> Result<(), BucketError> {
-        let state = last_state(self.parts, self.raft).await;
+    async fn upload(&self, bucket: &Bucket, manifest: &Manifest) -> Result<(), BucketError> {
+        let state = last_state(self.components, self.raft).await;
         let keys = &self.observer.stores.keys;
-        let upload = Upload::new(state, self.raft, self.parts.clock.now_ms(), keys).await?;
+        let upload = Upload::new(state, self.raft, self.components.clock.now_ms(), keys).await?;
         let mut name = Name::after(None, self.cluster, upload.position.index, rand::random());
-        name.index = name.index.max(head.index.saturating_add(1));
+        name.index = name.index.max(manifest.index.saturating_add(1));
         upload.store(bucket, name).await.map(drop)
     }
 
@@ -281,15 +288,15 @@ impl<'a> Watcher<'a> {
     async fn hand_over(
         &self,
         bucket: &Bucket,
-        head: &Head,
+        manifest: &Manifest,
         observed: &Observed,
     ) -> Result<Outcome, BucketError> {
-        let (Some(best), Some(member)) = (head.backup, &observed.member) else {
+        let (Some(best), Some(member)) = (manifest.backup, &observed.member) else {
             return Ok(Outcome::Wait);
         };
         match bucket.verify(best.name, &self.observer.stores.keys).await {
             Err(BucketError::Damaged(_)) if !member.position.lacks(best.position) => {
-                self.upload(bucket, head).await.map(|()| Outcome::Wait)
+                self.upload(bucket, manifest).await.map(|()| Outcome::Wait)
             }
             verified => verified.map(|_| Outcome::RestartBlank),
         }
@@ -300,12 +307,17 @@ impl<'a> Watcher<'a> {
             cluster: self.cluster,
             raft_id: self.raft.status().id,
         };
-        if let Err(error) = self.parts.dir.work(move |dir| handed_over.store(dir)).await {
+        if let Err(error) = self
+            .components
+            .dir
+            .work(move |dir| handed_over.store(dir))
+            .await
+        {
             return warn!(target: "agent.backup", error = %chain(&error), "cannot set the raft data aside, will retry");
         }
         warn!(target: "agent.backup", cluster_id = %self.cluster,
             "the quorum is lost for good, and the store has this server's data; restarting to restore it");
-        let _already_ending = self.parts.end.try_send(End::Restart);
+        let _already_ending = self.components.end.try_send(End::Restart);
         std::future::pending::<()>().await;
     }
 }

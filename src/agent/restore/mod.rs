@@ -5,15 +5,15 @@
 //! of that cluster remains. Its services are on disk.
 
 mod advice;
-mod blank;
+pub(crate) mod at_bootstrap;
 mod cloud;
 mod command;
 pub(crate) mod hold;
 mod member;
 mod observe;
 mod partners;
-pub(crate) mod restore;
 mod role;
+mod uninitialised;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::backups::Replacement;
-use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
-use quorate_base::datadir::{DataDirError, Home};
+use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, ReplacementDecision, consider};
+use quorate_base::datadir::{DataDirError, PeerAddress};
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, FleetInterval, Reason, chain, short_list};
 use quorate_gossip::ConflictKind;
@@ -34,7 +34,7 @@ use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::End;
 use crate::membership::evidence::Evidence;
 use crate::membership::{cluster_id, conflicts};
@@ -54,26 +54,28 @@ const ELECTION: Duration = Duration::from_secs(3);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(parts: Arc<Parts>, evidence: watch::Receiver<Evidence>) {
+pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<Evidence>) {
     // Until then, a client may not know the servers of its own cluster.
     conflicts::sources_tried(evidence).await;
     loop {
-        let is_ready = || parts.why.said().reason == Reason::Ready;
+        let is_ready = || components.why.said().reason == Reason::Ready;
         sleep(if is_ready() {
             SHARE_INTERVAL
         } else {
-            let fleet = parts.raft().map_or_else(|| parts.peers.fleet(), |_| 0);
+            let fleet = components
+                .raft()
+                .map_or_else(|| components.peers.fleet(), |_| 0);
             POLL_INTERVAL
                 .at(fleet)
                 .mul_f64(rand::random_range(0.75..=1.0))
         })
         .await;
         let mut done = Ok(());
-        if parts.is_server() {
-            done = parts.ask_own_servers().await.map(drop);
+        if components.is_server() {
+            done = components.ask_own_servers().await.map(drop);
         }
-        if !is_ready() && (!parts.is_server() || parts.membership.cluster().is_none()) {
-            done = done.and(parts.ask_other_cluster().await);
+        if !is_ready() && (!components.is_server() || components.membership.cluster().is_none()) {
+            done = done.and(components.ask_other_cluster().await);
         }
         if let Err(error) = done {
             warn!(target: "agent", error = %chain(&error), "cannot record a succession, will retry");
@@ -82,7 +84,7 @@ pub(crate) async fn run(parts: Arc<Parts>, evidence: watch::Receiver<Evidence>) 
     }
 }
 
-impl Parts {
+impl Components {
     /// Names this server's cluster, or the one that it will bootstrap, as the successor of `old`.
     pub(crate) async fn replace_cluster(
         &self,
@@ -255,15 +257,15 @@ impl Parts {
     }
 
     /// Acts on an offer. `homes` are servers of the cluster that made it.
-    async fn take(&self, offer: &Offer, mut homes: Vec<Home>) -> Result<(), DataDirError> {
+    async fn take(&self, offer: &Offer, mut homes: Vec<PeerAddress>) -> Result<(), DataDirError> {
         let mut decision = self.decide(offer).await;
-        if matches!(decision, Succession::Follow(_)) {
+        if matches!(decision, ReplacementDecision::Follow(_)) {
             sleep(ELECTION).await;
             decision = self.decide(offer).await;
         }
         let next = match decision {
-            Succession::Record(more) => return self.record(more).await,
-            Succession::Follow(next) => next,
+            ReplacementDecision::Record(more) => return self.record(more).await,
+            ReplacementDecision::Follow(next) => next,
         };
         let predecessors = offer.predecessors.clone();
         self.membership.add_predecessors(predecessors).await?;
@@ -281,7 +283,7 @@ impl Parts {
         std::future::pending().await
     }
 
-    async fn decide(&self, offer: &Offer) -> Succession {
+    async fn decide(&self, offer: &Offer) -> ReplacementDecision {
         let (agent, led) = (self.follower().await, self.led().await);
         consider(&Follower { led, ..agent }, offer)
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_autojoin::backup::decide::{Cause, Stage, decide};
 use quorate_autojoin::backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
-use quorate_autojoin::backup::{Backup, Head, Server};
+use quorate_autojoin::backup::{Backup, Manifest, Server};
 use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
@@ -17,10 +17,10 @@ use tokio::time::Instant;
 use super::cloud::Witness;
 use super::partners::{missed_backup, peers};
 use super::role::Roles;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
-/// How often a server looks for a new head.
+/// How often a server looks for a new manifest.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a leader has to object. That allows for an election, a poll, and a request that times out.
 pub(super) const OBJECTION_TIME: Duration = Duration::from_secs(20);
@@ -31,7 +31,7 @@ const WRITES_MAX: usize = 8;
 
 /// One server's view of its store, with what it has to remember from one round to the next.
 pub(super) struct Observer<'a> {
-    pub(super) parts: &'a Parts,
+    pub(super) components: &'a Components,
     pub(super) stores: &'a Stores,
     raft_id: RaftId,
     /// `None` on a blank server.
@@ -44,18 +44,18 @@ pub(super) struct Observer<'a> {
 
 impl<'a> Observer<'a> {
     pub(super) fn new(
-        parts: &'a Parts,
+        components: &'a Components,
         stores: &'a Stores,
         raft_id: RaftId,
         roles: Option<Roles<'a>>,
         evidence: watch::Receiver<Evidence>,
     ) -> Self {
         Self {
-            parts,
+            components,
             stores,
             raft_id,
             roles,
-            witness: Witness::new(parts, stores, evidence),
+            witness: Witness::new(components, stores, evidence),
             challenges: Challenges::default(),
             exclusive: None,
         }
@@ -76,15 +76,17 @@ impl<'a> Observer<'a> {
         let mut asked = None;
         for _ in 0..WRITES_MAX {
             let read_at = Instant::now();
-            let head = bucket.head().await?;
-            let mut observed = self.observe(head, read_at).await;
+            let manifest = bucket.manifest().await?;
+            let mut observed = self.observe(manifest, read_at).await;
             match self.decide(&bucket, &mut observed, &mut asked).await? {
                 Stage::Write(next) => {
-                    log_change(observed.head.as_ref(), &next);
+                    log_change(observed.manifest.as_ref(), &next);
                     let is_first = next.number == 0;
-                    bucket.propose_head(observed.head.as_ref(), *next).await?;
+                    bucket
+                        .propose_manifest(observed.manifest.as_ref(), *next)
+                        .await?;
                     if is_first {
-                        self.parts.backups.head_created.notify_waiters();
+                        self.components.backups.manifest_created.notify_waiters();
                     }
                 }
                 stage => {
@@ -104,14 +106,14 @@ impl<'a> Observer<'a> {
         asked: &mut Option<(Vec<Server>, CloudReport)>,
     ) -> Result<Stage, BucketError> {
         loop {
-            match (decide(observed), &observed.head) {
-                (Stage::ListBackups, Some(head)) => {
-                    observed.stored = Some(self.list(bucket, head).await?);
+            match (decide(observed), &observed.manifest) {
+                (Stage::ListBackups, Some(manifest)) => {
+                    observed.stored = Some(self.list(bucket, manifest).await?);
                 }
-                (Stage::AskCloud(servers), Some(head)) => {
+                (Stage::AskCloud(servers), Some(manifest)) => {
                     let report = match asked.take().filter(|(known, _)| *known == servers) {
                         Some((_, report)) => report,
-                        None => Box::pin(self.witness.report(head, &servers)).await,
+                        None => Box::pin(self.witness.report(manifest, &servers)).await,
                     };
                     observed.cloud = Some(report.clone());
                     *asked = Some((servers, report));
@@ -121,24 +123,28 @@ impl<'a> Observer<'a> {
         }
     }
 
-    /// Adds what the servers know to a head that was current at `read_at`.
-    pub(super) async fn observe(&mut self, head: Option<Head>, read_at: Instant) -> Observed {
-        let parts = self.parts;
-        let answer = self.challenges.answer(head.as_ref(), read_at);
-        let own = parts.as_server(self.raft_id);
-        let view = parts.raft_view.borrow().clone();
+    /// Adds what the servers know to a manifest that was current at `read_at`.
+    pub(super) async fn observe(
+        &mut self,
+        manifest: Option<Manifest>,
+        read_at: Instant,
+    ) -> Observed {
+        let components = self.components;
+        let answer = self.challenges.answer(manifest.as_ref(), read_at);
+        let own = components.as_server(self.raft_id);
+        let view = components.raft_view.borrow().clone();
         let only_follows =
-            view.leader.is_some() && !view.is_leader && !parts.backups.may_be_replaced();
+            view.leader.is_some() && !view.is_leader && !components.backups.may_be_replaced();
         let peers = if only_follows {
             Vec::new()
         } else {
-            peers(parts).await
+            peers(components).await
         };
         let member = match &mut self.roles {
-            Some(roles) => Some(roles.member(head.as_ref(), &own, &peers).await),
+            Some(roles) => Some(roles.member(manifest.as_ref(), &own, &peers).await),
             None => None,
         };
-        let bootstrap_obstacle = match parts.bootstrap() {
+        let bootstrap_obstacle = match components.bootstrap() {
             Some(bootstrap) if view.leader.is_none() => bootstrap
                 .obstacle_once_blank(&peers.iter().map(|peer| peer.server.raft_id).collect()),
             _ => None,
@@ -146,24 +152,24 @@ impl<'a> Observer<'a> {
         Observed {
             member,
             bootstrap_obstacle,
-            head,
+            manifest,
             answer,
-            ..blank_with_empty_store(parts, self.stores, own, peers)
+            ..blank_with_empty_store(components, self.stores, own, peers)
         }
     }
 
-    async fn list(&mut self, bucket: &Bucket, head: &Head) -> Result<Stored, BucketError> {
-        let backups = bucket.backups(head.cluster).await?;
+    async fn list(&mut self, bucket: &Bucket, manifest: &Manifest) -> Result<Stored, BucketError> {
+        let backups = bucket.backups(manifest.cluster).await?;
         let mut newest = backups.last().copied().map(Backup::named);
         // An operator may have chosen another backup because the newest cannot be read.
-        let is_chosen = head.order().is_some_and(|order| order.backup.is_some());
+        let is_chosen = manifest.order().is_some_and(|order| order.backup.is_some());
         if let Some(backup) = &mut newest
             && !is_chosen
-            && (head.backup.is_none() || backup.name.index > head.index)
+            && (manifest.backup.is_none() || backup.name.index > manifest.index)
         {
             *backup = bucket.describe(backup.name).await?;
         }
-        let opened = match head.source(newest) {
+        let opened = match manifest.source(newest) {
             Some(source) => {
                 bucket
                     .check_start(&source.name.to_string(), &self.stores.keys)
@@ -174,7 +180,7 @@ impl<'a> Observer<'a> {
         Ok(Stored {
             backups,
             newest,
-            newest_of_predecessor: bucket.newest_of_predecessor(head).await?,
+            newest_of_predecessor: bucket.newest_of_predecessor(manifest).await?,
             has_other_key: matches!(opened, Err(BucketError::OtherKey(_))),
             is_exclusive: self.is_exclusive(bucket).await?,
         })
@@ -199,28 +205,28 @@ impl<'a> Observer<'a> {
     }
 }
 
-/// Asks [`decide`] whether a server without data may go on, after it has found no head.
+/// Asks [`decide`] whether a server without data may go on, after it has found no manifest.
 pub(super) async fn check_empty_store(
-    parts: &Parts,
+    components: &Components,
     stores: &Stores,
     raft_id: RaftId,
 ) -> Result<(), Warning> {
-    let peers = peers(parts).await;
-    let own = parts.as_server(raft_id);
-    if decide(&blank_with_empty_store(parts, stores, own, peers)) == Stage::Idle {
+    let peers = peers(components).await;
+    let own = components.as_server(raft_id);
+    if decide(&blank_with_empty_store(components, stores, own, peers)) == Stage::Idle {
         return Ok(());
     }
-    Err(missed_backup(parts).await)
+    Err(missed_backup(components).await)
 }
 
-/// What a server without data observes if it finds no head.
+/// What a server without data observes if it finds no manifest.
 fn blank_with_empty_store(
-    parts: &Parts,
+    components: &Components,
     stores: &Stores,
     own: Server,
     peers: Vec<Peer>,
 ) -> Observed {
-    let predecessors = parts.membership.predecessors();
+    let predecessors = components.membership.predecessors();
     let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
     let (released, held) = predecessors.clusters().into_iter().partition(is_released);
     Observed {
@@ -231,16 +237,16 @@ fn blank_with_empty_store(
         addresses: stores.addresses.clone(),
         held,
         released,
-        knew_of_backup: lock(&parts.backups.finding).knows_of_backup(),
+        knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
         bootstrap_obstacle: None,
-        head: None,
+        manifest: None,
         answer: Answer::Pending,
         stored: None,
         cloud: None,
     }
 }
 
-fn log_change(old: Option<&Head>, next: &Head) {
+fn log_change(old: Option<&Manifest>, next: &Manifest) {
     let Some(old) = old else { return };
     let cluster_id = next.cluster.to_string();
     if next.is_lost() && !old.is_lost() {
@@ -252,7 +258,7 @@ fn log_change(old: Option<&Head>, next: &Head) {
     }
 }
 
-/// Times the head's challenge by this server's own clock, and notices objections.
+/// Times the manifest's challenge by this server's own clock, and notices objections.
 #[derive(Default)]
 struct Challenges {
     /// The number of the challenge, and since when the store has shown it without an error.
@@ -264,17 +270,17 @@ struct Challenges {
 }
 
 impl Challenges {
-    fn answer(&mut self, head: Option<&Head>, read_at: Instant) -> Answer {
-        let number = head.and_then(|head| Some(head.challenge.as_ref()?.number));
+    fn answer(&mut self, manifest: Option<&Manifest>, read_at: Instant) -> Answer {
+        let number = manifest.and_then(|manifest| Some(manifest.challenge.as_ref()?.number));
         let known = self.standing.filter(|(known, _)| Some(*known) == number);
         self.standing = known.or_else(|| Some((number?, Instant::now())));
-        let Some(head) = head else {
+        let Some(manifest) = manifest else {
             return Answer::Pending;
         };
         if number.is_none() && self.awaited.is_some() {
-            self.objectors = self.awaited.take().filter(|_| !head.is_lost());
+            self.objectors = self.awaited.take().filter(|_| !manifest.is_lost());
         }
-        if self.objectors.as_ref() == Some(&head.servers) && head.order().is_none() {
+        if self.objectors.as_ref() == Some(&manifest.servers) && manifest.order().is_none() {
             Answer::Objection
         } else if known.is_some_and(|(_, since)| read_at >= since + OBJECTION_TIME) {
             Answer::Silence
@@ -287,16 +293,16 @@ impl Challenges {
     fn note(&mut self, stage: &Stage, observed: &Observed) {
         let is_waiting = matches!(stage, Stage::Blocked(Cause::Confirming { .. }))
             || matches!(observed.cloud, Some(CloudReport::OtherMachines(_)));
-        if let Some(head) = &observed.head
+        if let Some(manifest) = &observed.manifest
             && is_waiting
-            && head.challenge.is_some()
+            && manifest.challenge.is_some()
         {
-            self.awaited = Some(head.servers.clone());
+            self.awaited = Some(manifest.servers.clone());
         }
     }
 }
 
-impl Parts {
+impl Components {
     /// This server as the store's records describe it.
     pub(super) fn as_server(&self, raft_id: RaftId) -> Server {
         Server {

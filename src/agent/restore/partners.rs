@@ -12,19 +12,19 @@ use quorate_base::types::{NodeName, short_list};
 use quorate_gossip::members::{alive_servers, has_raft_id, other_servers};
 use quorate_server::protocol::{call, upgrade};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::server::bootstrap::{Gate, Partners};
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The views of the other servers that answer.
-async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
-    let members = parts.gossip.servers();
-    let others = other_servers(&members, parts.gossip.own().node_id)
+async fn views(components: &Components) -> Vec<(NodeName, BackupView)> {
+    let members = components.gossip.servers();
+    let others = other_servers(&members, components.gossip.own().node_id)
         .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)))
         .filter(|it| upgrade::server_runs(upgrade::V0_5, it.1, &members));
     let asked = others.map(async |(name, addr)| {
-        let answer = call::backup_view().send(parts.router.pool(), addr, ASK_TIMEOUT);
+        let answer = call::backup_view().send(components.router.pool(), addr, ASK_TIMEOUT);
         Some((name.clone(), answer.await.ok()?))
     });
     let answers = join_all(asked.collect::<Vec<_>>()).await;
@@ -32,10 +32,10 @@ async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
 }
 
 /// The other servers that answer, as the decision sees them.
-pub(super) async fn peers(parts: &Parts) -> Vec<Peer> {
-    let url = parts.backups.first_url();
-    let views = views(parts).await;
-    let members = parts.gossip.servers();
+pub(super) async fn peers(components: &Components) -> Vec<Peer> {
+    let url = components.backups.first_url();
+    let views = views(components).await;
+    let members = components.gossip.servers();
     let peer = |(name, view): (NodeName, BackupView)| {
         let member = members
             .iter()
@@ -55,8 +55,8 @@ pub(super) async fn peers(parts: &Parts) -> Vec<Peer> {
 }
 
 /// Says which other servers know of a backup to restore, and where.
-pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
-    let mut finders = views(parts).await;
+pub(super) async fn found_by_others(components: &Components) -> Option<String> {
+    let mut finders = views(components).await;
     let has_seen_it = finders
         .iter()
         .any(|it| it.1.finding == BackupAvailability::Backup);
@@ -72,10 +72,10 @@ pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
 }
 
 /// The warning of a server that may not start without data, although it finds its store empty.
-pub(super) async fn missed_backup(parts: &Parts) -> Warning {
-    let found = found_by_others(parts).await;
+pub(super) async fn missed_backup(components: &Components) -> Warning {
+    let found = found_by_others(components).await;
     let found = found.unwrap_or_else(|| "a backup was found earlier".to_owned());
-    let url = parts.backups.first_url().unwrap_or_default();
+    let url = components.backups.first_url().unwrap_or_default();
     Warning::new(
         format!("this server finds {url} empty, but {found}"),
         "Mount the folder on this server, or give all servers the same backup.url. `quorate info -why` on the other \
@@ -85,13 +85,13 @@ pub(super) async fn missed_backup(parts: &Parts) -> Warning {
 }
 
 /// The servers that know of the backup, and would restore it from the same place.
-pub(super) async fn partners(parts: &Parts) -> Partners {
-    let url = parts.backups.first_url();
-    let mut views = views(parts).await;
+pub(super) async fn partners(components: &Components) -> Partners {
+    let url = components.backups.first_url();
+    let mut views = views(components).await;
     views.retain(|(_, view)| {
         view.restores && view.backup_url == url && view.finding.knows_of_backup()
     });
-    let own = parts.gossip.own().server().map(|role| role.raft_id);
+    let own = components.gossip.own().server().map(|role| role.raft_id);
     let stuck = views
         .iter()
         .filter(|(_, view)| view.finding == BackupAvailability::OutOfReach);
@@ -107,8 +107,8 @@ pub(super) async fn partners(parts: &Parts) -> Partners {
 
 /// Names the new servers with which this one would form no cluster, although its gate is open. They
 /// need not be blank, because one that knows nothing of the backup keeps making proposals.
-pub(super) fn left_out(parts: &Parts, gate: &Gate) -> Option<Warning> {
-    let members = parts.gossip.servers();
+pub(super) fn left_out(components: &Components, gate: &Gate) -> Option<Warning> {
+    let members = components.gossip.servers();
     let (silent, older): (Vec<_>, Vec<_>) = alive_servers(&members)
         .filter(|(_, role)| !gate.accepts(std::iter::once(role.raft_id)))
         .map(|(it, _)| &it.says)

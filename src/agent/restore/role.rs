@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_autojoin::backup::observed::{Leader, Member, Peer, Role};
-use quorate_autojoin::backup::{Head, Machine, Server};
+use quorate_autojoin::backup::{Machine, Manifest, Server};
 use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, chain};
@@ -13,7 +13,7 @@ use quorate_state::State;
 use tokio::time::Instant;
 
 use super::cloud::NEW_MACHINE_TIME;
-use crate::components::Parts;
+use crate::components::Components;
 
 /// How long a server has no leader before it counts as a survivor. An election takes less.
 const ELECTION: Duration = Duration::from_secs(3);
@@ -21,20 +21,24 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// What a member remembers about its roles.
 pub(super) struct Roles<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     raft: &'a Raft,
     cluster: ClusterId,
     leaderless_since: Option<Instant>,
     /// The last term that this server has led.
     term: Option<(u64, Leader)>,
-    /// The head's servers, and since when it has listed just these.
+    /// The manifest's servers, and since when it has listed just these.
     listed: Option<(Vec<Server>, Instant)>,
 }
 
 impl<'a> Roles<'a> {
-    pub(super) const fn new(parts: &'a Parts, raft: &'a Raft, cluster: ClusterId) -> Self {
+    pub(super) const fn new(
+        components: &'a Components,
+        raft: &'a Raft,
+        cluster: ClusterId,
+    ) -> Self {
         Self {
-            parts,
+            components,
             raft,
             cluster,
             leaderless_since: None,
@@ -43,15 +47,15 @@ impl<'a> Roles<'a> {
         }
     }
 
-    /// Call this after reading `head`, so that a former leader cannot overwrite the next one's record.
+    /// Call this after reading `manifest`, so that a former leader cannot overwrite the next one's record.
     pub(super) async fn member(
         &mut self,
-        head: Option<&Head>,
+        manifest: Option<&Manifest>,
         own: &Server,
         peers: &[Peer],
     ) -> Member {
         let Self {
-            parts,
+            components,
             raft,
             cluster,
             ..
@@ -63,12 +67,12 @@ impl<'a> Roles<'a> {
             && raft.read_barrier(Freshness::Quorum).await.is_ok()
             && raft.status().term == before.term
         {
-            Role::Leader(self.leader(head, before.term))
+            Role::Leader(self.leader(manifest, before.term))
         } else {
             Role::Follower
         };
-        let position = if head.is_some_and(|head| head.awaits_survivor(cluster, own)) {
-            position(&last_state(parts, raft).await, raft)
+        let position = if manifest.is_some_and(|manifest| manifest.awaits_survivor(cluster, own)) {
+            position(&last_state(components, raft).await, raft)
         } else {
             position(&raft.shared_state(), raft)
         };
@@ -82,9 +86,9 @@ impl<'a> Roles<'a> {
                 .map(|server| describe(raft, server))
                 .collect(),
             position,
-            has_moved: parts.backups.has_moved(),
-            is_fenced: parts.backups.is_fenced(),
-            restores: parts.backups.restores,
+            has_moved: components.backups.has_moved(),
+            is_fenced: components.backups.is_fenced(),
+            restores: components.backups.restores,
         }
     }
 
@@ -99,13 +103,13 @@ impl<'a> Roles<'a> {
         let answers = |voter: &&PeerStatus| {
             voter.id == status.id || peers.iter().any(|peer| peer.server.raft_id == voter.id)
         };
-        self.parts.backups.restores
-            && self.parts.config.cloud.enabled
+        self.components.backups.restores
+            && self.components.config.cloud.enabled
             && since.elapsed() >= ELECTION
             && status.voters().filter(answers).count() * 2 <= status.voters().count()
     }
 
-    fn leader(&mut self, head: Option<&Head>, term: u64) -> Leader {
+    fn leader(&mut self, manifest: Option<&Manifest>, term: u64) -> Leader {
         self.term.take_if(|(known, _)| *known != term);
         let (_, leader) = self.term.get_or_insert_with(|| {
             let leader = Leader {
@@ -117,13 +121,14 @@ impl<'a> Roles<'a> {
             };
             (term, leader)
         });
-        leader.day = self.parts.clock.now_ms() / DAY_MS;
-        if let Some(head) = head {
-            leader.note(head, self.cluster);
-            self.listed.take_if(|(servers, _)| *servers != head.servers);
+        leader.day = self.components.clock.now_ms() / DAY_MS;
+        if let Some(manifest) = manifest {
+            leader.note(manifest, self.cluster);
+            self.listed
+                .take_if(|(servers, _)| *servers != manifest.servers);
             let (_, since) = self
                 .listed
-                .get_or_insert_with(|| (head.servers.clone(), Instant::now()));
+                .get_or_insert_with(|| (manifest.servers.clone(), Instant::now()));
             leader.has_old_machines = since.elapsed() >= NEW_MACHINE_TIME;
         }
         *leader
@@ -131,9 +136,9 @@ impl<'a> Roles<'a> {
 }
 
 /// A survivor's state after its whole log, whose last entries the lost leader may have acknowledged.
-pub(super) async fn last_state(parts: &Parts, raft: &Raft) -> State {
+pub(super) async fn last_state(components: &Components, raft: &Raft) -> State {
     let own = raft.status().id;
-    let replayed = parts
+    let replayed = components
         .dir
         .work(move |dir| dir.location().map(|path| offline::last_state(path, own)));
     match replayed.await.transpose() {
@@ -145,7 +150,7 @@ pub(super) async fn last_state(parts: &Parts, raft: &Raft) -> State {
     }
 }
 
-/// A server with the machine from its entry in the catalog, in case the head lacks it.
+/// A server with the machine from its entry in the catalog, in case the manifest lacks it.
 fn describe(raft: &Raft, server: &PeerStatus) -> Server {
     let state = raft.shared_state();
     let meta = |name| {

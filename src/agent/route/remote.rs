@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_api::wan::{FailedOver, Failover, no_path};
 use quorate_api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, NodeError, Select, Selection};
-use quorate_autojoin::peers::datacenters::{Trouble, TroubleKind};
+use quorate_autojoin::peers::datacenters::{ExchangeFailure, ExchangeFailureKind};
 use quorate_base::telemetry::series;
 use quorate_base::types::{ClusterId, Datacenter, Member, chain};
 use quorate_server::protocol::wan::{Part, Target, WanRequest};
@@ -317,7 +317,7 @@ fn conclude(
     let (tried, trouble) = match answer.map(|bytes| protocol::decode(&bytes)) {
         Ok(Ok(Response::NotLinked(cause))) => (
             Attempt::Retry(NodeError::NoLeader),
-            Some((TroubleKind::Refused, cause)),
+            Some((ExchangeFailureKind::Refused, cause)),
         ),
         // The advice in these errors would otherwise be followed in the wrong datacenter.
         Ok(Ok(Response::Failed(error)))
@@ -350,7 +350,7 @@ fn conclude(
         wan.table(|table| table.pass_over(&name, to));
     }
     if let Some((kind, cause)) = trouble {
-        wan.note_trouble(Trouble {
+        wan.note_trouble(ExchangeFailure {
             kind,
             name: Some(name),
             addr: to,

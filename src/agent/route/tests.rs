@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use quorate_api::{Consistency, Reading, Select, Selection};
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::host::Real;
 use quorate_base::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};
 use quorate_gossip::{GossipConfig, Tuning};
@@ -35,13 +35,13 @@ enum Act {
 const IS_LED: Act = Act::Answers(|request| match request {
     Request::Leader => Response::Leader(Some(loopback())),
     Request::Write(_) => Response::Written(Applied::Done),
-    Request::Why => Response::Why(Said::plain(Reason::Ready).into()),
+    Request::Why => Response::Why(Readiness::plain(Reason::Ready).into()),
     _ => Response::Peers(Vec::new()),
 });
 
 const IS_LEADERLESS: Act = Act::Answers(|request| match request {
     Request::Leader => Response::Leader(None),
-    Request::Why => Response::Why(Said::plain(Reason::NoLeader).into()),
+    Request::Why => Response::Why(Readiness::plain(Reason::NoLeader).into()),
     _ => Response::NotLeader,
 });
 

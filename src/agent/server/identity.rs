@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_autojoin::bootstrap::{Ledger, Seat};
+use quorate_autojoin::bootstrap::{Ledger, LedgerState};
 use quorate_base::datadir::owner::{Found, Log, Owner, Progress};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::log::{info, warn};
@@ -104,10 +104,14 @@ impl Starting {
 
     fn survey(self, dir: &DataDir, id: RaftId, ledger: &Ledger) -> Result<Found, DataDirError> {
         let progress = match ledger.seat() {
-            Seat::Blank => Progress::Blank,
-            Seat::Preparing(_) | Seat::Promised { .. } | Seat::Wiping(_) => Progress::Promised,
-            Seat::Member(_) if dir.load::<()>(EMPTY_LOG_MARKER)?.is_none() => Progress::Member,
-            Seat::Founding(_) | Seat::Member(_) => Progress::Started,
+            LedgerState::Blank => Progress::Blank,
+            LedgerState::Preparing(_) | LedgerState::Promised { .. } | LedgerState::Wiping(_) => {
+                Progress::Promised
+            }
+            LedgerState::Member(_) if dir.load::<()>(EMPTY_LOG_MARKER)?.is_none() => {
+                Progress::Member
+            }
+            LedgerState::Founding(_) | LedgerState::Member(_) => Progress::Started,
         };
         let mut found = Found {
             owner: dir.raft_owner(id)?,
@@ -138,7 +142,7 @@ impl Starting {
 /// The server remembers that its cluster exists, so it helps to bootstrap no second one. The
 /// exception is a cluster in which it never met another agent: nothing is left of that.
 fn renew(dir: &DataDir, ledger: &Ledger) -> Result<RaftId, DataDirError> {
-    if *ledger.seat() != Seat::Blank {
+    if *ledger.seat() != LedgerState::Blank {
         let has_met_others = !dir.peers()?.is_empty();
         let cluster = ledger.cluster().filter(|_| has_met_others);
         let heard = cluster.and_then(|cluster| Ledger::default().with_heard(cluster));

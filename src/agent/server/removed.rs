@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::datadir::DataDir;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::{ClusterId, RaftId, Reason};
@@ -55,11 +55,11 @@ pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
 
 /// Converts the removal message to a readiness status. Drops the `removed: ` prefix, because it
 /// would repeat the reason code.
-pub(crate) fn as_said(message: &str) -> Said {
+pub(crate) fn as_said(message: &str) -> Readiness {
     let line = message.strip_prefix("removed: ").unwrap_or(message);
-    Said {
+    Readiness {
         line: line.to_owned(),
-        ..Said::plain(Reason::Removed)
+        ..Readiness::plain(Reason::Removed)
     }
 }
 

@@ -12,13 +12,13 @@ use quorate_raft::{Raft, TransferError};
 use quorate_server::protocol::{call, upgrade};
 use quorate_server::serve::stopping::draining_servers;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::server::autopilot::peers;
 
 /// How long another server may take to try the store. One that needs longer is no better as the leader.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Parts {
+impl Components {
     /// Whether the server at `addr` could store a backup now. One before 0.8 cannot be asked.
     pub(super) async fn reaches_store(&self, addr: SocketAddr, limit: Duration) -> bool {
         let pool = self.router.pool();

@@ -1,13 +1,13 @@
 //! The backup of a server that stops. The server stores its whole log, unless a leader goes on without
 //! it and reaches the store. That leader has every acknowledged write, and does the same in its turn.
 //!
-//! Each server also notes its stop in the head, from which the next start tells whether a write is lost.
+//! Each server also notes its stop in the manifest, from which the next start tells whether a write is lost.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_autojoin::backup::stop::Stop;
-use quorate_autojoin::backup::{Head, Location, Position};
+use quorate_autojoin::backup::{Location, Manifest, Position};
 use quorate_base::log::warn;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{ClusterId, chain};
@@ -19,7 +19,7 @@ use quorate_server::serve::backups::upload::{Upload, position};
 use quorate_state::State;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::components::Parts;
+use crate::components::Components;
 
 /// The time for a step whose failure costs only a needless backup or a needless warning.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,7 +29,7 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A server whose raft has shut down, so that its log is final.
 struct Stopped<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     raft: &'a Raft,
     stores: &'a Stores,
     cluster: ClusterId,
@@ -42,7 +42,7 @@ struct Stopped<'a> {
     deadline: Instant,
 }
 
-impl Parts {
+impl Components {
     /// Call this once raft has shut down. `before` is its status from just before that.
     pub(crate) async fn take_last_backup(&self, before: &Status, before_ms: u64) {
         let (Some((raft, stores)), Some(cluster)) =
@@ -54,7 +54,7 @@ impl Parts {
         let quorum_age = before.last_contact.filter(|_| before.is_leader());
         let storing = async {
             let stopped = Stopped {
-                parts: self,
+                components: self,
                 raft,
                 stores,
                 cluster,
@@ -93,8 +93,8 @@ impl Stopped<'_> {
         let Some((_, leader)) = leader.as_ref().filter(|(leader, _)| leader != id) else {
             return false;
         };
-        let (pool, addr) = (self.parts.router.pool(), leader.rpc_addr);
-        self.parts.reaches_store(addr, STEP_TIMEOUT).await
+        let (pool, addr) = (self.components.router.pool(), leader.rpc_addr);
+        self.components.reaches_store(addr, STEP_TIMEOUT).await
             && call::stopping(*id)
                 .send(pool, addr, STEP_TIMEOUT)
                 .await
@@ -103,7 +103,7 @@ impl Stopped<'_> {
 
     async fn store(&self) -> Result<(), BucketError> {
         let Self {
-            parts,
+            components,
             raft,
             stores,
             ..
@@ -114,13 +114,13 @@ impl Stopped<'_> {
             None if self.before.is_leader() => (raft.state(), self.before.term),
             None => return Ok(()),
         };
-        if !parts
+        if !components
             .backups
-            .may_back_up(&state, &parts.membership.predecessors())
+            .may_back_up(&state, &components.membership.predecessors())
         {
             return Ok(());
         }
-        let mut upload = Upload::new(state, raft, parts.clock.now_ms(), &stores.keys).await?;
+        let mut upload = Upload::new(state, raft, components.clock.now_ms(), &stores.keys).await?;
         let mut committed = position(&raft.shared_state(), raft);
         (upload.position.term, committed.term) = (Some(term), Some(term));
         upload.committed = (committed != upload.position).then_some(committed);
@@ -137,7 +137,7 @@ impl Stopped<'_> {
             return Ok(self.raft.state());
         }
         let own = self.before.id;
-        let replayed = (self.parts.dir)
+        let replayed = (self.components.dir)
             .work(move |dir| dir.location().map(|path| offline::last_state(path, own)));
         match replayed.await.transpose() {
             Ok(state) => Ok(state.unwrap_or_else(|| self.raft.state())),
@@ -149,13 +149,13 @@ impl Stopped<'_> {
         &self,
         upload: &Upload<'_>,
         location: &Location,
-        has_head: bool,
+        has_manifest: bool,
     ) -> Result<(), BucketError> {
         let attempt = async || {
             let bucket = self.stores.open(location).await?;
-            let stored = upload.store_last(&bucket, self.cluster, self.led_until_ms, has_head);
+            let stored = upload.store_last(&bucket, self.cluster, self.led_until_ms, has_manifest);
             let backup = stored.await?;
-            if has_head {
+            if has_manifest {
                 self.note_stop(Some(backup)).await?;
             }
             Ok(())
@@ -175,7 +175,7 @@ impl Stopped<'_> {
 
     /// Only a restore at bootstrap reads the note. A disk that may be a copy must not speak for its original.
     async fn note_stop(&self, backup: Option<Position>) -> Result<(), BucketError> {
-        let is_needed = self.stores.config.restores && !self.parts.backups.may_be_replaced();
+        let is_needed = self.stores.config.restores && !self.components.backups.may_be_replaced();
         let Some((index, term)) = self.last_entry.filter(|_| is_needed) else {
             return Ok(());
         };
@@ -186,11 +186,11 @@ impl Stopped<'_> {
             voters: self.raft.status().voters().map(|voter| voter.id).collect(),
             backup,
         };
-        let note = |head: &mut Head| head.note_stop(self.cluster, &stop);
+        let note = |manifest: &mut Manifest| manifest.note_stop(self.cluster, &stop);
         self.stores
             .first()
             .await?
-            .change_head(self.cluster, note)
+            .change_manifest(self.cluster, note)
             .await
     }
 }

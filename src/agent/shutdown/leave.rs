@@ -24,7 +24,7 @@ use quorate_raft::Raft;
 use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::End;
 use crate::server::autopilot::{peers, servers};
 
@@ -52,7 +52,7 @@ const LAST_VOTER_STAYS: Duration = Duration::from_millis(500);
 /// The time and cause of the last failed leadership transfer, if any.
 type NotHandedOver = Option<(Instant, String)>;
 
-impl Parts {
+impl Components {
     /// Leaves the cluster: transfers leadership, notifies all members, and waits to be removed from
     /// raft. Returns one line describing each step.
     ///

@@ -11,7 +11,7 @@ use quorate_base::log::{error, info};
 use quorate_base::types::chain;
 use tokio::time::sleep;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::End;
 use crate::server::removed::{RECORD, Verdict, as_said};
 
@@ -20,26 +20,29 @@ use crate::server::removed::{RECORD, Verdict, as_said};
 const SHOWN_FOR: Duration = Duration::from_secs(1);
 
 /// Runs until this server finds out that it was removed.
-pub(crate) async fn run(parts: Arc<Parts>) {
-    if let Some(said) = parts.peers.removed().await
-        && let Some(cluster) = parts.membership.cluster()
+pub(crate) async fn run(components: Arc<Components>) {
+    if let Some(said) = components.peers.removed().await
+        && let Some(cluster) = components.membership.cluster()
     {
-        stop(&parts, Verdict { cluster, said }).await;
+        stop(&components, Verdict { cluster, said }).await;
     }
 }
 
 /// Shuts this server down after an operator removed it. The server first shows the removal in its
 /// API and records the removal on disk. It then leaves gossip, so that other members do not report
 /// it as failed.
-async fn stop(parts: &Parts, verdict: Verdict) {
-    let why = verdict.message(&parts.dir);
-    parts.why.remove(as_said(&why)).await;
-    let stored = parts.dir.work(move |dir| dir.store(RECORD, &verdict)).await;
+async fn stop(components: &Components, verdict: Verdict) {
+    let why = verdict.message(&components.dir);
+    components.why.remove(as_said(&why)).await;
+    let stored = components
+        .dir
+        .work(move |dir| dir.store(RECORD, &verdict))
+        .await;
     if let Err(error) = stored {
         error!(target: "agent.server", error = %chain(&error),
             "cannot record the removal; the next start will check with the other servers again");
     }
     info!(target: "agent.server", reason = RECORD, "leaving the cluster");
-    tokio::join!(parts.gossip.leave(), sleep(SHOWN_FOR));
-    let _already_ending = parts.end.try_send(End::Failed(why));
+    tokio::join!(components.gossip.leave(), sleep(SHOWN_FOR));
+    let _already_ending = components.end.try_send(End::Failed(why));
 }

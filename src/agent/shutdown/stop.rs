@@ -10,7 +10,7 @@ use quorate_raft::{Raft, TransferError};
 use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::components::Parts;
+use crate::components::Components;
 
 /// How long the leader may take to move the votes.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
@@ -18,7 +18,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 const ASKING_TIME: Duration = Duration::from_secs(2);
 const ASKING_PAUSE: Duration = Duration::from_millis(100);
 
-impl Parts {
+impl Components {
     /// Hands leadership over, if this server leads and another voter stays.
     pub(crate) async fn step_down(&self) {
         let Some(raft) = self.raft() else { return };

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_api::warnings::{Warnings, is_settling, log_readiness};
-use quorate_autojoin::why::{Finding, Listing, Report, Said, Source};
+use quorate_autojoin::why::{Finding, Listing, Readiness, Report, Source};
 use quorate_base::host::lock;
 use quorate_base::types::Reason;
 use tokio::sync::watch;
@@ -29,7 +29,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 /// The published readiness status, and the time at which its reason code last changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Published {
-    said: Said,
+    said: Readiness,
     since: Instant,
     since_ms: u64,
     is_formed: bool,
@@ -46,12 +46,12 @@ pub(crate) struct Why {
     /// shutdown begins.
     pub(crate) leaving: Arc<watch::Sender<Option<Vec<String>>>>,
     /// Set if this server was removed from its cluster.
-    pub(crate) removed: Arc<watch::Sender<Option<Said>>>,
+    pub(crate) removed: Arc<watch::Sender<Option<Readiness>>>,
     pub(crate) warnings: Warnings,
     /// The checks that have not passed.
     pub(crate) findings: watch::Sender<Vec<Finding>>,
     /// What other servers have just reported about themselves, by name.
-    pub(crate) reported: watch::Sender<BTreeMap<String, Said>>,
+    pub(crate) reported: watch::Sender<BTreeMap<String, Readiness>>,
 }
 
 /// The sending side of [`Why`], owned by the readiness loop.
@@ -61,7 +61,7 @@ pub(crate) struct Publisher {
     heartbeat: watch::Sender<Instant>,
     findings: watch::Receiver<Vec<Finding>>,
     /// The last readiness status that was logged, and when; `None` if none has been logged yet.
-    logged: Mutex<Option<(Said, Instant)>>,
+    logged: Mutex<Option<(Readiness, Instant)>>,
     /// Whether the current reason has yet to be logged as a warning, with its advice.
     was_settling: AtomicBool,
 }
@@ -73,7 +73,7 @@ impl Why {
         now_ms: u64,
     ) -> (Self, Publisher) {
         let (shown, seen) = watch::channel(Published {
-            said: Said::plain(Reason::Starting),
+            said: Readiness::plain(Reason::Starting),
             since: Instant::now(),
             since_ms: now_ms,
             is_formed: false,
@@ -111,7 +111,7 @@ impl Why {
 
     /// Reports that this server was removed from its cluster. Waits until the API shows the
     /// removal, with a timeout in case the readiness loop hangs.
-    pub(crate) async fn remove(&self, said: Said) {
+    pub(crate) async fn remove(&self, said: Readiness) {
         self.removed.send_replace(Some(said));
         let mut shown = self.shown.clone();
         let published = shown.wait_for(|shown| shown.said.reason == Reason::Removed);
@@ -181,7 +181,7 @@ impl Why {
     }
 
     /// The current reason code and its explanation.
-    pub(crate) fn said(&self) -> Said {
+    pub(crate) fn said(&self) -> Readiness {
         self.shown.borrow().said.clone()
     }
 
@@ -204,7 +204,7 @@ impl Why {
 }
 
 impl Publisher {
-    pub(crate) fn publish(&self, said: Said, is_formed: bool, now_ms: u64) {
+    pub(crate) fn publish(&self, said: Readiness, is_formed: bool, now_ms: u64) {
         self.heartbeat.send_replace(Instant::now());
         let held = match &*self.shown.borrow() {
             shown if shown.said.reason == said.reason => shown.since.elapsed(),
@@ -232,7 +232,7 @@ impl Publisher {
     /// Returns whether the readiness status `said` should be logged now, and if so, marks it as
     /// logged. A changed reason code is always logged. Changes to the message alone are rate
     /// limited.
-    fn should_log(&self, said: &Said) -> bool {
+    fn should_log(&self, said: &Readiness) -> bool {
         let mut logged = lock(&self.logged);
         let is_due = logged.as_ref().is_none_or(|(last, at)| {
             let is_late = at.elapsed() >= LOG_EVERY;

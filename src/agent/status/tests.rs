@@ -7,10 +7,10 @@ fn why() -> (Why, Publisher) {
     Why::new(seen, 0)
 }
 
-fn said(reason: Reason, line: &str) -> Said {
-    Said {
+fn said(reason: Reason, line: &str) -> Readiness {
+    Readiness {
         line: line.to_owned(),
-        ..Said::plain(reason)
+        ..Readiness::plain(reason)
     }
 }
 
@@ -89,7 +89,7 @@ async fn liveness_ends_five_seconds_after_last_tick() {
     let (why, publisher) = why();
     for _ in 0..10 {
         pass(Duration::from_secs(4)).await;
-        publisher.publish(Said::plain(Reason::NoLeader), false, 0);
+        publisher.publish(Readiness::plain(Reason::NoLeader), false, 0);
         assert!(why.report().is_live);
     }
     pass(Duration::from_millis(4_999)).await;

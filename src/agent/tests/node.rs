@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::poll;
 use quorate_api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
-use quorate_base::tls::make::{Ca, Wish};
+use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::types::{ClusterId, Health, Service, SessionId, chain};
 use quorate_config::testing::dev_config;
 use quorate_server::protocol::{RaftMessage, call};
@@ -276,13 +276,15 @@ fn write_certificates(dir: &std::path::Path) {
     std::fs::write(dir.join("ca"), ca.certificate).unwrap();
     std::fs::write(dir.join("ca-key"), ca.key).unwrap();
     for role in ["server", "client"] {
-        let wish = Wish {
+        let parameters = CertificateParameters {
             name: format!("{role}.dc1.consul"),
             days: 1,
             dns_names: Vec::new(),
             addresses: Vec::new(),
         };
-        let made = wish.make(&dir.join("ca"), &dir.join("ca-key")).unwrap();
+        let made = parameters
+            .make(&dir.join("ca"), &dir.join("ca-key"))
+            .unwrap();
         std::fs::write(dir.join(role), made.certificate + &made.key).unwrap();
     }
 }

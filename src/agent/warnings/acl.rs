@@ -16,31 +16,34 @@ use quorate_raft::Status;
 use quorate_server::serve::acl::agreement;
 use tokio::time::sleep;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::{AgentError, End};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(parts: Arc<Parts>) {
+pub(crate) async fn run(components: Arc<Components>) {
     let mut tick = every(POLL_INTERVAL);
     tick.reset();
     loop {
         tick.tick().await;
-        let warnings = &parts.why.warnings;
-        let sync = Box::pin(sync_denied(&parts)).await;
+        let warnings = &components.why.warnings;
+        let sync = Box::pin(sync_denied(&components)).await;
         warnings.set(WarningCode::AclSyncDenied, sync);
         let advice = "Remove that cause on a server. This agent tries again by itself.";
-        let refused = parts.services.refused().map(|it| Warning::new(it, advice));
+        let refused = components
+            .services
+            .refused()
+            .map(|it| Warning::new(it, advice));
         warnings.set(WarningCode::SyncRefused, refused);
-        warnings.set(WarningCode::NodeNameHeld, name_held(&parts));
-        warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
+        warnings.set(WarningCode::NodeNameHeld, name_held(&components));
+        warnings.set(WarningCode::AclDnsDenied, dns(&components).await);
         warnings.set(
             WarningCode::DnsRateLimited,
-            parts.denied_lookup.rate_warning(),
+            components.denied_lookup.rate_warning(),
         );
-        let is_waiting = parts
+        let is_waiting = components
             .router
             .local()
             .is_some_and(|it| it.guard().awaits_bootstrap());
@@ -51,35 +54,38 @@ pub(crate) async fn run(parts: Arc<Parts>) {
             )
         });
         warnings.set(WarningCode::AclNotEnforced, waiting);
-        let replication = parts.router.local().map(|it| it.replica().warnings());
+        let replication = components.router.local().map(|it| it.replica().warnings());
         for (code, warning) in replication.into_iter().flatten() {
             warnings.set(code, warning);
         }
-        compare_policies(&parts).await;
+        compare_policies(&components).await;
     }
 }
 
 /// A service that has lost its grant stays in the catalog until it changes. So this also asks what the
 /// next write would need.
-async fn sync_denied(parts: &Parts) -> Option<Warning> {
-    let tokens = &parts.access.tokens;
+async fn sync_denied(components: &Components) -> Option<Warning> {
+    let tokens = &components.access.tokens;
     let issued = tokens.issued();
     let of_files = tokens.now().config_file.clone();
     let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
-    let joiner = parts.joiner.as_ref().filter(|_| has_grant);
-    let mut ungranted = parts.services.ungranted();
+    let joiner = components.joiner.as_ref().filter(|_| has_grant);
+    let mut ungranted = components.services.ungranted();
     if !ungranted.is_empty() {
-        let caller = parts
+        let caller = components
             .access
             .identify(&ApiCaller::of(TokenSetting::ConfigFile));
-        let rights = parts.access.authorizer(caller, Resolution::Quick).await;
+        let rights = components
+            .access
+            .authorizer(caller, Resolution::Quick)
+            .await;
         ungranted.retain(|rule| {
             rights
                 .as_ref()
                 .is_ok_and(|it| !it.allows(rule.resource, rule.level, &rule.name))
         });
     }
-    let (line, advice) = parts.services.denied(&ungranted, |services| {
+    let (line, advice) = components.services.denied(&ungranted, |services| {
         let flags = join_with(services.iter().map(|name| format!("-service={name}")), " ");
         joiner?.grant_advice(&format!("services = {services:?}"), &flags)
     })?;
@@ -88,21 +94,24 @@ async fn sync_denied(parts: &Parts) -> Option<Warning> {
 
 /// Warns of tokens that this agent will need, but that the servers do not know. It asks about one
 /// token at a time, so that the load on the servers does not grow with the number of services.
-pub(crate) async fn watch_tokens(parts: Arc<Parts>) {
+pub(crate) async fn watch_tokens(components: Arc<Components>) {
     let mut unknown: HashSet<Secret> = HashSet::new();
     for turn in 0_usize.. {
-        sleep(REPORT_INTERVAL.at(parts.peers.fleet())).await;
-        let default = parts.access.tokens.now().default.clone();
+        sleep(REPORT_INTERVAL.at(components.peers.fleet())).await;
+        let default = components.access.tokens.now().default.clone();
         let default = default.map(|token| ("acl.tokens.default".to_owned(), token));
-        let mut in_use = parts.services.tokens_of_checks();
+        let mut in_use = components.services.tokens_of_checks();
         in_use.extend(default);
 
         // Without a leader, the question would only add to the load.
-        if parts.why.said().reason == Reason::Ready
+        if components.why.said().reason == Reason::Ready
             && let Some((_, token)) = in_use.get(turn % in_use.len().max(1))
         {
             let caller = ApiCaller::with_token(token.expose());
-            let rights = parts.access.authorizer(caller, Resolution::Confirmed).await;
+            let rights = components
+                .access
+                .authorizer(caller, Resolution::Confirmed)
+                .await;
             if rights.is_err_and(|error| error.kind() == ErrorKind::UnknownToken) {
                 unknown.insert(token.clone());
             } else {
@@ -120,7 +129,7 @@ pub(crate) async fn watch_tokens(parts: Arc<Parts>) {
                  `quorate acl set-agent-token default`.",
             )
         });
-        parts
+        components
             .why
             .warnings
             .set(WarningCode::AclTokenUnknown, warning);
@@ -128,9 +137,9 @@ pub(crate) async fn watch_tokens(parts: Arc<Parts>) {
     }
 }
 
-fn name_held(parts: &Parts) -> Option<Warning> {
-    let address = parts.services.name_holder()?;
-    let name = parts.gossip.own().name;
+fn name_held(components: &Components) -> Option<Warning> {
+    let address = components.services.name_holder()?;
+    let name = components.gossip.own().name;
     Some(Warning::new(
         format!(
             "waiting for the name {name}, which the catalog lists for an earlier node at {address}"
@@ -145,17 +154,19 @@ fn name_held(parts: &Parts) -> Option<Warning> {
 }
 
 /// Warns about servers with another default policy, and stops a server that would open its cluster.
-async fn compare_policies(parts: &Parts) -> Option<()> {
-    let guard = parts.router.local()?.guard();
-    let found = guard.compare(&parts.gossip, parts.router.pool()).await?;
+async fn compare_policies(components: &Components) -> Option<()> {
+    let guard = components.router.local()?.guard();
+    let found = guard
+        .compare(&components.gossip, components.router.pool())
+        .await?;
     if found.must_stop {
         // If the record cannot be written, the next start ends here too.
-        drop(parts.dir.work(agreement::remember_deny).await);
+        drop(components.dir.work(agreement::remember_deny).await);
         let end = End::Failed(AgentError::AclPolicyMissing.to_string());
-        let _already_ending = parts.end.try_send(end);
+        let _already_ending = components.end.try_send(end);
     }
     if found.must_not_lead {
-        hand_over(parts).await;
+        hand_over(components).await;
     }
     let words = |policy| match policy {
         None => "enforces no ACLs",
@@ -177,14 +188,14 @@ async fn compare_policies(parts: &Parts) -> Option<()> {
              most permissive one serves its copy of the data.",
         )
     });
-    let warnings = &parts.why.warnings;
+    let warnings = &components.why.warnings;
     warnings.set(WarningCode::AclPoliciesDiffer, warning);
     Some(())
 }
 
 /// If this server leads, hands the leadership to a voter that enforces ACLs.
-async fn hand_over(parts: &Parts) -> Option<()> {
-    let (raft, guard) = (parts.raft()?, parts.router.local()?.guard());
+async fn hand_over(components: &Components) -> Option<()> {
+    let (raft, guard) = (components.raft()?, components.router.local()?.guard());
     let status = Some(raft.status()).filter(Status::is_leader)?;
     let to = status.voters().find(|it| {
         it.last_answer.is_some_and(|ago| ago < POLL_INTERVAL)
@@ -195,18 +206,24 @@ async fn hand_over(parts: &Parts) -> Option<()> {
     raft.transfer_leader(Some(to.id)).await.ok()
 }
 
-async fn dns(parts: &Parts) -> Option<Warning> {
-    let selection = parts.denied_lookup.recently_emptied()?;
-    let caller = parts.access.identify(&ApiCaller::of(TokenSetting::Dns));
-    let tokens = &parts.access.tokens;
-    let is_enrolled = parts.joiner.is_some() && tokens.issued().is_some();
+async fn dns(components: &Components) -> Option<Warning> {
+    let selection = components.denied_lookup.recently_emptied()?;
+    let caller = components
+        .access
+        .identify(&ApiCaller::of(TokenSetting::Dns));
+    let tokens = &components.access.tokens;
+    let is_enrolled = components.joiner.is_some() && tokens.issued().is_some();
     let token = if is_enrolled && tokens.now().dns.is_none() {
         "this node's token is not used, because it may not read `node_prefix \"\"` and \
          `query_prefix \"\"`; the default or anonymous token"
     } else {
         "acl.tokens.dns"
     };
-    let why = match parts.access.authorizer(caller, Resolution::Confirmed).await {
+    let why = match components
+        .access
+        .authorizer(caller, Resolution::Confirmed)
+        .await
+    {
         Err(error) if error.is_refusal() => format!("{token} is refused: {error}"),
         Err(_no_server) => return None,
         Ok(authorizer) => {
@@ -222,7 +239,7 @@ async fn dns(parts: &Parts) -> Option<Warning> {
             format!("{token} needs the rule {}", missing.or_else(nodes)?)
         }
     };
-    let joiner = parts.joiner.as_ref().filter(|_| is_enrolled);
+    let joiner = components.joiner.as_ref().filter(|_| is_enrolled);
     let advice = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
     Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),

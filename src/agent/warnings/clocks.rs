@@ -14,7 +14,7 @@ use quorate_raft::Status;
 use quorate_server::protocol::{Time, call};
 use tokio::time::{Instant, sleep};
 
-use crate::components::Parts;
+use crate::components::Components;
 
 /// How often an agent looks at its own clock, and a server asks the other voters.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -25,29 +25,36 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(parts: Arc<Parts>) {
-    let (mut last, mut due) = (parts.own_origin(), Instant::now());
+pub(crate) async fn run(components: Arc<Components>) {
+    let (mut last, mut due) = (components.own_origin(), Instant::now());
     loop {
-        let own = parts.own_origin();
+        let own = components.own_origin();
         if let Some(detail) = difference(own, std::mem::replace(&mut last, own)) {
             warn!(target: "agent", detail = format!("it is {detail} where it was"), "the clock has jumped");
             due = Instant::now();
         }
-        let warn = |warning| parts.why.warnings.set(WarningCode::WrongClock, warning);
-        if let Some(raft) = parts.raft() {
-            warn(parts.compare_with_voters(&raft.status()).await);
+        let warn = |warning| {
+            components
+                .why
+                .warnings
+                .set(WarningCode::WrongClock, warning);
+        };
+        if let Some(raft) = components.raft() {
+            warn(components.compare_with_voters(&raft.status()).await);
         } else if Instant::now() >= due
-            && let Some(server) = parts.peers.table(|table, _| table.servers().next())
+            && let Some(server) = components.peers.table(|table, _| table.servers().next())
         {
-            let agreed = parts.ask_origin(server.addr, |time| time.agreed_ms).await;
-            warn(agreed.and_then(|agreed| parts.check_own_clock(agreed)));
+            let agreed = components
+                .ask_origin(server.addr, |time| time.agreed_ms)
+                .await;
+            warn(agreed.and_then(|agreed| components.check_own_clock(agreed)));
             due = Instant::now() + CLIENT_EVERY.mul_f64(rand::random_range(0.75..=1.0));
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
-impl Parts {
+impl Components {
     fn own_origin(&self) -> u64 {
         self.clock.origin(self.clock.wall_ms())
     }

@@ -10,7 +10,7 @@ use quorate_base::telemetry::series;
 use quorate_raft::Raft;
 
 use super::every;
-use crate::components::Parts;
+use crate::components::Components;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MIB: u64 = 1 << 20;
@@ -58,20 +58,20 @@ impl SlowSyncs {
 
 /// Warns of slow syncs of the raft log, of snapshots and of records, including unfinished ones.
 #[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
-pub(super) async fn watch_syncs(dir: &DataDir, parts: &Parts) {
+pub(super) async fn watch_syncs(dir: &DataDir, components: &Components) {
     let (mut tick, mut slow) = (every(SYNC_POLL_INTERVAL), SlowSyncs::default());
     let place = dir
         .path()
         .unwrap_or_else(|| Path::new("the data directory"));
     loop {
         tick.tick().await;
-        let of_raft = parts.raft().map(Raft::slowest_sync);
+        let of_raft = components.raft().map(Raft::slowest_sync);
         let slowest = dir.sync_times().slowest().max(of_raft.unwrap_or_default());
         if !slowest.is_zero() {
             series::DISK_SLOWEST_SYNC.record(slowest);
         }
         let warning = slow.record(slowest).map(|time| {
-            let (name, place) = (&parts.gossip.own().name, place.display());
+            let (name, place) = (&components.gossip.own().name, place.display());
             Warning::new(
                 format!("a write to the disk of {place} has waited {time:?} or more for its fsync"),
                 format!(
@@ -80,7 +80,7 @@ pub(super) async fn watch_syncs(dir: &DataDir, parts: &Parts) {
                 ),
             )
         });
-        parts.why.warnings.set(WarningCode::DiskSlow, warning);
+        components.why.warnings.set(WarningCode::DiskSlow, warning);
     }
 }
 

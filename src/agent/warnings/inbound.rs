@@ -14,7 +14,7 @@ use quorate_server::protocol::upgrade;
 use quorate_services::Services;
 
 use super::every;
-use crate::components::Parts;
+use crate::components::Components;
 
 /// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every
 /// second, so each interval should see replies.
@@ -25,9 +25,9 @@ const WARN_AFTER_CHECKS: u32 = 4;
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn run(parts: &Parts) {
-    let gossip = &parts.gossip;
-    let warnings = &parts.why.warnings;
+pub(super) async fn run(components: &Components) {
+    let gossip = &components.gossip;
+    let warnings = &components.why.warnings;
     let mut tick = every(POLL_INTERVAL);
     let (mut before, mut deaf, mut uncalled) = (Counters::default(), 0_u32, 0_u32);
     let count = |checks: u32, failed| if failed { checks.saturating_add(1) } else { 0 };
@@ -43,7 +43,7 @@ pub(super) async fn run(parts: &Parts) {
             (deaf, uncalled) = (0, 0);
         }
         let is_uncalled = uncalled >= WARN_AFTER_CHECKS;
-        let warning = on_loopback(parts, &parts.evidence.borrow().listed);
+        let warning = on_loopback(components, &components.evidence.borrow().listed);
         let warning = warning.or_else(|| is_uncalled.then(|| unreachable(&own, deaf > 1)));
         let is_explained = warning.is_some();
         warnings.set(WarningCode::AddressUnreachable, warning);
@@ -54,13 +54,13 @@ pub(super) async fn run(parts: &Parts) {
 }
 
 /// Warns of a loopback address if a live server or one of `listed` is on another machine.
-fn on_loopback(parts: &Parts, listed: &BTreeSet<SocketAddr>) -> Option<Warning> {
-    let own = parts.gossip.own();
-    let servers = parts.gossip.servers();
+fn on_loopback(components: &Components, listed: &BTreeSet<SocketAddr>) -> Option<Warning> {
+    let own = components.gossip.own();
+    let servers = components.gossip.servers();
     let servers = other_servers(&servers, own.node_id).map(|server| server.says.gossip_addr);
     let peers = listed.iter().copied().chain(servers);
     loopback_warning(own.name.as_str(), own.gossip_addr.ip(), peers, || {
-        parts.host.addresses()
+        components.host.addresses()
     })
 }
 
@@ -69,13 +69,13 @@ fn on_loopback(parts: &Parts, listed: &BTreeSet<SocketAddr>) -> Option<Warning> 
 ///
 /// The node is critical meanwhile, and also on loopback. Gossip alone would keep it healthy, because
 /// it can still refute every suspicion.
-pub(super) async fn watch_addresses(parts: &Parts, services: &Services) {
-    let own = parts.gossip.own();
+pub(super) async fn watch_addresses(components: &Components, services: &Services) {
+    let own = components.gossip.own();
     let is_gone = |ip: &IpAddr| {
-        let bound = parts.host.datagrams(SocketAddr::new(*ip, 0));
+        let bound = components.host.datagrams(SocketAddr::new(*ip, 0));
         bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
     };
-    let mut watched = vec![own.gossip_addr.ip(), parts.gossip.local_addr().ip()];
+    let mut watched = vec![own.gossip_addr.ip(), components.gossip.local_addr().ip()];
     watched.dedup();
     watched.retain(|ip| !ip.is_unspecified() && !is_gone(ip));
     let (mut tick, name) = (every(POLL_INTERVAL), &own.name);
@@ -93,9 +93,12 @@ pub(super) async fn watch_addresses(parts: &Parts, services: &Services) {
         });
         let fault = warning
             .clone()
-            .or_else(|| on_loopback(parts, &BTreeSet::new()));
+            .or_else(|| on_loopback(components, &BTreeSet::new()));
         services.set_address_fault(fault.as_ref().map(|fault| fault.line.as_str()));
-        parts.why.warnings.set(WarningCode::AddressGone, warning);
+        components
+            .why
+            .warnings
+            .set(WarningCode::AddressGone, warning);
     }
 }
 

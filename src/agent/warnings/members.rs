@@ -14,7 +14,7 @@ use quorate_gossip::Roster;
 use tokio::time::{Instant, timeout};
 
 use super::every;
-use crate::components::Parts;
+use crate::components::Components;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Allows for one lost SYN.
@@ -44,13 +44,13 @@ impl Attempts {
 }
 
 /// Runs until the agent stops. Returns at once on a client.
-pub(super) async fn run(parts: &Parts) {
+pub(super) async fn run(components: &Components) {
     let mut tick = every(POLL_INTERVAL);
-    let own = parts.gossip.own().node_id;
+    let own = components.gossip.own().node_id;
     let (mut members, mut open) = (Roster::default(), BTreeMap::new());
-    while parts.is_server() {
+    while components.is_server() {
         tick.tick().await;
-        let before = std::mem::replace(&mut members, parts.gossip.roster());
+        let before = std::mem::replace(&mut members, components.gossip.roster());
         add_new(&mut open, &before, &members);
         let alive = |id: &NodeId| members.get(*id).filter(|it| is_alive(it));
         open.retain(|id, it| *id != own && (alive(id).is_some() || it.is_recent()));
@@ -60,7 +60,7 @@ pub(super) async fn run(parts: &Parts) {
             .filter_map(|(id, _)| Some((*id, alive(id)?.says.gossip_addr)))
             .collect();
         let attempts = stream::iter(due).map(|(id, addr)| async move {
-            let connected = timeout(TIMEOUT, parts.host.connect(addr)).await;
+            let connected = timeout(TIMEOUT, components.host.connect(addr)).await;
             (id, matches!(connected, Ok(Ok(_))))
         });
         for (id, is_reached) in attempts.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
@@ -76,7 +76,7 @@ pub(super) async fn run(parts: &Parts) {
             .filter_map(|(id, _)| members.get(*id))
             .map(|it| format!("{} at {}", it.says.name, it.says.gossip_addr));
         let warning = warning(&short_list(names));
-        parts
+        components
             .why
             .warnings
             .set(WarningCode::MemberUnreachable, warning);

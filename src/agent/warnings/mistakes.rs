@@ -14,41 +14,41 @@ use quorate_server::protocol::cluster_version::Versions;
 use quorate_server::protocol::upgrade;
 
 use super::{every, strangers};
-use crate::components::Parts;
+use crate::components::Components;
 use crate::membership::conflicts::FRESH;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn run(parts: &Parts) {
+pub(super) async fn run(components: &Components) {
     let mut tick = every(POLL_INTERVAL);
     loop {
         tick.tick().await;
-        let (own, members) = (parts.gossip.own(), parts.gossip.roster());
-        let other_file = other_secret_file(parts);
+        let (own, members) = (components.gossip.own(), components.gossip.roster());
+        let other_file = other_secret_file(components);
         // Its advice is for a planned change of the CA.
-        let lacking = lacking_ca(parts).filter(|_| other_file.is_none());
+        let lacking = lacking_ca(components).filter(|_| other_file.is_none());
         let of_issuer =
-            |ask: fn(&Issuer) -> Option<Warning>| ask(parts.server.as_ref()?.local.issuer());
+            |ask: fn(&Issuer) -> Option<Warning>| ask(components.server.as_ref()?.local.issuer());
         for (code, warning) in [
             (
                 WarningCode::SameAddress,
-                same_address(parts, &own, &members),
+                same_address(components, &own, &members),
             ),
             (
                 WarningCode::OtherCluster,
-                other_cluster(parts, &own, &members)
-                    .or_else(|| other_datacenter(parts, &own, &members))
-                    .or_else(|| enrolling_stranger(parts)),
+                other_cluster(components, &own, &members)
+                    .or_else(|| other_datacenter(components, &own, &members))
+                    .or_else(|| enrolling_stranger(components)),
             ),
             (
                 WarningCode::SeveralBootstrap,
                 several_bootstrap(members.servers()),
             ),
-            (WarningCode::Unencrypted, unencrypted(parts, &own)),
-            (WarningCode::CertificateExpiring, expiring(parts, &own)),
-            (WarningCode::CaExpiring, ca_expiring(parts)),
+            (WarningCode::Unencrypted, unencrypted(components, &own)),
+            (WarningCode::CertificateExpiring, expiring(components, &own)),
+            (WarningCode::CaExpiring, ca_expiring(components)),
             (WarningCode::OtherSecretFile, other_file),
             (WarningCode::NodesLackCa, lacking),
             (
@@ -72,21 +72,27 @@ pub(super) async fn run(parts: &Parts) {
                 WarningCode::EnrolmentRefused,
                 of_issuer(Issuer::refusal_warning),
             ),
-            (WarningCode::MachinesCannotJoin, strangers::warning(parts)),
-            (WarningCode::DuplicateAgents, strangers::duplicates(parts)),
-            (WarningCode::ClientsHeld, held_clients(parts, &own)),
-            (WarningCode::ServerTooOld, too_old(parts, &members)),
+            (
+                WarningCode::MachinesCannotJoin,
+                strangers::warning(components),
+            ),
+            (
+                WarningCode::DuplicateAgents,
+                strangers::duplicates(components),
+            ),
+            (WarningCode::ClientsHeld, held_clients(components, &own)),
+            (WarningCode::ServerTooOld, too_old(components, &members)),
         ] {
-            parts.why.warnings.set(code, warning);
+            components.why.warnings.set(code, warning);
         }
     }
 }
 
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
-fn held_clients(parts: &Parts, own: &Announcement) -> Option<Warning> {
+fn held_clients(components: &Components, own: &Announcement) -> Option<Warning> {
     own.server()?;
-    let old = parts.membership.predecessors().held();
-    let old = old.filter(|_| !parts.backups.is_successor())?;
+    let old = components.membership.predecessors().held();
+    let old = old.filter(|_| !components.backups.is_successor())?;
     Some(Warning::new(
         format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
         format!(
@@ -96,8 +102,8 @@ fn held_clients(parts: &Parts, own: &Announcement) -> Option<Warning> {
 }
 
 /// Such a server reports only that it waits to be added.
-fn too_old(parts: &Parts, members: &Roster) -> Option<Warning> {
-    let required = Versions::observe(parts.raft()?, &parts.gossip).required();
+fn too_old(components: &Components, members: &Roster) -> Option<Warning> {
+    let required = Versions::observe(components.raft()?, &components.gossip).required();
     let older = alive_servers(members.servers())
         .map(|(member, _)| &member.says)
         .filter(|says| !upgrade::runs(required, says));
@@ -113,8 +119,8 @@ fn too_old(parts: &Parts, members: &Roster) -> Option<Warning> {
     })
 }
 
-fn same_address(parts: &Parts, own: &Announcement, members: &Roster) -> Option<Warning> {
-    let (node_id, at) = parts.gossip.same_address()?;
+fn same_address(components: &Components, own: &Announcement, members: &Roster) -> Option<Warning> {
+    let (node_id, at) = components.gossip.same_address()?;
     let other = &members.get(node_id)?.says;
     let (name, addr) = (&own.name, own.gossip_addr);
     (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
@@ -130,10 +136,12 @@ fn same_address(parts: &Parts, own: &Announcement, members: &Roster) -> Option<W
 }
 
 /// An agent of another cluster that was met recently, or that a join source still leads to.
-fn other_cluster(parts: &Parts, own: &Announcement, members: &Roster) -> Option<Warning> {
+fn other_cluster(components: &Components, own: &Announcement, members: &Roster) -> Option<Warning> {
     // `restore-waiting` has the advice for a disk that may be outdated.
-    let ours = own.cluster.filter(|_| !parts.backups.may_be_replaced())?;
-    let sources = parts.why.sources();
+    let ours = own
+        .cluster
+        .filter(|_| !components.backups.may_be_replaced())?;
+    let sources = components.why.sources();
     let is_listed = |addr: SocketAddr| {
         let mut refused = sources.iter().flat_map(|source| &source.refused);
         refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
@@ -144,14 +152,14 @@ fn other_cluster(parts: &Parts, own: &Announcement, members: &Roster) -> Option<
             return false;
         };
         // The clients of a replaced cluster also tell of its lost members, who never call again.
-        let is_replaced = parts.membership.predecessors().clients_follow(theirs) == Some(true);
+        let is_replaced = components.membership.predecessors().clients_follow(theirs) == Some(true);
         let fresh = if is_replaced { FRESH / 2 } else { FRESH };
         seen.conflict.kind == ConflictKind::Cluster
             && theirs != ours
             && (seen.last_seen.elapsed() < fresh || is_listed(addr))
             && !has_live_member_at(members, addr)
     };
-    let seen = parts.gossip.conflicts().borrow().clone();
+    let seen = components.gossip.conflicts().borrow().clone();
     // The oldest, so that the line stays the same while several agents retry.
     let other = &seen
         .iter()
@@ -164,13 +172,13 @@ fn other_cluster(parts: &Parts, own: &Announcement, members: &Roster) -> Option<
         "{other} at {} belongs to another cluster, {theirs}",
         other.addr
     );
-    if parts.membership.predecessors().clients_follow(theirs) == Some(true) {
+    if components.membership.predecessors().clients_follow(theirs) == Some(true) {
         let advice = "This cluster is already named as its successor, so its clients follow, and this \
                       warning ends by itself. Only if one of its servers still runs, stop that and move \
                       its data directory aside.";
         return Some(Warning::new(line, advice.to_owned()));
     }
-    if parts.membership.predecessors().contains(theirs) {
+    if components.membership.predecessors().contains(theirs) {
         let advice = "This cluster is named as its successor, and holds its clients until the backup \
                       is restored. See the warning clients-held or restore-waiting.";
         return Some(Warning::new(line, advice));
@@ -208,9 +216,13 @@ fn other_cluster(parts: &Parts, own: &Announcement, members: &Roster) -> Option<
 
 /// A server's join source leads to another datacenter. Enough servers with the same wrong
 /// `datacenter` form a cluster and are ready, so the reason `wrong-datacenter` no longer shows.
-fn other_datacenter(parts: &Parts, own: &Announcement, members: &Roster) -> Option<Warning> {
+fn other_datacenter(
+    components: &Components,
+    own: &Announcement,
+    members: &Roster,
+) -> Option<Warning> {
     own.server().and(own.cluster)?;
-    let sources = parts.why.sources();
+    let sources = components.why.sources();
     let mut refusals = sources.iter().flat_map(|source| &source.refused);
     let refusal = refusals.find(|refusal| {
         refusal.reason == Reason::WrongDatacenter
@@ -238,8 +250,8 @@ fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
         .any(|member| member.says.gossip_addr == addr && member.status == MemberStatus::Alive)
 }
 
-fn enrolling_stranger(parts: &Parts) -> Option<Warning> {
-    let theirs = parts
+fn enrolling_stranger(components: &Components) -> Option<Warning> {
+    let theirs = components
         .server
         .as_ref()
         .map(|server| server.local.issuer())?
@@ -270,9 +282,9 @@ fn several_bootstrap(members: &[Member]) -> Option<Warning> {
 }
 
 /// TLS that is introduced only halfway.
-fn unencrypted(parts: &Parts, own: &Announcement) -> Option<Warning> {
+fn unencrypted(components: &Components, own: &Announcement) -> Option<Warning> {
     let name = &own.name;
-    (parts.tls.takes_tls() && !parts.tls.dials_tls()).then(|| {
+    (components.tls.takes_tls() && !components.tls.dials_tls()).then(|| {
         Warning::new(
             format!("{name} has a certificate, but connects to servers without TLS"),
             format!(
@@ -285,9 +297,9 @@ fn unencrypted(parts: &Parts, own: &Announcement) -> Option<Warning> {
 /// Every secret file leaves its management token in the data, and a rotated file remembers its earlier
 /// tokens. So any further one is that of an unrelated file. It is not deleted, because that file may
 /// be the right one.
-fn other_secret_file(parts: &Parts) -> Option<Warning> {
-    let file = parts.tls.secret()?;
-    let state = parts.raft()?.shared_state();
+fn other_secret_file(components: &Components) -> Option<Warning> {
+    let file = components.tls.secret()?;
+    let state = components.raft()?.shared_state();
     let acls = state.acls();
     let known: Vec<_> = file
         .backup_secrets()
@@ -310,8 +322,8 @@ fn other_secret_file(parts: &Parts) -> Option<Warning> {
     })
 }
 
-fn lacking_ca(parts: &Parts) -> Option<Warning> {
-    let names = parts
+fn lacking_ca(components: &Components) -> Option<Warning> {
+    let names = components
         .server
         .as_ref()
         .map(|server| server.local.issuer())?
@@ -329,11 +341,11 @@ fn lacking_ca(parts: &Parts) -> Option<Warning> {
     })
 }
 
-fn expiring(parts: &Parts, own: &Announcement) -> Option<Warning> {
-    let mut expiries = [&parts.tls, parts.settings.https()]
+fn expiring(components: &Components, own: &Announcement) -> Option<Warning> {
+    let mut expiries = [&components.tls, components.settings.https()]
         .into_iter()
         .filter_map(Tls::expiry);
-    let line = expiries.find_map(|it| it.warning(parts.host.now_ms()))?;
+    let line = expiries.find_map(|it| it.warning(components.host.now_ms()))?;
     let advice = format!(
         "Renew the certificate of {}, and reload it (`systemctl reload quorate`). \
          An agent that has enrolled \
@@ -343,11 +355,11 @@ fn expiring(parts: &Parts, own: &Announcement) -> Option<Warning> {
     Some(Warning::new(line, advice))
 }
 
-fn ca_expiring(parts: &Parts) -> Option<Warning> {
-    let mut expiries = [&parts.tls, parts.settings.https()]
+fn ca_expiring(components: &Components) -> Option<Warning> {
+    let mut expiries = [&components.tls, components.settings.https()]
         .into_iter()
         .filter_map(Tls::ca_expiry);
-    let line = expiries.find_map(|it| it.warning(parts.host.now_ms()))?;
+    let line = expiries.find_map(|it| it.warning(components.host.now_ms()))?;
     let advice = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
                   `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \
                   Agents go on trusting an expired CA, but other programs refuse it.";

@@ -17,20 +17,20 @@ use std::sync::Arc;
 
 use quorate_base::host::every;
 
-use crate::components::Parts;
+use crate::components::Components;
 
 /// Runs until the agent stops.
-pub(crate) async fn run(parts: Arc<Parts>) {
+pub(crate) async fn run(components: Arc<Components>) {
     tokio::join!(
-        disk::run(&parts.dir, &parts.why.warnings),
-        disk::watch_syncs(&parts.dir, &parts),
-        inbound::run(&parts),
-        inbound::watch_addresses(&parts, &parts.services),
-        members::run(&parts),
-        mistakes::run(&parts),
-        servers::ask_reasons(&parts),
-        servers::send_large(&parts),
-        sources::run(&parts),
-        voters::run(&parts),
+        disk::run(&components.dir, &components.why.warnings),
+        disk::watch_syncs(&components.dir, &components),
+        inbound::run(&components),
+        inbound::watch_addresses(&components, &components.services),
+        members::run(&components),
+        mistakes::run(&components),
+        servers::ask_reasons(&components),
+        servers::send_large(&components),
+        sources::run(&components),
+        voters::run(&components),
     );
 }

@@ -12,7 +12,7 @@ use quorate_base::types::{FleetInterval, Reason};
 use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::status::Why;
 
 /// The pause between two attempts to report a change.
@@ -29,15 +29,15 @@ const STARTING_FOR: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(parts: Arc<Parts>) {
+pub(crate) async fn run(components: Arc<Components>) {
     let mut delivered = None;
     let started = Instant::now();
     let mut repeat_at = started;
     loop {
-        let fleet = if parts.is_server() {
+        let fleet = if components.is_server() {
             1
         } else {
-            parts.peers.fleet()
+            components.peers.fleet()
         };
         sleep(
             CHANGE_INTERVAL
@@ -45,20 +45,20 @@ pub(crate) async fn run(parts: Arc<Parts>) {
                 .mul_f64(rand::random_range(0.5..1.0)),
         )
         .await;
-        if started.elapsed() < STARTING_FOR && parts.why.said().reason != Reason::Ready {
+        if started.elapsed() < STARTING_FOR && components.why.said().reason != Reason::Ready {
             continue;
         }
-        let own = parts.gossip.own();
+        let own = components.gossip.own();
         let report = NodeReport {
             node_id: own.node_id,
             name: own.name,
             generation: own.generation,
-            warnings: problems(&parts.why),
+            warnings: problems(&components.why),
         };
         // Only a server knows the leader. A new one learns a client's report when that is repeated.
-        let current = Some((report.clone(), parts.raft_view.borrow().leader));
+        let current = Some((report.clone(), components.raft_view.borrow().leader));
         if (current != delivered || Instant::now() >= repeat_at)
-            && Box::pin(send(&parts, report)).await
+            && Box::pin(send(&components, report)).await
         {
             delivered = current;
             repeat_at = Instant::now() + REPORT_INTERVAL.at(fleet);
@@ -66,21 +66,23 @@ pub(crate) async fn run(parts: Arc<Parts>) {
     }
 }
 
-async fn send(parts: &Parts, report: NodeReport) -> bool {
-    let is_worth_trying = match parts.router.local() {
+async fn send(components: &Components, report: NodeReport) -> bool {
+    let is_worth_trying = match components.router.local() {
         Some(local) if local.leader().is_some() => return local.deliver_report(report).await,
         // There may be a leader that cannot reach this server.
-        Some(_) => !report.warnings.is_empty() && parts.membership.cluster().is_some(),
-        None => matches!(&*parts.peers.reason().borrow(), Some(Ok(server)) if server.has_leader()),
+        Some(_) => !report.warnings.is_empty() && components.membership.cluster().is_some(),
+        None => {
+            matches!(&*components.peers.reason().borrow(), Some(Ok(server)) if server.has_leader())
+        }
     };
-    let preferred = parts.peers.table(|table, _| table.servers().next());
+    let preferred = components.peers.table(|table, _| table.servers().next());
     let Some(server) = preferred.filter(|_| is_worth_trying) else {
         return false;
     };
     let call = call::report(report.bounded());
-    !upgrade::has_server_before(upgrade::V0_7, &parts.gossip.servers())
+    !upgrade::has_server_before(upgrade::V0_7, &components.gossip.servers())
         && call
-            .send(parts.router.pool(), server.addr, TIMEOUT)
+            .send(components.router.pool(), server.addr, TIMEOUT)
             .await
             .is_ok()
 }

@@ -10,7 +10,7 @@ use quorate_base::types::{FleetInterval, short_list};
 use quorate_gossip::members::other_servers;
 use tokio::time::sleep;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::peers::loses_large;
 
 /// The interval at which a server asks others for their status.
@@ -53,12 +53,12 @@ impl ClientSchedule {
 
 /// On a server, fetches the status of those whose trouble it repeats: of the leader, which alone
 /// knows whether entries get through, or of all servers while there is no cluster.
-pub(super) async fn ask_reasons(parts: &Parts) {
-    let own = parts.gossip.own().node_id;
-    while let Some(raft) = parts.raft() {
+pub(super) async fn ask_reasons(components: &Components) {
+    let own = components.gossip.own().node_id;
+    while let Some(raft) = components.raft() {
         sleep(ASK_EVERY).await;
-        let (members, leader) = (parts.gossip.servers(), raft.status().leader);
-        let has_cluster = parts.membership.cluster().is_some();
+        let (members, leader) = (components.gossip.servers(), raft.status().leader);
+        let has_cluster = components.membership.cluster().is_some();
         let asked = other_servers(&members, own).filter_map(|member| {
             let role = member.says.server()?;
             let leads = leader.as_ref().is_some_and(|(id, _)| *id == role.raft_id);
@@ -67,12 +67,15 @@ pub(super) async fn ask_reasons(parts: &Parts) {
             (leads || !has_cluster).then_some((name, Probe { to, addr, question }))
         });
         let asked: BTreeMap<String, Probe> = asked.collect();
-        parts.peers.probe(asked.values().copied().collect()).await;
-        parts.why.reported.send_modify(|reported| {
+        components
+            .peers
+            .probe(asked.values().copied().collect())
+            .await;
+        components.why.reported.send_modify(|reported| {
             reported.retain(|name, _| asked.contains_key(name));
             for (name, probe) in asked {
                 // Keep the last status after a failed probe: a stall can block this connection too.
-                if let Ok(said) = parts.peers.table(|table, _| table.reason(probe.to)) {
+                if let Ok(said) = components.peers.table(|table, _| table.reason(probe.to)) {
                     reported.insert(name, said);
                 }
             }
@@ -82,26 +85,26 @@ pub(super) async fn ask_reasons(parts: &Parts) {
 
 /// Warns of servers that answer small requests but no large ones, before a write runs into that.
 #[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
-pub(super) async fn send_large(parts: &Parts) {
-    let own = parts.gossip.own();
+pub(super) async fn send_large(components: &Components) {
+    let own = components.gossip.own();
     let (mut schedule, mut is_raised) = (ClientSchedule::default(), false);
     loop {
         let pause = if own.server().is_some() {
             LARGE_EVERY.least
         } else {
             let jitter = rand::random_range(0.75..=1.0);
-            LARGE_EVERY.at(parts.peers.fleet()).mul_f64(jitter)
+            LARGE_EVERY.at(components.peers.fleet()).mul_f64(jitter)
         };
         sleep(pause).await;
-        let is_due = schedule.tick(parts.peers.write_timeouts() > 0);
+        let is_due = schedule.tick(components.peers.write_timeouts() > 0);
         if own.server().is_none() && !is_due && !is_raised {
             continue;
         }
-        let members = parts.gossip.servers();
+        let members = components.gossip.servers();
         let probes = other_servers(&members, own.node_id).map(|member| async move {
             let addr = member.says.server()?.rpc_addr;
-            let is_lost = loses_large(parts.router.pool(), addr).await
-                && loses_large(parts.router.pool(), addr).await;
+            let is_lost = loses_large(components.router.pool(), addr).await
+                && loses_large(components.router.pool(), addr).await;
             is_lost.then(|| member.says.name.to_string())
         });
         let lost: BTreeSet<String> = join_all(probes).await.into_iter().flatten().collect();
@@ -116,7 +119,7 @@ pub(super) async fn send_large(parts: &Parts) {
                 ),
             )
         });
-        parts
+        components
             .why
             .warnings
             .set(WarningCode::LargePacketsLost, warning);

@@ -7,7 +7,7 @@ use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::types::short_list;
 use tokio::time::{Instant, sleep_until};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::join::{SourceStatus, provider_lacking_self};
 
 const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quorate discover \
@@ -21,8 +21,8 @@ const AFTERWARDS: &str = "After the repair, a reload (`systemctl reload quorate`
 const LISTED_WITHIN: Duration = Duration::from_secs(15);
 
 /// Runs until the agent stops.
-pub(super) async fn run(parts: &Parts) {
-    let why = &parts.why;
+pub(super) async fn run(components: &Components) {
+    let why = &components.why;
     let mut statuses = why.source_statuses.clone();
     let listed_by = Instant::now() + LISTED_WITHIN;
     loop {
@@ -31,7 +31,7 @@ pub(super) async fn run(parts: &Parts) {
         why.warnings.set(WarningCode::JoinLookupFailed, warning);
         // Behind a NAT, only the join shows which of the listed addresses is this server's.
         if !is_new && !why.sources().iter().any(|source| source.doing.is_busy()) {
-            let warning = not_listed(parts, &statuses.borrow());
+            let warning = not_listed(components, &statuses.borrow());
             why.warnings.set(WarningCode::ServerNotListed, warning);
         }
         tokio::select! {
@@ -53,10 +53,10 @@ fn failed_lookups(statuses: &[SourceStatus]) -> Option<Warning> {
 }
 
 /// Without a leader, the agent's readiness tells what the lookups lack.
-fn not_listed(parts: &Parts, statuses: &[SourceStatus]) -> Option<Warning> {
-    parts.raft_view.borrow().leader?;
+fn not_listed(components: &Components, statuses: &[SourceStatus]) -> Option<Warning> {
+    components.raft_view.borrow().leader?;
     let provider = provider_lacking_self(statuses)?;
-    let address = parts.gossip.own().gossip_addr.ip();
+    let address = components.gossip.own().gossip_addr.ip();
     Some(Warning::new(
         format!("{provider} does not list this server ({address}), so new machines cannot find it"),
         "Give this machine the tag or label that `retry_join` searches for. `quorate discover \

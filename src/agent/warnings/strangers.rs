@@ -7,7 +7,7 @@ use quorate_autojoin::why::Warning;
 use quorate_base::tls::Fault;
 use quorate_base::types::{MemberStatus, Reason, short_list};
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::membership::conflicts::refused_agents;
 
 /// How long a failure counts: longer than the default pause between two attempts to join.
@@ -17,18 +17,18 @@ const ADVICE: &str = "If that machine should join, check its `datacenter`, and t
     cluster's token, `ca_digest`, secret file, or key and certificate. If it belongs to another cluster, \
     correct its `retry_join`. `quorate preflight` there tells more.";
 
-pub(super) fn warning(parts: &Parts) -> Option<Warning> {
-    parts.raft_view.borrow().leader?;
+pub(super) fn warning(components: &Components) -> Option<Warning> {
+    components.raft_view.borrow().leader?;
     let mut causes = BTreeMap::new();
     // A wrong gossip key does not count, because other clusters look for their members at reused
     // addresses. Neither does a broken handshake, which any port scan causes.
-    if let Some((addr, at)) = parts.gossip.unencrypted_caller()
+    if let Some((addr, at)) = components.gossip.unencrypted_caller()
         && at.elapsed() < FAILURE_KEPT
     {
         let cause = "it has no gossip key, and no `secure_join` block to get one";
         causes.insert(addr.ip().to_canonical(), cause.to_owned());
     }
-    for failure in parts.tls.troubles(FAILURE_KEPT) {
+    for failure in components.tls.troubles(FAILURE_KEPT) {
         if failure.is_caller && matches!(failure.fault, Fault::Ours(_)) {
             causes.insert(failure.addr.ip().to_canonical(), failure.fault.to_string());
         }
@@ -36,7 +36,7 @@ pub(super) fn warning(parts: &Parts) -> Option<Warning> {
     if causes.is_empty() {
         return None;
     }
-    for member in parts.gossip.roster().iter() {
+    for member in components.gossip.roster().iter() {
         if member.status == MemberStatus::Alive {
             causes.remove(&member.says.gossip_addr.ip());
         }
@@ -51,10 +51,10 @@ pub(super) fn warning(parts: &Parts) -> Option<Warning> {
 }
 
 /// Names the agents that gossip refuses, because a member has their name or node id.
-pub(super) fn duplicates(parts: &Parts) -> Option<Warning> {
-    parts.raft_view.borrow().leader?;
+pub(super) fn duplicates(components: &Components) -> Option<Warning> {
+    components.raft_view.borrow().leader?;
     let mut agents = Vec::new();
-    for refused in refused_agents(&parts.gossip) {
+    for refused in refused_agents(&components.gossip) {
         let what = match refused.reason {
             Reason::NameConflict => "name",
             Reason::NodeIdConflict => "node id",

@@ -12,7 +12,7 @@ use quorate_raft::{PeerStatus, Status};
 use tokio::time::Instant;
 
 use super::every;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::server::autopilot::zones;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -20,14 +20,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const DEAD_FOR: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops. Returns at once on a client.
-pub(super) async fn run(parts: &Parts) {
+pub(super) async fn run(components: &Components) {
     let mut tick = every(POLL_INTERVAL);
     let mut since: BTreeMap<RaftId, Instant> = BTreeMap::new();
     let mut all_placed_at = Instant::now();
     let mut enough_voters_at = Instant::now();
-    while let Some(raft) = parts.raft() {
+    while let Some(raft) = components.raft() {
         tick.tick().await;
-        let (status, members) = (raft.status(), parts.gossip.servers());
+        let (status, members) = (raft.status(), components.gossip.servers());
         // Without a leader, no command can remove a voter.
         let failed = status.voters().filter(|voter| {
             let member = holder(&members, voter.id, Some(&voter.peer.name));
@@ -37,10 +37,10 @@ pub(super) async fn run(parts: &Parts) {
         since = failed.map(|it| (it.id, first_seen(it.id))).collect();
         let is_dead = |id| since.get(&id).is_some_and(|at| at.elapsed() >= DEAD_FOR);
         let dead: Vec<_> = status.voters().filter(|it| is_dead(it.id)).collect();
-        let warnings = &parts.why.warnings;
+        let warnings = &components.why.warnings;
         warnings.set(WarningCode::DeadVoters, dead_voters(&dead, &status));
         warnings.set(WarningCode::RaftIdConflict, conflict(&members, &status));
-        let few = few_voters(&status, parts.config.bootstrap_expect);
+        let few = few_voters(&status, components.config.bootstrap_expect);
         warnings.set(
             WarningCode::FewVoters,
             if_lasting(few, &mut enough_voters_at),

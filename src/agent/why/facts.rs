@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::why::{Facts, Said, Voter};
+use quorate_autojoin::why::{Facts, Readiness, Voter};
 use quorate_base::types::{Member, MemberStatus, NodeId};
 use quorate_gossip::members::{alive_servers, other_servers};
 use quorate_raft::{Raft, Status};
 use tokio::time::Instant;
 
 use super::peers::{leader_unreached, port_unreached};
-use crate::components::Parts;
+use crate::components::Components;
 use crate::membership::conflicts;
+use crate::server::bootstrap::BootstrapDriver;
 
 /// How long this agent keeps reporting that another agent used the wrong gossip key. A joining
 /// agent retries within 30 s by default, so the report stays up while the problem persists.
@@ -30,56 +31,56 @@ pub(super) struct Gatherer {
 }
 
 impl Gatherer {
-    pub(super) fn new(parts: &Parts) -> Self {
+    pub(super) fn new(components: &Components) -> Self {
         Self {
-            own: parts.gossip.own().node_id,
+            own: components.gossip.own().node_id,
             catch_up_index: None,
             key_mismatches: 0,
             key_mismatch_at: None,
         }
     }
 
-    pub(super) fn facts(&mut self, parts: &Parts) -> Facts {
-        let roster = parts.gossip.roster();
+    pub(super) fn facts(&mut self, components: &Components) -> Facts {
+        let roster = components.gossip.roster();
         let members = Arc::clone(roster.servers());
         let is_alone = roster.is_alone(self.own);
-        let status = parts.raft().map(Raft::status);
+        let status = components.raft().map(Raft::status);
         let is_led = status
             .as_ref()
             .is_some_and(|status| status.leader.is_some());
         let servers = self.servers(&members);
-        let is_registered = *parts.registered.borrow();
+        let is_registered = *components.registered.borrow();
         Facts {
             is_server: status.is_some(),
-            leaving: parts.why.leaving.borrow().clone(),
-            removed: parts.why.removed.borrow().clone(),
-            cluster: parts.membership.cluster(),
+            leaving: components.why.leaving.borrow().clone(),
+            removed: components.why.removed.borrow().clone(),
+            cluster: components.membership.cluster(),
             is_alone,
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
-            refusal: conflicts::refusal(&parts.gossip),
-            ambiguity: conflicts::ambiguity(&parts.gossip),
-            strangers: conflicts::refused_agents(&parts.gossip),
-            lacking: lacking(parts, servers.len()),
-            tls_called: conflicts::tls(&parts.tls, &roster, false),
-            tls_caller: conflicts::tls(&parts.tls, &roster, true),
+            refusal: conflicts::refusal(&components.gossip),
+            ambiguity: conflicts::ambiguity(&components.gossip),
+            strangers: conflicts::refused_agents(&components.gossip),
+            lacking: lacking(components, servers.len()),
+            tls_called: conflicts::tls(&components.tls, &roster, false),
+            tls_caller: conflicts::tls(&components.tls, &roster, true),
             is_called_with_another_key: self
-                .is_called_with_another_key(parts.gossip.counters().turned_key, is_alone),
-            founding: parts.bootstrap().map(|bootstrap| bootstrap.said()),
+                .is_called_with_another_key(components.gossip.counters().turned_key, is_alone),
+            founding: components.bootstrap().map(BootstrapDriver::said),
             voters: status
                 .map(|status| voters(&status, &members))
                 .unwrap_or_default(),
-            not_calling: parts
+            not_calling: components
                 .peers
                 .table(|table, now| table.not_calling(now).into_iter().collect()),
-            cut_off: cut_off(parts).filter(|_| !is_led),
-            leader_unreached: parts
+            cut_off: cut_off(components).filter(|_| !is_led),
+            leader_unreached: components
                 .peers
                 .table(|table, now| table.unreachable_leader(now).map(leader_unreached)),
             servers,
             gone: gone(&members),
-            told: parts.peers.reason().borrow().clone(),
-            sources: sources(parts),
+            told: components.peers.reason().borrow().clone(),
+            sources: sources(components),
         }
     }
 
@@ -127,21 +128,23 @@ impl Gatherer {
 
 /// Detects that the cluster has a leader which cannot connect to this server. Returns a status
 /// message for the operator in that case, and `None` otherwise.
-fn cut_off(parts: &Parts) -> Option<Said> {
-    let leaders = parts.peers.table(|table, now| table.unheard_leaders(now));
+fn cut_off(components: &Components) -> Option<Readiness> {
+    let leaders = components
+        .peers
+        .table(|table, now| table.unheard_leaders(now));
     if leaders.is_empty() {
         return None;
     }
     Some(port_unreached(
-        parts.gossip.own().server()?.rpc_addr,
+        components.gossip.own().server()?.rpc_addr,
         &leaders,
     ))
 }
 
 /// Returns how many more servers are needed to reach `bootstrap_expect`. `others` is the number of
 /// servers present, not counting this server.
-fn lacking(parts: &Parts, others: usize) -> usize {
-    let expect = parts.config.bootstrap_expect.unwrap_or(0);
+fn lacking(components: &Components, others: usize) -> usize {
+    let expect = components.config.bootstrap_expect.unwrap_or(0);
     let expect = usize::try_from(expect).unwrap_or(usize::MAX);
     expect.saturating_sub(others.saturating_add(1))
 }
@@ -177,18 +180,21 @@ fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
 }
 
 /// The join sources. A client that waits to enrol has no gossip key yet, which is no mistake.
-fn sources(parts: &Parts) -> Vec<quorate_autojoin::why::Source> {
-    let (mut sources, moved) = (parts.why.sources(), conflicts::moved(&parts.gossip));
+fn sources(components: &Components) -> Vec<quorate_autojoin::why::Source> {
+    let (mut sources, moved) = (
+        components.why.sources(),
+        conflicts::moved(&components.gossip),
+    );
     for source in &mut sources {
         source.refused.retain(|it| {
             it.reason != quorate_base::types::Reason::NodeIdConflict || !moved.contains(&it.address)
         });
     }
-    let Some(issuer) = parts
+    let Some(issuer) = components
         .server
         .as_ref()
         .map(|server| server.local.issuer())
-        .filter(|_| parts.membership.cluster().is_none())
+        .filter(|_| components.membership.cluster().is_none())
     else {
         return sources;
     };

@@ -11,16 +11,17 @@ mod peers;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::why::{Said, WarningCode, diagnose};
+use quorate_autojoin::why::{Readiness, WarningCode, diagnose};
 use quorate_base::host::every;
 use quorate_base::types::Reason;
 use quorate_raft::view::RaftView;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::join::SourceStatus;
 use crate::peers::ServerReason;
+use crate::server::bootstrap::BootstrapDriver;
 use crate::status::Publisher;
 use crate::tasks::publish;
 use facts::Gatherer;
@@ -34,34 +35,37 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// immediately. Polling is needed only to notice that the leader's RPC port has stopped responding.
 const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
 /// Runs until the agent stops.
-pub(crate) async fn run(parts: Arc<Parts>, publisher: Publisher) {
-    let mut gatherer = Gatherer::new(&parts);
-    let mut arrival = parts.raft().cloned().map(arrival::Arrival::new);
-    let mut events = Events::new(&parts);
+pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
+    let mut gatherer = Gatherer::new(&components);
+    let mut arrival = components.raft().cloned().map(arrival::Arrival::new);
+    let mut events = Events::new(&components);
     let mut tick = every(POLL_INTERVAL_READY);
     loop {
-        let facts = gatherer.facts(&parts);
+        let facts = gatherer.facts(&components);
         let mut enrolment = None;
-        if let Some(joiner) = &parts.joiner {
+        if let Some(joiner) = &components.joiner {
             let (reason, warning) = joiner.failure().unzip();
-            parts.why.warnings.set(WarningCode::NotEnrolled, warning);
+            components
+                .why
+                .warnings
+                .set(WarningCode::NotEnrolled, warning);
             enrolment = reason;
         }
-        let mut observations = observations::gather(&parts, enrolment);
+        let mut observations = observations::gather(&components, enrolment);
         observations.awaited = arrival
             .as_mut()
-            .and_then(|arrival| arrival.awaited(&parts.gossip.servers()));
+            .and_then(|arrival| arrival.awaited(&components.gossip.servers()));
         let diagnosis = diagnose(&facts, &observations);
         let stall = observations.stall_warning();
-        parts
+        components
             .why
             .warnings
             .set(WarningCode::ReplicationStalled, stall);
-        publish(&parts.why.findings, diagnosis.findings);
+        publish(&components.why.findings, diagnosis.findings);
         let said = diagnosis.said;
         let is_ready = said.reason == Reason::Ready;
         arrival.take_if(|_| is_ready);
-        publisher.publish(said, facts.cluster.is_some(), parts.host.now_ms());
+        publisher.publish(said, facts.cluster.is_some(), components.host.now_ms());
         tokio::select! {
             () = events.next() => {}
             _ = tick.tick(), if is_ready => {}
@@ -75,24 +79,24 @@ struct Events {
     members: watch::Receiver<Arc<[quorate_base::types::Member]>>,
     source_statuses: watch::Receiver<Vec<SourceStatus>>,
     leaving: watch::Receiver<Option<Vec<String>>>,
-    removed: watch::Receiver<Option<Said>>,
-    bootstrap: Option<watch::Receiver<Said>>,
+    removed: watch::Receiver<Option<Readiness>>,
+    bootstrap: Option<watch::Receiver<Readiness>>,
     registered: watch::Receiver<bool>,
     raft: watch::Receiver<RaftView>,
     server_status: watch::Receiver<ServerReason>,
 }
 
 impl Events {
-    fn new(parts: &Parts) -> Self {
+    fn new(components: &Components) -> Self {
         Self {
-            members: parts.gossip.watch_servers(),
-            source_statuses: parts.why.source_statuses.clone(),
-            leaving: parts.why.leaving.subscribe(),
-            removed: parts.why.removed.subscribe(),
-            bootstrap: parts.bootstrap().map(|bootstrap| bootstrap.watch()),
-            registered: parts.registered.clone(),
-            raft: parts.raft_view.clone(),
-            server_status: parts.peers.reason(),
+            members: components.gossip.watch_servers(),
+            source_statuses: components.why.source_statuses.clone(),
+            leaving: components.why.leaving.subscribe(),
+            removed: components.why.removed.subscribe(),
+            bootstrap: components.bootstrap().map(BootstrapDriver::watch),
+            registered: components.registered.clone(),
+            raft: components.raft_view.clone(),
+            server_status: components.peers.reason(),
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use quorate_autojoin::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
-use quorate_autojoin::why::{Said, ServerWord};
+use quorate_autojoin::why::{Readiness, ServerWord};
 use quorate_base::types::{MemberStatus, Reason};
 use quorate_gossip::Gossip;
 
@@ -12,13 +12,13 @@ use crate::peers::Peers;
 
 /// Builds the status message saying that the leader cannot reach this server at `own`. Other
 /// servers may disagree on who leads, so `leaders` can have several entries.
-pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Said {
+pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Readiness {
     let described: Vec<String> = leaders
         .iter()
         .map(|leader| format!("{} at {}", leader.name, leader.addr))
         .collect();
     let names = leaders.iter().map(|leader| leader.name.clone());
-    Said {
+    Readiness {
         reason: Reason::PortUnreached,
         line: format!(
             "other servers have the leader {}, but nothing from it has reached this server's port \
@@ -32,9 +32,9 @@ pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Sai
 
 /// Builds the status message for a one-way network failure: this server receives heartbeats from
 /// the leader, but cannot connect to it.
-pub(super) fn leader_unreached(leader: &Leader) -> Said {
+pub(super) fn leader_unreached(leader: &Leader) -> Readiness {
     let Leader { name, addr, .. } = leader;
-    Said {
+    Readiness {
         reason: Reason::PortUnreached,
         line: format!(
             "heartbeats from the leader {name} arrive, but its server port {addr} has not \
@@ -51,7 +51,7 @@ pub(super) fn leader_unreached(leader: &Leader) -> Said {
 pub(crate) async fn of_servers(
     peers: &Peers,
     gossip: &Gossip,
-    own: Option<Said>,
+    own: Option<Readiness>,
 ) -> Vec<ServerWord> {
     let (members, own_id) = (gossip.servers(), gossip.own().node_id);
     peers

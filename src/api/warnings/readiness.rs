@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_autojoin::why::{Finding, Problem, Said};
+use quorate_autojoin::why::{Finding, Problem, Readiness};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{Reason, Stage};
 
@@ -22,7 +22,7 @@ pub fn is_settling(reason: Reason, held: Duration) -> bool {
 }
 
 /// Logs the reason with its advice, and the other findings in the field `also`.
-pub fn log_readiness(said: &Said, findings: &[Finding], is_settling: bool) {
+pub fn log_readiness(said: &Readiness, findings: &[Finding], is_settling: bool) {
     let reason = said.reason;
     let detail = &said.line;
     if reason == Reason::Ready {

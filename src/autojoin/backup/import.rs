@@ -1,10 +1,10 @@
-//! Derives a head from the clusters' folders, for a store that was written before version 0.7.
+//! Derives a manifest from the clusters' folders, for a store that was written before version 0.7.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_base::types::ClusterId;
 
-use super::head::{Head, INDEX_GAP, PREDECESSORS_MAX, Predecessor};
+use super::manifest::{INDEX_GAP, Manifest, PREDECESSORS_MAX, Predecessor};
 use super::records::{Backup, Name, Position, SuccessorRecord};
 
 /// What a list of the store shows of one cluster.
@@ -123,8 +123,8 @@ impl History {
             .collect()
     }
 
-    /// `None` for an empty store. The head inherits no backups, so an upgrade deletes none.
-    pub fn head(&self) -> Option<Head> {
+    /// `None` for an empty store. The manifest inherits no backups, so an upgrade deletes none.
+    pub fn manifest(&self) -> Option<Manifest> {
         let mut rivals = self.latest();
         let stored_ms = |cluster: &&ClusterId| Some(self.0.get(cluster)?.newest?.1);
         let last = rivals.iter().max_by_key(stored_ms);
@@ -135,17 +135,17 @@ impl History {
             earlier.filter(|old| self.0.get(old).is_some_and(Folder::has_outlived_its_claim)),
         );
         rivals.remove(&cluster);
-        let mut head = Head {
+        let mut manifest = Manifest {
             rivals,
             predecessors,
-            ..Head::new(cluster)
+            ..Manifest::new(cluster)
         };
         if let Some(origin) = self.origin(cluster) {
             let position = Position::at(origin.index);
-            head.backup = origin.restores.map(|name| Backup::at(name, position));
-            head.index = origin.index;
-            head.servers.clone_from(&origin.servers);
+            manifest.backup = origin.restores.map(|name| Backup::at(name, position));
+            manifest.index = origin.index;
+            manifest.servers.clone_from(&origin.servers);
         }
-        Some(head)
+        Some(manifest)
     }
 }

@@ -5,14 +5,14 @@
 //! includes [`decide`] and what it uses, which is why those files import only ids.
 
 pub mod decide;
-mod head;
 mod import;
 mod location;
+mod manifest;
 pub mod observed;
 mod records;
 pub mod stop;
 
-pub use head::{Fork, Head, Order, Phase, UNKNOWN_SOURCE};
 pub use import::History;
 pub use location::{Credentials, Location, Service};
+pub use manifest::{Fork, Manifest, Order, Phase, UNKNOWN_SOURCE};
 pub use records::{Backup, Machine, Name, Position, Restored, Server, SuccessorRecord};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_base::types::ClusterId;
 
-use super::head::Head;
+use super::manifest::Manifest;
 use super::records::{Backup, Name, Position, Server};
 
 /// What a server knows at one moment.
@@ -28,7 +28,7 @@ pub struct Observed {
     /// Why this server and its peers could not bootstrap a cluster, even if all were blank.
     pub bootstrap_obstacle: Option<String>,
     /// `None` if the store is empty.
-    pub head: Option<Head>,
+    pub manifest: Option<Manifest>,
     pub answer: Answer,
     /// `None` until the decision has asked for it.
     pub stored: Option<Stored>,
@@ -65,7 +65,7 @@ pub struct Member {
 /// A member's part in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// A quorum has confirmed this after the head was read.
+    /// A quorum has confirmed this after the manifest was read.
     Leader(Leader),
     /// It follows a leader, or one may still be elected.
     Follower,
@@ -76,27 +76,27 @@ pub enum Role {
 /// One term of a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Leader {
-    /// See [`Head::leader`].
+    /// See [`Manifest::leader`].
     pub id: u64,
     /// The position at which it was elected.
     pub elected: Position,
-    /// The number of the last head that showed this leader, or its cluster as a rival.
+    /// The number of the last manifest that showed this leader, or its cluster as a rival.
     pub recorded_in: Option<u64>,
-    /// Whether the head has listed the same machines for as long as a cloud may deny a new one.
+    /// Whether the manifest has listed the same machines for as long as a cloud may deny a new one.
     pub has_old_machines: bool,
     pub day: u64,
 }
 
 impl Leader {
-    /// Notes whether a head shows this leader of `cluster`.
-    pub fn note(&mut self, head: &Head, cluster: ClusterId) {
-        if head.leader == Some(self.id) || head.rivals.contains(&cluster) {
-            self.recorded_in = Some(head.number);
+    /// Notes whether a manifest shows this leader of `cluster`.
+    pub fn note(&mut self, manifest: &Manifest, cluster: ClusterId) {
+        if manifest.leader == Some(self.id) || manifest.rivals.contains(&cluster) {
+            self.recorded_in = Some(manifest.number);
         }
     }
 }
 
-/// What has become of the head's challenge.
+/// What has become of the manifest's challenge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Answer {
     /// There is no challenge, or a leader still has time.
@@ -107,7 +107,7 @@ pub enum Answer {
     Objection,
 }
 
-/// The backups of the head's cluster, and what the store can do.
+/// The backups of the manifest's cluster, and what the store can do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
     /// The oldest first.
@@ -127,7 +127,7 @@ pub enum CloudReport {
     Exists(String),
     /// Why the cloud cannot tell.
     Unknown(String),
-    /// They are gone, but this suggests that the head's list is incomplete.
+    /// They are gone, but this suggests that the manifest's list is incomplete.
     OtherMachines(String),
     /// They are gone, but the cloud has to repeat that. `is_slow` if it takes minutes.
     Unconfirmed {

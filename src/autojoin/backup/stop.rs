@@ -16,7 +16,7 @@ pub enum LastBackup {
     /// The newest backup has all that this server has.
     Covered,
     Store,
-    /// The cluster's data went back. Note that in the head, and then store.
+    /// The cluster's data went back. Note that in the manifest, and then store.
     StoreAfterRevert,
 }
 
@@ -39,7 +39,7 @@ pub fn last_backup(own: Position, newest: Backup, has_led_since: bool) -> LastBa
     }
 }
 
-/// Says that a server has stopped. The server removes this from the head when it runs again.
+/// Says that a server has stopped. The server removes this from the manifest when it runs again.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stop {
     #[serde(with = "as_text")]

@@ -6,11 +6,11 @@
 
 use quorate_base::types::{ClusterId, RaftId};
 
-use super::{Ledger, Raft, Seat};
+use super::{Ledger, LedgerState, Raft};
 
 /// Says which cluster sent a raft message, and whether that cluster has committed an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Speech {
+pub struct SenderCluster {
     /// The sender's [`Ledger::raft_cluster`].
     pub cluster: ClusterId,
     /// The sender knows that the cluster has committed its first entry, that is, the sender's
@@ -63,23 +63,25 @@ pub enum Shut {
 /// Each of those voters must have promised to support the bootstrap, and must not have withdrawn
 /// that support since. Other servers accept the messages only after that commit (rules 8 and 9 of
 /// `docs/internals/one-cluster.md`).
-pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admission {
+pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, sender: SenderCluster) -> Admission {
     match ledger.seat() {
-        Seat::Member(cluster) if *cluster == speech.cluster => Admission::Open,
-        Seat::Member(cluster) => Admission::Shut(Shut::OtherCluster(*cluster)),
-        Seat::Founding(proposal) if proposal.cluster == speech.cluster => {
-            if speech.has_committed {
-                Admission::Adopt(ledger.with_cluster(speech.cluster))
+        LedgerState::Member(cluster) if *cluster == sender.cluster => Admission::Open,
+        LedgerState::Member(cluster) => Admission::Shut(Shut::OtherCluster(*cluster)),
+        LedgerState::Founding(proposal) if proposal.cluster == sender.cluster => {
+            if sender.has_committed {
+                Admission::Adopt(ledger.with_cluster(sender.cluster))
             } else {
                 Admission::Open
             }
         }
-        Seat::Blank | Seat::Promised { .. } | Seat::Preparing(_) if raft != Raft::Pristine => {
+        LedgerState::Blank | LedgerState::Promised { .. } | LedgerState::Preparing(_)
+            if raft != Raft::Pristine =>
+        {
             Admission::Shut(Shut::LedgerLost)
         }
-        Seat::Promised { proposal, refused } if proposal.cluster == speech.cluster => {
-            let cluster = speech.cluster;
-            match (speech.has_committed, refused) {
+        LedgerState::Promised { proposal, refused } if proposal.cluster == sender.cluster => {
+            let cluster = sender.cluster;
+            match (sender.has_committed, refused) {
                 (true, _) => Admission::Adopt(ledger.with_cluster(cluster)),
                 (false, true) => Admission::Shut(Shut::Refused(cluster)),
                 (false, false) if proposal.has(own) => {
@@ -88,25 +90,25 @@ pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admiss
                 (false, false) => Admission::Shut(Shut::NotMember(cluster)),
             }
         }
-        Seat::Promised { proposal, .. }
-        | Seat::Founding(proposal)
-        | Seat::Preparing(proposal)
-        | Seat::Wiping(proposal) => Admission::Shut(Shut::Bound(proposal.cluster)),
-        Seat::Blank => blank(ledger, speech),
+        LedgerState::Promised { proposal, .. }
+        | LedgerState::Founding(proposal)
+        | LedgerState::Preparing(proposal)
+        | LedgerState::Wiping(proposal) => Admission::Shut(Shut::Bound(proposal.cluster)),
+        LedgerState::Blank => blank(ledger, sender),
     }
 }
 
 /// Decides whether to accept a raft message while this server has no cluster and is not
 /// bootstrapping. The server joins the sender's cluster if that cluster has committed an entry and
 /// no other cluster is known.
-fn blank(ledger: &Ledger, speech: Speech) -> Admission {
+fn blank(ledger: &Ledger, sender: SenderCluster) -> Admission {
     let other = ledger
         .heard()
         .iter()
-        .find(|heard| **heard != speech.cluster);
+        .find(|heard| **heard != sender.cluster);
     match other {
-        _ if !speech.has_committed => Admission::Shut(Shut::NotMember(speech.cluster)),
+        _ if !sender.has_committed => Admission::Shut(Shut::NotMember(sender.cluster)),
         Some(other) => Admission::Shut(Shut::Ambiguous(*other)),
-        None => Admission::Adopt(ledger.with_cluster(speech.cluster)),
+        None => Admission::Adopt(ledger.with_cluster(sender.cluster)),
     }
 }

@@ -6,7 +6,8 @@
 //! sent.
 
 use super::{
-    Answer, Ballot, Expectation, Fate, Ledger, Message, No, Proposal, Raft, Says, Seat, View,
+    Answer, Ballot, Expectation, Ledger, LedgerState, Message, No, Proposal, ProposalStatus, Raft,
+    Says, View,
 };
 
 /// The result of handling a message. The caller must sync the new [`Ledger`] to disk **before** it
@@ -87,17 +88,19 @@ fn reason_to_decline(view: &View, proposal: &Proposal) -> Option<No> {
 /// from this proposal.
 fn state_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     match view.ledger.seat() {
-        Seat::Blank => None,
-        Seat::Member(cluster) => Some(No::InCluster(*cluster)),
-        Seat::Promised {
+        LedgerState::Blank => None,
+        LedgerState::Member(cluster) => Some(No::InCluster(*cluster)),
+        LedgerState::Promised {
             proposal: held,
             refused,
         } if held == proposal => refused.then_some(No::Refused),
-        Seat::Promised { proposal: held, .. } if is_later(proposal.ballot, held.ballot) => None,
-        Seat::Promised { proposal: held, .. }
-        | Seat::Preparing(held)
-        | Seat::Founding(held)
-        | Seat::Wiping(held) => Some(No::Bound(held.cluster)),
+        LedgerState::Promised { proposal: held, .. } if is_later(proposal.ballot, held.ballot) => {
+            None
+        }
+        LedgerState::Promised { proposal: held, .. }
+        | LedgerState::Preparing(held)
+        | LedgerState::Founding(held)
+        | LedgerState::Wiping(held) => Some(No::Bound(held.cluster)),
     }
 }
 
@@ -146,29 +149,36 @@ fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
 /// Answering can abort the proposal, because a proposal needs the agreement of every proposed
 /// voter. If this server is a proposed voter and has not agreed yet, it records that it will never
 /// agree.
-fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
+fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, ProposalStatus) {
     let ledger = &view.ledger;
     match ledger.seat() {
-        Seat::Member(cluster) if *cluster == proposal.cluster => (None, Fate::Committed),
-        Seat::Founding(held) if held == proposal => match view.own.raft {
-            Raft::Committed => (None, Fate::Committed),
-            Raft::Pristine | Raft::Started => (None, Fate::Founding),
+        LedgerState::Member(cluster) if *cluster == proposal.cluster => {
+            (None, ProposalStatus::Committed)
+        }
+        LedgerState::Founding(held) if held == proposal => match view.own.raft {
+            Raft::Committed => (None, ProposalStatus::Committed),
+            Raft::Pristine | Raft::Started => (None, ProposalStatus::Founding),
         },
-        Seat::Promised {
+        LedgerState::Promised {
             proposal: held,
             refused: true,
-        } if held == proposal => (None, Fate::Refused),
-        Seat::Promised { proposal: held, .. } | Seat::Preparing(held) if held == proposal => {
-            (None, Fate::Pending)
+        } if held == proposal => (None, ProposalStatus::Refused),
+        LedgerState::Promised { proposal: held, .. } | LedgerState::Preparing(held)
+            if held == proposal =>
+        {
+            (None, ProposalStatus::Pending)
         }
-        _ if ledger.is_over(proposal.ballot) => (None, Fate::Dead),
-        _ if !may_abort(view, proposal) => (None, Fate::Unbound),
+        _ if ledger.is_over(proposal.ballot) => (None, ProposalStatus::Dead),
+        _ if !may_abort(view, proposal) => (None, ProposalStatus::Unbound),
         // This server has joined another cluster for good, so it will never support the proposal.
-        Seat::Member(_) => (None, Fate::Dead),
+        LedgerState::Member(_) => (None, ProposalStatus::Dead),
         _ if !ledger.has_room(proposal.ballot.proposer, knows_proposer(view, proposal)) => {
-            (None, Fate::Unbound)
+            (None, ProposalStatus::Unbound)
         }
-        _ => (Some(ledger.with_over(proposal.ballot)), Fate::Dead),
+        _ => (
+            Some(ledger.with_over(proposal.ballot)),
+            ProposalStatus::Dead,
+        ),
     }
 }
 
@@ -181,7 +191,7 @@ fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
 fn may_abort(view: &View, proposal: &Proposal) -> bool {
     let own = view.own.server.raft_id;
     let has_committed =
-        matches!(view.ledger.seat(), Seat::Founding(_)) && view.own.raft == Raft::Committed;
+        matches!(view.ledger.seat(), LedgerState::Founding(_)) && view.own.raft == Raft::Committed;
     proposal.is_sound()
         && proposal.has(own)
         && proposal.ballot.proposer != own
@@ -197,9 +207,9 @@ fn over(view: &View, ballot: Ballot) -> Option<Ledger> {
     let is_concerned =
         bound.ballot.proposer == ballot.proposer && bound.ballot.round <= ballot.round;
     let is_open = match view.ledger.seat() {
-        Seat::Founding(_) => view.own.raft != Raft::Committed,
-        Seat::Preparing(_) | Seat::Promised { .. } => true,
-        Seat::Blank | Seat::Wiping(_) | Seat::Member(_) => false,
+        LedgerState::Founding(_) => view.own.raft != Raft::Committed,
+        LedgerState::Preparing(_) | LedgerState::Promised { .. } => true,
+        LedgerState::Blank | LedgerState::Wiping(_) | LedgerState::Member(_) => false,
     };
     (is_concerned && is_open).then(|| view.ledger.with_over(bound.ballot))
 }

@@ -17,7 +17,9 @@
 
 use quorate_base::types::{NodeName, RaftId};
 
-use super::{Change, Decision, Fate, Proposal, Question, Raft, Seat, View, Waiting};
+use super::{
+    Change, Decision, LedgerState, Proposal, ProposalStatus, Question, Raft, View, Waiting,
+};
 
 /// A rule that picks the next step for an unfinished bootstrap attempt. Returns `None` if the rule
 /// does not apply.
@@ -27,12 +29,12 @@ type Rule = fn(&Case<'_>) -> Option<Decision>;
 /// proposer or supporter. Returns `None` otherwise.
 pub(super) fn decide(view: &View) -> Option<Decision> {
     let (proposal, has_only_promised, has_refused) = match view.ledger.seat() {
-        Seat::Promised { proposal, refused } => (proposal, true, *refused),
-        Seat::Founding(proposal) => (proposal, false, false),
-        Seat::Preparing(proposal) => {
+        LedgerState::Promised { proposal, refused } => (proposal, true, *refused),
+        LedgerState::Founding(proposal) => (proposal, false, false),
+        LedgerState::Preparing(proposal) => {
             return Some(Decision::Wait(in_progress(proposal)));
         }
-        Seat::Blank | Seat::Wiping(_) | Seat::Member(_) => return None,
+        LedgerState::Blank | LedgerState::Wiping(_) | LedgerState::Member(_) => return None,
     };
     let case = Case {
         view,
@@ -67,8 +69,8 @@ fn committed(case: &Case<'_>) -> Option<Decision> {
 /// Gives up on a proposed cluster that can never form. Either a proposed voter has reported that
 /// the attempt is over, or so many voters have withdrawn their support that no quorum remains.
 fn dead(case: &Case<'_>) -> Option<Decision> {
-    let refusals = case.count(Fate::Refused) + usize::from(case.has_refused);
-    let is_dead = case.count(Fate::Dead) > 0 || refusals >= case.proposal.blocking();
+    let refusals = case.count(ProposalStatus::Refused) + usize::from(case.has_refused);
+    let is_dead = case.count(ProposalStatus::Dead) > 0 || refusals >= case.proposal.blocking();
     is_dead.then(|| Decision::Write {
         ledger: case.view.ledger.with_over(case.proposal.ballot),
         change: Change::Released(case.proposal.cluster),
@@ -137,13 +139,13 @@ impl Case<'_> {
     /// Returns each of the other proposed voters with what it reported about the bootstrap attempt.
     /// The report is `None` if the voter has not been asked yet, and `Some(None)` if it did not
     /// respond.
-    fn others(&self) -> impl Iterator<Item = (&super::Server, Option<Option<Fate>>)> {
+    fn others(&self) -> impl Iterator<Item = (&super::Server, Option<Option<ProposalStatus>>)> {
         self.proposal
             .others(self.own())
             .map(|member| (member, self.view.fates.get(&member.raft_id).copied()))
     }
 
-    fn count(&self, wanted: Fate) -> usize {
+    fn count(&self, wanted: ProposalStatus) -> usize {
         self.others()
             .filter(|(_, fate)| *fate == Some(Some(wanted)))
             .count()
@@ -157,16 +159,17 @@ impl Case<'_> {
         let started = self
             .others()
             .filter(|(member, fate)| {
-                *fate == Some(Some(Fate::Founding)) && member.raft_id != proposer
+                *fate == Some(Some(ProposalStatus::Founding)) && member.raft_id != proposer
             })
             .count();
         let has_proposer_started = started > 0
-            || self.view.fates.get(&proposer).copied().flatten() == Some(Fate::Founding);
+            || self.view.fates.get(&proposer).copied().flatten() == Some(ProposalStatus::Founding);
         started + usize::from(has_proposer_started && proposer != self.own())
     }
 
     fn has_committed(&self) -> bool {
-        self.count(Fate::Committed) > 0 || self.view.clusters().contains_key(&self.proposal.cluster)
+        self.count(ProposalStatus::Committed) > 0
+            || self.view.clusters().contains_key(&self.proposal.cluster)
     }
 
     /// Returns whether the proposer is effectively gone. Either it did not answer a query, or it
@@ -175,7 +178,7 @@ impl Case<'_> {
         let proposer = self.proposal.ballot.proposer;
         matches!(
             self.view.fates.get(&proposer),
-            Some(None | Some(Fate::Unbound))
+            Some(None | Some(ProposalStatus::Unbound))
         )
     }
 

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use quorate_base::types::{ClusterId, NodeName};
 
 use super::{
-    Contact, Expectation, Ledger, Proposal, Raft, Seat, Server, Standing, Unseen, View, Waiting,
-    bound,
+    BootstrapState, Contact, Expectation, Ledger, LedgerState, Proposal, Raft, Server, Unseen,
+    View, Waiting, bound,
 };
 
 /// A server's next bootstrap step. The caller of `decide` must handle every variant.
@@ -118,7 +118,7 @@ pub fn obstacle_once_blank(mut view: View, unseen: &Unseen) -> Option<Waiting> {
     for peer in view.peers.values_mut() {
         peer.announced = None;
         peer.contact = Contact::Answered;
-        peer.last_said = Some(Standing::Blank);
+        peer.last_said = Some(BootstrapState::Blank);
         // A server without the setting takes part in another's proposal.
         if !view.own.expectation.is_set() {
             view.own.expectation = peer.expectation;
@@ -159,14 +159,14 @@ fn remember(view: &View) -> Option<Decision> {
 /// was aborted deletes its raft state. A server whose proposal was accepted initialises raft.
 fn resume(view: &View) -> Option<Decision> {
     match view.ledger.seat() {
-        Seat::Member(cluster) => Some(Decision::Serve(*cluster)),
-        Seat::Wiping(proposal) => Some(Decision::Wipe(proposal.cluster)),
-        Seat::Founding(proposal) => {
+        LedgerState::Member(cluster) => Some(Decision::Serve(*cluster)),
+        LedgerState::Wiping(proposal) => Some(Decision::Wipe(proposal.cluster)),
+        LedgerState::Founding(proposal) => {
             let is_proposer = proposal.ballot.proposer == view.own.server.raft_id;
             (is_proposer && view.own.raft == Raft::Pristine)
                 .then(|| Decision::Initialize(proposal.clone()))
         }
-        Seat::Blank | Seat::Preparing(_) | Seat::Promised { .. } => None,
+        LedgerState::Blank | LedgerState::Preparing(_) | LedgerState::Promised { .. } => None,
     }
 }
 
@@ -224,7 +224,7 @@ fn mismatch(view: &View) -> Option<Decision> {
 fn silent(view: &View) -> Option<Decision> {
     let silent: Vec<NodeName> = view
         .alive()
-        .filter(|peer| matches!(peer.standing(), None | Some(Standing::Lost)))
+        .filter(|peer| matches!(peer.standing(), None | Some(BootstrapState::Lost)))
         .map(|peer| peer.server.name.clone())
         .collect();
     (!silent.is_empty()).then_some(Decision::Wait(Waiting::UnknownPeers {
@@ -244,7 +244,7 @@ fn in_progress(view: &View) -> Option<Decision> {
         Some((standing, standing.attempt()?, &peer.server.name))
     });
     let (_, cluster, name) =
-        attempts.min_by_key(|(standing, ..)| !matches!(standing, Standing::Proposing(_)))?;
+        attempts.min_by_key(|(standing, ..)| !matches!(standing, BootstrapState::Proposing(_)))?;
     Some(Decision::Wait(Waiting::InProgress {
         cluster,
         proposer: Some(name.clone()),
@@ -273,7 +273,7 @@ fn too_few_blank(view: &View) -> Option<Decision> {
     let silent = view
         .peers
         .values()
-        .filter(|peer| view.counts(peer) && peer.standing() != Some(Standing::Blank))
+        .filter(|peer| view.counts(peer) && peer.standing() != Some(BootstrapState::Blank))
         .map(|peer| peer.server.name.clone())
         .collect();
     Some(Decision::Wait(Waiting::UnknownPeers {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_base::types::{ClusterId, RaftId};
 use serde::{Deserialize, Serialize};
 
-use super::{Ballot, Predecessors, Proposal, Server, Standing};
+use super::{Ballot, BootstrapState, Predecessors, Proposal, Server};
 
 /// Maximum number of discovered clusters that a server remembers. The limit can be small, because a
 /// server joins no cluster at all once it knows of two.
@@ -35,7 +35,7 @@ const UNKNOWN_PROPOSERS_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Ledger {
     form: Form,
-    seat: Seat,
+    seat: LedgerState,
     /// Clusters that are known to exist, because one of their servers said so. While this set has
     /// an entry, this server does not bootstrap a new cluster (rule 1 of
     /// `docs/internals/one-cluster.md`). Cleared when this server joins a cluster.
@@ -54,7 +54,7 @@ enum Form {
 
 /// The server's state in the bootstrap protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-pub enum Seat {
+pub enum LedgerState {
     /// This server is in no cluster and is not taking part in any proposal.
     #[default]
     Blank,
@@ -88,7 +88,7 @@ pub enum Seat {
 
 impl Ledger {
     /// The server's state in the bootstrap protocol.
-    pub const fn seat(&self) -> &Seat {
+    pub const fn seat(&self) -> &LedgerState {
         &self.seat
     }
 
@@ -100,7 +100,7 @@ impl Ledger {
     /// [`Ledger::raft_cluster`].
     pub const fn cluster(&self) -> Option<ClusterId> {
         match self.seat {
-            Seat::Member(cluster) => Some(cluster),
+            LedgerState::Member(cluster) => Some(cluster),
             _ => None,
         }
     }
@@ -111,8 +111,8 @@ impl Ledger {
     /// receiver whether the cluster has committed an entry.
     pub const fn raft_cluster(&self) -> Option<ClusterId> {
         match &self.seat {
-            Seat::Member(cluster) => Some(*cluster),
-            Seat::Founding(proposal) => Some(proposal.cluster),
+            LedgerState::Member(cluster) => Some(*cluster),
+            LedgerState::Founding(proposal) => Some(proposal.cluster),
             _ => None,
         }
     }
@@ -126,11 +126,11 @@ impl Ledger {
     /// as proposer or supporter.
     pub const fn bound(&self) -> Option<&Proposal> {
         match &self.seat {
-            Seat::Preparing(proposal)
-            | Seat::Promised { proposal, .. }
-            | Seat::Founding(proposal)
-            | Seat::Wiping(proposal) => Some(proposal),
-            Seat::Blank | Seat::Member(_) => None,
+            LedgerState::Preparing(proposal)
+            | LedgerState::Promised { proposal, .. }
+            | LedgerState::Founding(proposal)
+            | LedgerState::Wiping(proposal) => Some(proposal),
+            LedgerState::Blank | LedgerState::Member(_) => None,
         }
     }
 
@@ -143,16 +143,16 @@ impl Ledger {
     }
 
     /// The state that this server reports to others.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> BootstrapState {
         match (&self.seat, self.heard.first()) {
-            (Seat::Member(cluster), _) => Standing::InCluster(*cluster),
-            (Seat::Preparing(proposal), _) => Standing::Proposing(proposal.cluster),
-            (Seat::Founding(proposal), _) => Standing::Founding(proposal.cluster),
-            (Seat::Promised { proposal, .. } | Seat::Wiping(proposal), _) => {
-                Standing::Promised(proposal.cluster)
+            (LedgerState::Member(cluster), _) => BootstrapState::InCluster(*cluster),
+            (LedgerState::Preparing(proposal), _) => BootstrapState::Proposing(proposal.cluster),
+            (LedgerState::Founding(proposal), _) => BootstrapState::Founding(proposal.cluster),
+            (LedgerState::Promised { proposal, .. } | LedgerState::Wiping(proposal), _) => {
+                BootstrapState::Promised(proposal.cluster)
             }
-            (Seat::Blank, Some(cluster)) => Standing::Heard(*cluster),
-            (Seat::Blank, None) => Standing::Blank,
+            (LedgerState::Blank, Some(cluster)) => BootstrapState::Heard(*cluster),
+            (LedgerState::Blank, None) => BootstrapState::Blank,
         }
     }
 
@@ -164,7 +164,7 @@ impl Ledger {
     /// `docs/internals/one-cluster.md`).
     pub fn restarted(&self) -> Option<Self> {
         match &self.seat {
-            Seat::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
+            LedgerState::Preparing(proposal) => Some(self.with_over(proposal.ballot)),
             _ => None,
         }
     }
@@ -174,7 +174,7 @@ impl Ledger {
     #[must_use]
     pub fn wiped(&self) -> Self {
         match &self.seat {
-            Seat::Wiping(_) => self.with_seat(Seat::Blank),
+            LedgerState::Wiping(_) => self.with_seat(LedgerState::Blank),
             _ => self.clone(),
         }
     }
@@ -183,7 +183,7 @@ impl Ledger {
     /// if none of the unreachable voters ever comes back.
     pub fn abandoned(&self) -> Option<Self> {
         match &self.seat {
-            Seat::Wiping(_) => None,
+            LedgerState::Wiping(_) => None,
             _ => self.bound().map(|proposal| self.with_over(proposal.ballot)),
         }
     }
@@ -234,7 +234,7 @@ impl Ledger {
             proposer: own,
             round,
         };
-        self.with_seat(Seat::Preparing(Proposal {
+        self.with_seat(LedgerState::Preparing(Proposal {
             cluster,
             ballot,
             members,
@@ -245,7 +245,7 @@ impl Ledger {
     /// `docs/internals/one-cluster.md`). Any earlier proposal that the server supported must
     /// already be aborted.
     pub(super) fn with_promise(&self, proposal: &Proposal) -> Self {
-        self.with_seat(Seat::Promised {
+        self.with_seat(LedgerState::Promised {
             proposal: proposal.clone(),
             refused: false,
         })
@@ -255,7 +255,7 @@ impl Ledger {
     /// `docs/internals/one-cluster.md`). Has no effect unless the state is `Promised`.
     pub(super) fn with_refusal(&self, refused: bool) -> Self {
         match &self.seat {
-            Seat::Promised { proposal, .. } => self.with_seat(Seat::Promised {
+            LedgerState::Promised { proposal, .. } => self.with_seat(LedgerState::Promised {
                 proposal: proposal.clone(),
                 refused,
             }),
@@ -266,12 +266,12 @@ impl Ledger {
     /// Records that this server may start raft for the proposed cluster, which has no committed
     /// entry yet (rule 8 of `docs/internals/one-cluster.md`).
     pub(super) fn with_founding(&self, proposal: &Proposal) -> Self {
-        self.with_seat(Seat::Founding(proposal.clone()))
+        self.with_seat(LedgerState::Founding(proposal.clone()))
     }
 
     /// Records that this server belongs to `cluster`, which has committed its first log entry.
     pub(super) fn with_cluster(&self, cluster: ClusterId) -> Self {
-        let mut next = self.with_seat(Seat::Member(cluster));
+        let mut next = self.with_seat(LedgerState::Member(cluster));
         next.heard.clear();
         next
     }
@@ -286,9 +286,13 @@ impl Ledger {
         let is_free = self.bound().is_some_and(|bound| next.is_over(bound.ballot));
         if is_free {
             next.seat = match &self.seat {
-                Seat::Founding(proposal) | Seat::Wiping(proposal) => Seat::Wiping(proposal.clone()),
-                Seat::Blank | Seat::Preparing(_) | Seat::Promised { .. } => Seat::Blank,
-                Seat::Member(cluster) => Seat::Member(*cluster),
+                LedgerState::Founding(proposal) | LedgerState::Wiping(proposal) => {
+                    LedgerState::Wiping(proposal.clone())
+                }
+                LedgerState::Blank | LedgerState::Preparing(_) | LedgerState::Promised { .. } => {
+                    LedgerState::Blank
+                }
+                LedgerState::Member(cluster) => LedgerState::Member(*cluster),
             };
         }
         next
@@ -306,7 +310,7 @@ impl Ledger {
         self.over.len() < limit || self.over.contains_key(&proposer)
     }
 
-    fn with_seat(&self, seat: Seat) -> Self {
+    fn with_seat(&self, seat: LedgerState) -> Self {
         Self {
             seat,
             ..self.clone()

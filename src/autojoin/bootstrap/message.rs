@@ -15,7 +15,7 @@ pub enum Message {
     Ask,
     /// Asks a proposed voter what became of this proposal for a new cluster (rule 9 of
     /// `docs/internals/one-cluster.md`). If the voter has not agreed to the proposal yet, it
-    /// records that it will never agree, and responds with [`Fate::Dead`].
+    /// records that it will never agree, and responds with [`ProposalStatus::Dead`].
     AskAbout(Proposal),
     /// Asks the receiver to support this proposal for a new cluster. By agreeing, the receiver
     /// promises to decline competing proposals (rules 6 and 7 of
@@ -29,7 +29,7 @@ pub enum Message {
 
 /// The bootstrap state that a server reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Standing {
+pub enum BootstrapState {
     /// The server is in no cluster, is not taking part in any proposal, and knows of no cluster.
     Blank,
     /// The server has proposed this cluster and is waiting for other servers to agree. It aborts
@@ -48,7 +48,7 @@ pub enum Standing {
     Lost,
 }
 
-impl Standing {
+impl BootstrapState {
     /// The proposed cluster, if the server takes part in a bootstrap attempt.
     pub(super) const fn attempt(self) -> Option<ClusterId> {
         match self {
@@ -62,7 +62,7 @@ impl Standing {
 
 /// The status of a bootstrap proposal, as far as one server knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Fate {
+pub enum ProposalStatus {
     /// This server is not taking part in the bootstrap proposal and does not know its outcome.
     Unbound,
     /// This server proposed the cluster or agreed to it, and is waiting for the outcome.
@@ -84,7 +84,7 @@ pub struct Answer {
     /// The responder's raft id. An unexpected id means that the server's data directory was wiped.
     pub from: RaftId,
     /// The responder's state after handling the message.
-    pub standing: Standing,
+    pub standing: BootstrapState,
     /// The request-specific part of the response.
     pub says: Says,
 }
@@ -95,7 +95,7 @@ pub enum Says {
     /// Acknowledges `Ask` or `Over`.
     Noted,
     /// The response to `AskAbout`.
-    Fate(Fate),
+    Fate(ProposalStatus),
     /// The server accepts a `Prepare`. It has recorded on disk that it supports this proposed
     /// cluster and no other.
     Yes {

@@ -60,7 +60,7 @@
 //!   of all servers that may exist. If its supporters disagree on how many may exist, the highest
 //!   count is used. Two such majorities share a server ([`Tally`]; rules 5, 7 and 8).
 //! - The shared server supports the second proposal only if the first can never commit
-//!   ([`Fate::Dead`]; rule 9). That is certain in three cases: the proposer aborted it before
+//!   ([`ProposalStatus::Dead`]; rule 9). That is certain in three cases: the proposer aborted it before
 //!   initialising raft; one member never promised and never will; or so many members refuse it that
 //!   no quorum is left.
 //! - A member that refuses a proposal rejects its raft messages ([`admit`]), unless the cluster
@@ -118,14 +118,14 @@ mod unseen;
 mod view;
 mod waiting;
 
-pub use admission::{Admission, Shut, Speech, admit};
+pub use admission::{Admission, SenderCluster, Shut, admit};
 pub use answer::{Step, answer};
 pub use decide::obstacle_once_blank;
 pub use decide::{Change, Decision, Draft, Question, decide};
-pub use ledger::{Ledger, Seat};
-pub use message::{Answer, Fate, Message, No, Says, Standing};
+pub use ledger::{Ledger, LedgerState};
+pub use message::{Answer, BootstrapState, Message, No, ProposalStatus, Says};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};
-pub use succession::{Follower, Offer, Predecessors, Succession, consider};
+pub use succession::{Follower, Offer, Predecessors, ReplacementDecision, consider};
 pub use tally::{Aborted, Tally, Verdict};
 pub use unseen::{Unseen, is_ignored_by_restore};
 pub use view::{Contact, Expectation, Own, Peer, Raft, Safety, View};

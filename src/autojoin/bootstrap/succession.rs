@@ -39,7 +39,7 @@ pub struct Follower {
 
 /// What to do about an offer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Succession {
+pub enum ReplacementDecision {
     /// This client leaves its cluster for that one.
     Follow(ClusterId),
     /// Add these predecessors, which may be none, to the agent's record.
@@ -109,7 +109,7 @@ impl fmt::Display for Predecessors {
 }
 
 /// Decides what an agent does about an offer.
-pub fn consider(agent: &Follower, offer: &Offer) -> Succession {
+pub fn consider(agent: &Follower, offer: &Offer) -> ReplacementDecision {
     let offered = offer
         .predecessors
         .0
@@ -129,9 +129,9 @@ pub fn consider(agent: &Follower, offer: &Offer) -> Succession {
                 && offer.predecessors.concerns(agent)
                 && !agent.led.contains(&own) =>
         {
-            return Succession::Follow(next);
+            return ReplacementDecision::Follow(next);
         }
         (Some(_), _) => BTreeMap::new(),
     };
-    Succession::Record(Predecessors(taken))
+    ReplacementDecision::Record(Predecessors(taken))
 }

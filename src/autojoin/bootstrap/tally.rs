@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_base::types::{ClusterId, NodeName, RaftId};
 
 use super::view::length;
-use super::{Answer, Draft, Expectation, Ledger, No, Proposal, Safety, Says, Seat, Server, View};
+use super::{
+    Answer, Draft, Expectation, Ledger, LedgerState, No, Proposal, Safety, Says, Server, View,
+};
 
 /// The responses collected for one bootstrap proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -86,7 +88,7 @@ impl Tally {
     ///
     /// [`Message::Prepare`]: super::Message::Prepare
     pub fn begin(view: &View, draft: Draft, cluster: ClusterId) -> Option<(Ledger, Self)> {
-        if *view.ledger.seat() != Seat::Blank {
+        if *view.ledger.seat() != LedgerState::Blank {
             return None;
         }
         let own = view.own.server.raft_id;
@@ -238,6 +240,6 @@ impl Tally {
     }
 
     fn is_held(&self, view: &View) -> bool {
-        matches!(view.ledger.seat(), Seat::Preparing(held) if *held == self.proposal)
+        matches!(view.ledger.seat(), LedgerState::Preparing(held) if *held == self.proposal)
     }
 }

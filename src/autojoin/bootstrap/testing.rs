@@ -7,7 +7,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use quorate_base::types::{ClusterId, MemberStatus, NodeId, RaftId};
 
 use super::{
-    Ballot, Contact, Expectation, Ledger, Own, Peer, Proposal, Raft, Safety, Server, Standing, View,
+    Ballot, BootstrapState, Contact, Expectation, Ledger, Own, Peer, Proposal, Raft, Safety,
+    Server, View,
 };
 
 pub(super) fn server(n: u128) -> Server {
@@ -45,7 +46,7 @@ pub(super) fn peer(n: u128) -> Peer {
         announced: None,
         status: MemberStatus::Alive,
         contact: Contact::Answered,
-        last_said: Some(Standing::Blank),
+        last_said: Some(BootstrapState::Blank),
     }
 }
 

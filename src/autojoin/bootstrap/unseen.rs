@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use quorate_base::types::MemberStatus;
 
-use super::{Decision, Expectation, Ledger, Peer, Safety, Standing, View, Waiting, decide};
+use super::{BootstrapState, Decision, Expectation, Ledger, Peer, Safety, View, Waiting, decide};
 
 /// What the join sources say about machines that cannot be asked.
 #[derive(Debug, Clone, Default)]
@@ -62,7 +62,7 @@ fn is_guarded(view: &View) -> bool {
 pub fn is_ignored_by_restore(peer: &Peer, safety: Safety, ledger: &Ledger) -> bool {
     let is_in_cluster = matches!(
         peer.last_said,
-        Some(Standing::InCluster(_) | Standing::Heard(_))
+        Some(BootstrapState::InCluster(_) | BootstrapState::Heard(_))
     );
     let is_member = ledger
         .bound()

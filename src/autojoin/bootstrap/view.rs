@@ -11,7 +11,7 @@ use std::fmt;
 use quorate_base::types::{Address, ClusterId, MemberStatus, NodeId, RaftId};
 use serde::{Deserialize, Serialize};
 
-use super::{Fate, Ledger, Seat, Server, Standing};
+use super::{BootstrapState, Ledger, LedgerState, ProposalStatus, Server};
 
 /// All inputs of a bootstrap decision.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -41,7 +41,7 @@ pub struct View {
     ///
     /// A voter has no entry until it is asked. The entry is `None` if the voter did not respond, or
     /// responded with an unexpected raft id.
-    pub fates: BTreeMap<RaftId, Option<Fate>>,
+    pub fates: BTreeMap<RaftId, Option<ProposalStatus>>,
     /// Whether the current bootstrap attempt is taking so long that this server should ask the
     /// proposed voters for the outcome. Set only after the proposer itself would have timed out
     /// (rule 9 of `docs/internals/one-cluster.md`).
@@ -75,7 +75,7 @@ pub struct Peer {
     /// Whether the server answers on the server port.
     pub contact: Contact,
     /// The bootstrap state that the server reported when it last answered a query.
-    pub last_said: Option<Standing>,
+    pub last_said: Option<BootstrapState>,
 }
 
 /// The outcome of the latest query for a server's bootstrap state.
@@ -140,8 +140,8 @@ impl View {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
             match peer.last_said {
-                Some(Standing::InCluster(cluster)) => known.insert(cluster, true),
-                Some(Standing::Heard(cluster)) => {
+                Some(BootstrapState::InCluster(cluster)) => known.insert(cluster, true),
+                Some(BootstrapState::Heard(cluster)) => {
                     known.entry(cluster).or_insert(false);
                     None
                 }
@@ -157,17 +157,17 @@ impl View {
     }
 
     /// The state that this server reports to others.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> BootstrapState {
         if self.is_lost() {
-            return Standing::Lost;
+            return BootstrapState::Lost;
         }
         self.standing_by(&self.ledger)
     }
 
     /// The bootstrap state that this server will report once `ledger` is on disk.
-    pub(super) fn standing_by(&self, ledger: &Ledger) -> Standing {
+    pub(super) fn standing_by(&self, ledger: &Ledger) -> BootstrapState {
         match (ledger.standing(), self.called.first()) {
-            (Standing::Blank, Some(cluster)) => Standing::Heard(*cluster),
+            (BootstrapState::Blank, Some(cluster)) => BootstrapState::Heard(*cluster),
             (standing, _) => standing,
         }
     }
@@ -178,7 +178,7 @@ impl View {
     pub fn is_lost(&self) -> bool {
         let may_have_raft = matches!(
             self.ledger.seat(),
-            Seat::Founding(_) | Seat::Wiping(_) | Seat::Member(_)
+            LedgerState::Founding(_) | LedgerState::Wiping(_) | LedgerState::Member(_)
         );
         !may_have_raft && self.own.raft != Raft::Pristine
     }
@@ -200,11 +200,11 @@ impl View {
             .clone()
     }
 
-    /// Returns the other live servers whose reported state is [`Standing::Blank`]: they know of no
+    /// Returns the other live servers whose reported state is [`BootstrapState::Blank`]: they know of no
     /// cluster and are in no bootstrap attempt.
     pub fn blank(&self) -> impl Iterator<Item = &Peer> {
         self.alive()
-            .filter(|peer| peer.standing() == Some(Standing::Blank))
+            .filter(|peer| peer.standing() == Some(BootstrapState::Blank))
     }
 
     /// Estimates how many servers exist. At least a majority of them must agree to create a cluster
@@ -237,7 +237,7 @@ impl View {
     }
 
     /// How many servers could agree to a bootstrap now: this server, and those that report being in
-    /// no cluster or bootstrap attempt ([`Standing::Blank`]).
+    /// no cluster or bootstrap attempt ([`BootstrapState::Blank`]).
     pub(super) fn consent(&self) -> u64 {
         length(self.blank().count() + 1)
     }
@@ -258,7 +258,7 @@ impl View {
     /// that total.
     ///
     /// By default, a failed server does not count if it last reported having no cluster
-    /// ([`Standing::Blank`]). Otherwise a server that died early could block the bootstrap. With
+    /// ([`BootstrapState::Blank`]). Otherwise a server that died early could block the bootstrap. With
     /// [`Safety::Strict`], every failed server counts, because it may still be running behind a
     /// partition. A server that left counts only if it was taking part in a bootstrap attempt.
     pub(super) fn counts(&self, peer: &Peer) -> bool {
@@ -266,11 +266,11 @@ impl View {
             MemberStatus::Alive => true,
             MemberStatus::Failed => match self.own.safety {
                 Safety::Strict => true,
-                Safety::Majority => peer.last_said != Some(Standing::Blank),
+                Safety::Majority => peer.last_said != Some(BootstrapState::Blank),
                 Safety::Open => false,
             },
             MemberStatus::Leaving | MemberStatus::Left => {
-                peer.last_said.and_then(Standing::attempt).is_some()
+                peer.last_said.and_then(BootstrapState::attempt).is_some()
             }
         }
     }
@@ -286,7 +286,7 @@ impl Expectation {
 impl Peer {
     /// The server's current reported state; `None` if it has not answered (rule 4 of
     /// `docs/internals/one-cluster.md`).
-    pub fn standing(&self) -> Option<Standing> {
+    pub fn standing(&self) -> Option<BootstrapState> {
         match self.contact {
             Contact::Answered => self.last_said,
             Contact::Unasked | Contact::Silent => None,

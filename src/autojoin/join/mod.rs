@@ -61,6 +61,6 @@ pub use engine::{Engine, Phase};
 pub use event::{Event, Failure, Found, Retry};
 pub use evidence::Evidence;
 pub use policy::Policy;
-pub use source::{Activity, Cost, Ended, Kind, Manner, Source, SourceId};
+pub use source::{Activity, Cost, Ended, Kind, Source, SourceId, SourceOptions};
 
 pub use quorate_base::types::Reason;

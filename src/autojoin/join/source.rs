@@ -35,14 +35,14 @@ pub enum Cost {
 
 /// The per-source settings of the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Manner {
+pub struct SourceOptions {
     /// Whether a failure is retried or fatal.
     pub kind: Kind,
     /// How expensive a lookup is.
     pub cost: Cost,
 }
 
-impl From<Kind> for Manner {
+impl From<Kind> for SourceOptions {
     /// Defaults to the higher cost, [`Cost::Call`].
     fn from(kind: Kind) -> Self {
         Self {
@@ -123,11 +123,11 @@ pub struct Source {
 }
 
 impl Source {
-    pub(super) const fn new(id: SourceId, manner: Manner, fast_retries_left: u32) -> Self {
+    pub(super) const fn new(id: SourceId, options: SourceOptions, fast_retries_left: u32) -> Self {
         Self {
             id,
-            kind: manner.kind,
-            cost: manner.cost,
+            kind: options.kind,
+            cost: options.cost,
             activity: Activity::Idle,
             last_failure: None,
             listing: Listing::new(),

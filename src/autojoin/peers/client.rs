@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_base::types::{RaftId, Reason};
 
 use super::{Probe, Question, Table};
-use crate::why::Told;
+use crate::why::ServerReport;
 
 /// Servers are ranked by response time in steps of this size, so that similarly fast servers tie.
 /// One step exceeds the usual jitter of a busy server on an idle datacenter network.
@@ -47,17 +47,17 @@ impl Table {
     /// A status is preferred if its server knows of a leader, because a server that is
     /// partitioned, joins or leaves cannot speak for the cluster. Servers that gave a worse status,
     /// or no response, move to the end of the client's server list.
-    pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<Told, String>> {
+    pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<ServerReport, String>> {
         let told = |table: &Self, probe: &Probe| {
             let by = probe.addr.to_string();
-            table.reason(probe.to).map(|said| Told { by, said })
+            table.reason(probe.to).map(|said| ServerReport { by, said })
         };
-        let badness = |told: &Result<Told, String>| {
-            let is = |test: fn(&Told) -> bool| told.as_ref().is_ok_and(test);
+        let badness = |told: &Result<ServerReport, String>| {
+            let is = |test: fn(&ServerReport) -> bool| told.as_ref().is_ok_and(test);
             (
                 told.is_err(),
-                is(Told::is_in_transit),
-                is(Told::is_leaderless),
+                is(ServerReport::is_in_transit),
+                is(ServerReport::is_leaderless),
             )
         };
         let best = probed

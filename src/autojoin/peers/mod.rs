@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use quorate_base::types::{ClusterId, Member, MemberStatus, NodeId, RaftId};
 
-use crate::bootstrap::{Contact, Standing};
-use crate::why::Said;
+use crate::bootstrap::{BootstrapState, Contact};
+use crate::why::Readiness;
 
 pub use server::{LEADER_SILENT_AFTER, Position, Round, UNCALLED_AFTER, UNPROBED_ROUNDS};
 pub use writes::WriteTimeouts;
@@ -46,7 +46,7 @@ pub struct Probe {
 pub enum Question {
     /// Requests the server's readiness status and, if it is not ready, the reason.
     Reason,
-    /// Requests the server's bootstrap state, a [`Standing`].
+    /// Requests the server's bootstrap state, a [`BootstrapState`].
     Standing,
     /// Checks that the server port responds. Followers send this probe to their leader.
     Ping,
@@ -61,9 +61,9 @@ pub enum Question {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// The response to [`Question::Reason`].
-    Reason(Said),
+    Reason(Readiness),
     /// The response to [`Question::Standing`].
-    Standing(Standing),
+    Standing(BootstrapState),
     /// The response to [`Question::LeaderOf`].
     Leader(Option<Leader>),
     /// The server responded, and the content of its response does not need to be stored.
@@ -126,9 +126,9 @@ struct History {
     took: Duration,
     /// The cause of the latest probe failure, and the start time of the current run of failures.
     failure: Option<(Failure, Duration)>,
-    reason: Option<Said>,
+    reason: Option<Readiness>,
     /// The last bootstrap state that the server reported. Kept even if later probes fail.
-    standing: Option<Standing>,
+    standing: Option<BootstrapState>,
     /// Whether the server answered the latest query for its bootstrap state, and when that outcome
     /// was recorded.
     contact: Option<(Contact, Duration)>,
@@ -249,7 +249,12 @@ impl Table {
     }
 
     /// Records the bootstrap state that a server reported. `None` means that it did not respond.
-    pub fn note_standing(&mut self, server: RaftId, standing: Option<Standing>, now: Duration) {
+    pub fn note_standing(
+        &mut self,
+        server: RaftId,
+        standing: Option<BootstrapState>,
+        now: Duration,
+    ) {
         if let Some(history) = self.history(server) {
             history.standing = standing.or(history.standing);
             history.contact = Some((standing.map_or(Contact::Silent, |_| Contact::Answered), now));
@@ -259,7 +264,7 @@ impl Table {
     /// Returns a pair: whether `server` answered the latest request for its bootstrap state, and
     /// the last state that the server reported. The `Contact` reverts to `Contact::Unasked` once it
     /// is older than [`FRESH`].
-    pub fn standing(&self, server: RaftId, now: Duration) -> (Contact, Option<Standing>) {
+    pub fn standing(&self, server: RaftId, now: Duration) -> (Contact, Option<BootstrapState>) {
         let Some(Row { history, .. }) = self.row(server) else {
             return (Contact::Unasked, None);
         };
@@ -281,7 +286,7 @@ impl Table {
     ///
     /// # Errors
     /// A single-line message if the latest probe failed, or if the server has not responded yet.
-    pub fn reason(&self, server: RaftId) -> Result<Said, String> {
+    pub fn reason(&self, server: RaftId) -> Result<Readiness, String> {
         match self.row(server).map(|row| &row.history) {
             Some(History {
                 failure: Some((why, _)),

@@ -2,7 +2,7 @@
 
 use quorate_base::types::Reason;
 
-use super::{Said, Warning, WarningCode};
+use super::{Readiness, Warning, WarningCode};
 
 /// The result of one check.
 #[derive(Debug)]
@@ -10,7 +10,7 @@ pub(super) enum Outcome {
     Passed,
     Failed(Problem),
     /// The observation that would decide has not arrived yet.
-    Unknown(Said),
+    Unknown(Readiness),
 }
 
 impl From<Option<Problem>> for Outcome {
@@ -22,7 +22,7 @@ impl From<Option<Problem>> for Outcome {
 /// What is wrong, and how to repair it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    pub said: Said,
+    pub said: Readiness,
     /// Tells apart the mistakes that share a reason code.
     pub cause: Option<WarningCode>,
     /// The advice for exactly what was observed, with the real names.
@@ -33,7 +33,7 @@ pub struct Problem {
 
 impl Problem {
     /// A problem of which no more is known than its reason code says.
-    pub const fn new(said: Said) -> Self {
+    pub const fn new(said: Readiness) -> Self {
         Self {
             said,
             cause: None,
@@ -42,14 +42,18 @@ impl Problem {
         }
     }
 
-    pub(super) fn with_remedy(said: Said, remedy: impl Into<String>) -> Self {
+    pub(super) fn with_remedy(said: Readiness, remedy: impl Into<String>) -> Self {
         Self {
             remedy: Some(remedy.into()),
             ..Self::new(said)
         }
     }
 
-    pub(super) fn caused_by(said: Said, cause: WarningCode, remedy: impl Into<String>) -> Self {
+    pub(super) fn caused_by(
+        said: Readiness,
+        cause: WarningCode,
+        remedy: impl Into<String>,
+    ) -> Self {
         Self {
             cause: Some(cause),
             repeats: Some(cause),
@@ -59,7 +63,7 @@ impl Problem {
 
     /// A warning that keeps the agent from serving.
     pub(super) fn of_warning(reason: Reason, code: WarningCode, warning: &Warning) -> Self {
-        Self::caused_by(Said::new(reason, &warning.line), code, &warning.advice)
+        Self::caused_by(Readiness::new(reason, &warning.line), code, &warning.advice)
     }
 
     pub(super) fn missing(mut self, names: &[String]) -> Self {

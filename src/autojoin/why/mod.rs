@@ -40,7 +40,7 @@ pub const CHECK_CLOCKS: &str = "Compare `date` on this machine and on the server
 
 /// Explains why an agent is or is not ready, with a reason code and a message for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Said {
+pub struct Readiness {
     /// The reason.
     pub reason: Reason,
     /// A one-line explanation for the operator. It does not include the reason code.
@@ -50,7 +50,7 @@ pub struct Said {
     pub missing: Vec<String>,
 }
 
-impl Said {
+impl Readiness {
     /// A reason with its default message.
     pub fn plain(reason: Reason) -> Self {
         Self::new(reason, reason.prose())
@@ -84,7 +84,7 @@ pub struct Facts {
     /// leaving.
     pub leaving: Option<Vec<String>>,
     /// Set if this agent was permanently removed from its cluster.
-    pub removed: Option<Said>,
+    pub removed: Option<Readiness>,
     /// The cluster this agent is in.
     pub cluster: Option<ClusterId>,
     /// Whether this agent is the only live member in its gossip member list.
@@ -96,24 +96,24 @@ pub struct Facts {
     /// the leader.
     pub is_current: bool,
     /// Set if another agent has refused this agent. Holds the reason for the latest refusal.
-    pub refusal: Option<Said>,
+    pub refusal: Option<Readiness>,
     /// Set if this agent has not joined a cluster yet, and has found two different clusters.
-    pub ambiguity: Option<Said>,
+    pub ambiguity: Option<Readiness>,
     /// Describes the agents that this agent recently turned away because of their id, name or
     /// datacenter. The list has no duplicates.
-    pub strangers: Vec<Said>,
+    pub strangers: Vec<Readiness>,
     /// How many more servers `bootstrap_expect` requires.
     pub lacking: usize,
     /// Whether this agent was recently contacted by agents that use a different gossip encryption
     /// key, or no key.
     pub is_called_with_another_key: bool,
     /// Set if this agent could not connect to a server because their TLS settings do not match.
-    pub tls_called: Option<Said>,
+    pub tls_called: Option<Readiness>,
     /// A TLS mismatch on an incoming connection.
-    pub tls_caller: Option<Said>,
+    pub tls_caller: Option<Readiness>,
     /// This server's progress in bootstrapping a cluster, such as "waiting for servers". It is
     /// `None` on a client.
-    pub founding: Option<Said>,
+    pub founding: Option<Readiness>,
     /// The voters of this server's cluster.
     pub voters: Vec<Voter>,
     /// Other servers that should have connected to this server's RPC port, but have not. They are
@@ -122,9 +122,9 @@ pub struct Facts {
     /// Set if the leader cannot reach this server's RPC port. This is inferred when other servers
     /// report a leader, and that leader's raft configuration includes this server, yet nothing
     /// arrives from the leader.
-    pub cut_off: Option<Said>,
+    pub cut_off: Option<Readiness>,
     /// Set if this server hears from the leader but cannot reach the leader's RPC port.
-    pub leader_unreached: Option<Said>,
+    pub leader_unreached: Option<Readiness>,
     /// Names of the other servers that are alive in gossip.
     pub servers: Vec<String>,
     /// The known servers that gossip no longer considers alive. Each pair holds a server's name and
@@ -132,7 +132,7 @@ pub struct Facts {
     pub gone: Vec<(String, String)>,
     /// The readiness status that this client last fetched from a server, or an error if no server
     /// answered. This field is `None` until the first request finishes, and is unused on servers.
-    pub told: Option<Result<Told, String>>,
+    pub told: Option<Result<ServerReport, String>>,
     /// The status of each join source.
     pub sources: Vec<Source>,
 }
@@ -150,14 +150,14 @@ pub struct Voter {
 
 /// The readiness status that a server reported to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told {
+pub struct ServerReport {
     /// The server's address.
     pub by: String,
     /// The server's reason.
-    pub said: Said,
+    pub said: Readiness,
 }
 
-impl Told {
+impl ServerReport {
     /// Whether the server is ready to serve requests.
     pub fn is_ready(&self) -> bool {
         self.said.reason == Reason::Ready
@@ -245,7 +245,7 @@ pub struct Gap {
 
 /// How far the servers have got in bootstrapping a new cluster, as seen by this server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Founding {
+pub struct BootstrapProgress {
     /// How many servers are needed; `None` if this server has no `bootstrap_expect`.
     pub expect: Option<u32>,
     /// Names of the servers that are ready to bootstrap, including this server.
@@ -269,7 +269,7 @@ pub struct ServerWord {
     /// The address that was queried.
     pub address: SocketAddr,
     /// The server's readiness status, or the error from requesting it.
-    pub said: Result<Said, String>,
+    pub said: Result<Readiness, String>,
 }
 
 /// What a source is doing.

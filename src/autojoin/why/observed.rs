@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use quorate_base::types::{ClusterId, Reason};
 
-use super::{Facts, Refused, Said, Told, Warning, WarningCode};
+use super::{Facts, Readiness, Refused, ServerReport, Warning, WarningCode};
 
 /// The observations for which the public [`Facts`] have no room.
 #[derive(Debug, Clone, Default)]
@@ -18,7 +18,7 @@ pub struct Observations {
     /// The other live servers, by name.
     pub servers: BTreeMap<String, ProbedServer>,
     /// What other servers have just reported: the leader, or all while there is no cluster.
-    pub reported: BTreeMap<String, Said>,
+    pub reported: BTreeMap<String, Readiness>,
     /// Whether this server's raft id belongs to another live server.
     pub is_copy: bool,
     /// Whether this server left its cluster in its last run, and has had no leader since.
@@ -105,7 +105,7 @@ pub struct Stall {
 
 impl Facts {
     /// What a live server has last told this client.
-    pub(super) fn answer(&self) -> Option<&Told> {
+    pub(super) fn answer(&self) -> Option<&ServerReport> {
         let told = self.told.as_ref()?.as_ref().ok();
         told.filter(|_| !self.servers.is_empty())
     }
@@ -121,7 +121,7 @@ impl Facts {
         if self.is_server {
             return self.is_led;
         }
-        self.answer().is_some_and(Told::has_leader)
+        self.answer().is_some_and(ServerReport::has_leader)
     }
 
     /// Whether the agent is in a cluster, and has caught up with its leader.
@@ -130,13 +130,13 @@ impl Facts {
     }
 
     /// The state of the bootstrap, if it is one of `reasons`.
-    pub(super) fn bootstrap_in(&self, reasons: &[Reason]) -> Option<&Said> {
+    pub(super) fn bootstrap_in(&self, reasons: &[Reason]) -> Option<&Readiness> {
         let state = self.founding.as_ref();
         state.filter(|state| reasons.contains(&state.reason))
     }
 
     /// The state of a bootstrap that lacks servers, or their answers.
-    pub(super) fn waiting_bootstrap(&self) -> Option<&Said> {
+    pub(super) fn waiting_bootstrap(&self) -> Option<&Readiness> {
         self.bootstrap_in(&[Reason::WaitingForServers, Reason::WaitingUnknownPeers])
     }
 

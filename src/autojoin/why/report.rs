@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use quorate_base::types::Reason;
 
-use super::{Finding, Founding, Listing, Said, Source, Warning, WarningCode};
+use super::{BootstrapProgress, Finding, Listing, Readiness, Source, Warning, WarningCode};
 
 /// Explains why the agent is or is not ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// The reason code and its message.
-    pub said: Said,
+    pub said: Readiness,
     /// How long the agent has been reporting the current reason code. The time keeps running if
     /// only the message text changes.
     pub held: Duration,
@@ -35,7 +35,7 @@ pub struct Details {
     pub listings: Vec<Option<Listing>>,
     /// This server's progress in bootstrapping a cluster. It is `None` if a cluster already exists,
     /// or if the agent is a client.
-    pub founding: Option<Founding>,
+    pub founding: Option<BootstrapProgress>,
     #[doc(hidden)]
     pub findings: Vec<Finding>,
     #[doc(hidden)]

@@ -4,7 +4,7 @@ use quorate_base::types::Reason;
 
 use super::checks::{bootstrap, cluster, credentials, discovery, machine, network, replication};
 use super::finding::Outcome;
-use super::{Facts, Finding, Observations, Problem, Said, words};
+use super::{Facts, Finding, Observations, Problem, Readiness, words};
 
 struct Check {
     name: &'static str,
@@ -113,7 +113,7 @@ impl Scope {
 #[derive(Debug)]
 pub struct Diagnosis {
     /// The reason: that of the first finding, or `ready` if there is none.
-    pub said: Said,
+    pub said: Readiness,
     /// The checks that have not passed, in order. Of several with one reason code only the first is
     /// listed, because the later ones describe its effects.
     pub findings: Vec<Finding>,
@@ -142,12 +142,12 @@ pub fn diagnose(facts: &Facts, observed: &Observations) -> Diagnosis {
     let said = match (findings.first(), facts.cluster) {
         (Some(first), _) => first.problem.said.clone(),
         (None, Some(cluster)) => words::ready(cluster, observed.stall.as_ref()),
-        (None, None) => Said::plain(Reason::Looking),
+        (None, None) => Readiness::plain(Reason::Looking),
     };
     Diagnosis { said, findings }
 }
 
 /// Returns the reason that best explains why the agent is or is not ready.
-pub fn decide(facts: &Facts) -> Said {
+pub fn decide(facts: &Facts) -> Readiness {
     diagnose(facts, &Observations::default()).said
 }

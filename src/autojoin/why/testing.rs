@@ -5,15 +5,15 @@ use std::time::Duration;
 use quorate_base::types::Reason;
 
 use super::{
-    Details, Doing, Finding, Founding, Gap, Listing, Problem, Refused, Report, Said, Source,
-    Warning, WarningCode,
+    BootstrapProgress, Details, Doing, Finding, Gap, Listing, Problem, Readiness, Refused, Report,
+    Source, Warning, WarningCode,
 };
 
 /// Returns a sample readiness report. It describes a server that needs two more servers to
 /// bootstrap a cluster of three.
 pub fn waiting() -> Report {
     Report {
-        said: Said {
+        said: Readiness {
             reason: Reason::WaitingForServers,
             line: "1 of 3 servers are here: s1".to_owned(),
             missing: vec!["2 more servers".to_owned()],
@@ -54,7 +54,7 @@ pub fn details() -> Details {
             addresses: vec!["192.0.2.1:8301".to_owned(), "192.0.2.2:8301".to_owned()],
             ago: Duration::from_millis(2_500),
         })],
-        founding: Some(Founding {
+        founding: Some(BootstrapProgress {
             expect: Some(3),
             here: vec!["s1".to_owned()],
             silent: vec!["192.0.2.2".to_owned()],

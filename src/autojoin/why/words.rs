@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_base::types::{ClusterId, Reason, short_list};
 
-use super::{Doing, Observations, Refused, Said, Source, Stall, Told, Voter};
+use super::{Doing, Observations, Readiness, Refused, ServerReport, Source, Stall, Voter};
 
 /// The elapsed times that can appear in a message about a slow `retry_join` entry, longest first.
 /// The actual time is rounded down, so 13 s appears as "no answer for 10 s or more". The list stops
@@ -19,7 +19,7 @@ const SILENT_STEPS: [Duration; 4] = [
 
 /// Builds a readiness message about some `retry_join` entries. It consists of the description of
 /// `reason`, followed by the names of `sources` and the first one's error.
-pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
+pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Readiness {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
     let mut line = match missing.as_slice() {
         [] => reason.prose().to_owned(),
@@ -30,7 +30,7 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     if let Some(source) = sources.first().filter(has_error) {
         line = format!("{line}; {}", source.error);
     }
-    Said {
+    Readiness {
         reason,
         line,
         missing,
@@ -39,7 +39,7 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
 
 /// Appends a note about slow `retry_join` entries to the message. The note looks like "no answer
 /// for 10 s or more from ...". The time is rounded down so that the message rarely changes.
-pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
+pub(super) fn with_silent_sources(mut said: Readiness, asked: &[&Source]) -> Readiness {
     let step_of = |source: &Source| {
         let busy = source.busy_for?;
         SILENT_STEPS.into_iter().find(|step| busy >= *step)
@@ -66,8 +66,8 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
 }
 
 /// Builds the readiness message of an agent that was refused at a join address.
-pub(super) fn refused(refusal: &Refused) -> Said {
-    Said {
+pub(super) fn refused(refusal: &Refused) -> Readiness {
+    Readiness {
         reason: refusal.reason,
         line: refusal.error.clone(),
         missing: vec![refusal.address.clone()],
@@ -76,7 +76,7 @@ pub(super) fn refused(refusal: &Refused) -> Said {
 
 /// If servers are missing, appends what each `provider=auto` entry searched. The servers may all be
 /// running, but outside of what its query covers.
-pub(super) fn with_auto_queries(mut said: Said, observed: &Observations) -> Said {
+pub(super) fn with_auto_queries(mut said: Readiness, observed: &Observations) -> Readiness {
     let lacks_servers = matches!(
         said.reason,
         Reason::DiscoveryEmpty | Reason::OnlySelf | Reason::NoServers | Reason::WaitingForServers
@@ -100,8 +100,8 @@ pub(super) fn with_auto_queries(mut said: Said, observed: &Observations) -> Said
 
 /// Builds the readiness message of an agent that is leaving the cluster. `stages` lists the steps
 /// completed so far.
-pub(super) fn leaving(stages: &[String]) -> Said {
-    let mut said = Said::plain(Reason::Leaving);
+pub(super) fn leaving(stages: &[String]) -> Readiness {
+    let mut said = Readiness::plain(Reason::Leaving);
     if !stages.is_empty() {
         said.line = format!("{}: {}", said.line, stages.join(" > "));
     }
@@ -109,7 +109,7 @@ pub(super) fn leaving(stages: &[String]) -> Said {
 }
 
 /// Builds the readiness message of an agent whose cluster has no leader.
-pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
+pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Readiness {
     let names = short_list(voters.iter().map(|voter| {
         let note = if voter.is_alive {
             ""
@@ -119,7 +119,7 @@ pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
         format!("{}{note}", voter.name)
     }));
     let gone = voters.iter().filter(|voter| !voter.is_alive);
-    Said {
+    Readiness {
         reason: Reason::NoLeader,
         line: match voters {
             [] => format!("cluster {cluster} has no leader"),
@@ -130,8 +130,8 @@ pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Said {
 }
 
 /// Builds the readiness message of an agent that is still catching up with its cluster's leader.
-pub(super) fn formed(cluster: ClusterId) -> Said {
-    Said {
+pub(super) fn formed(cluster: ClusterId) -> Readiness {
+    Readiness {
         reason: Reason::Formed,
         line: format!("in cluster {cluster}, catching up with its leader"),
         missing: Vec::new(),
@@ -139,15 +139,15 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
 }
 
 /// The message of a server that has caught up, and that the leader has yet to promote.
-pub(super) fn awaiting_vote(cluster: ClusterId) -> Said {
+pub(super) fn awaiting_vote(cluster: ClusterId) -> Readiness {
     let line = format!("in cluster {cluster}, waiting to become a voter");
-    Said::new(Reason::Formed, line)
+    Readiness::new(Reason::Formed, line)
 }
 
 /// The message when the agent is ready. A leader lists its stalled followers as missing, and they
 /// learn of the stall from that.
-pub(super) fn ready(cluster: ClusterId, stall: Option<&Stall>) -> Said {
-    Said {
+pub(super) fn ready(cluster: ClusterId, stall: Option<&Stall>) -> Readiness {
+    Readiness {
         reason: Reason::Ready,
         line: format!("in cluster {cluster}"),
         missing: stall.map(|stall| stall.behind.clone()).unwrap_or_default(),
@@ -156,8 +156,8 @@ pub(super) fn ready(cluster: ClusterId, stall: Option<&Stall>) -> Said {
 
 /// Builds the readiness message of a server whose RPC port cannot be reached by the servers in
 /// `not_calling`.
-pub(super) fn port_unreached(not_calling: &[String]) -> Said {
-    Said {
+pub(super) fn port_unreached(not_calling: &[String]) -> Readiness {
+    Readiness {
         reason: Reason::PortUnreached,
         line: format!(
             "these servers are alive in gossip, but none of them can reach this server's port: {}",
@@ -168,8 +168,8 @@ pub(super) fn port_unreached(not_calling: &[String]) -> Said {
 }
 
 /// Builds a client's readiness message by quoting the status that a server reported.
-pub(super) fn told(told: &Told) -> Said {
-    Said {
+pub(super) fn told(told: &ServerReport) -> Readiness {
+    Readiness {
         line: format!("the server at {} says: {}", told.by, told.said.line),
         ..told.said.clone()
     }
@@ -177,8 +177,8 @@ pub(super) fn told(told: &Told) -> Said {
 
 /// Builds the readiness message of a client that knows no live server. `gone` lists the known
 /// servers that are no longer alive.
-pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
-    let mut said = Said::plain(Reason::NoServers);
+pub(super) fn no_servers(gone: &[(String, String)]) -> Readiness {
+    let mut said = Readiness::plain(Reason::NoServers);
     if !gone.is_empty() {
         let known = gone.iter().map(|(name, state)| format!("{name} ({state})"));
         said.line = format!("{}; known servers: {}", said.line, short_list(known));
@@ -188,8 +188,8 @@ pub(super) fn no_servers(gone: &[(String, String)]) -> Said {
 }
 
 /// Builds the readiness message of a client that got no answer from any server.
-pub(super) fn servers_silent(servers: &[String], error: &str) -> Said {
-    Said {
+pub(super) fn servers_silent(servers: &[String], error: &str) -> Readiness {
+    Readiness {
         reason: Reason::ServersSilent,
         line: format!(
             "none of the servers answers: {}; {error}",

@@ -76,6 +76,6 @@ mod tests {
     #[test]
     fn bytes_of_records_are_pinned() {
         quorate_formats::pin_as("record", |it: u64| wrap(Path::new("x"), &it).unwrap());
-        quorate_formats::pin::<Vec<crate::datadir::Home>>("record-peers");
+        quorate_formats::pin::<Vec<crate::datadir::PeerAddress>>("record-peers");
     }
 }

@@ -56,7 +56,7 @@ const PEERS: &str = "peers";
 const LEFT: &str = "left";
 
 /// A member's node id and last known gossip address.
-pub type Home = (NodeId, SocketAddr);
+pub type PeerAddress = (NodeId, SocketAddr);
 
 /// An open, locked data directory. The lock is released when the last clone is dropped.
 #[derive(Debug, Clone)]
@@ -290,7 +290,7 @@ impl DataDir {
     /// # Errors
     ///
     /// As [`DataDir::load`].
-    pub fn peers(&self) -> Result<Vec<Home>, DataDirError> {
+    pub fn peers(&self) -> Result<Vec<PeerAddress>, DataDirError> {
         Ok(self.load(PEERS)?.unwrap_or_default())
     }
 
@@ -302,7 +302,7 @@ impl DataDir {
     /// # Errors
     ///
     /// As [`DataDir::store`].
-    pub fn store_peers(&self, peers: &[Home]) -> Result<(), DataDirError> {
+    pub fn store_peers(&self, peers: &[PeerAddress]) -> Result<(), DataDirError> {
         let is_known = self.peers().is_ok_and(|known| known == peers);
         if !is_known {
             self.store(PEERS, &peers)?;
@@ -319,7 +319,10 @@ impl DataDir {
     /// # Errors
     ///
     /// As [`DataDir::load`].
-    pub fn peers_to_meet(&self, rejoin_after_leave: bool) -> Result<Vec<Home>, DataDirError> {
+    pub fn peers_to_meet(
+        &self,
+        rejoin_after_leave: bool,
+    ) -> Result<Vec<PeerAddress>, DataDirError> {
         if self.has_left()? && !rejoin_after_leave {
             return Ok(Vec::new());
         }

@@ -15,7 +15,7 @@ const KEPT_MAX: usize = 64;
 
 /// A connection that failed because of TLS.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct ConnectionFailure {
     /// The peer's address: the destination of an outgoing connection, or the source of an incoming
     /// one.
     pub addr: SocketAddr,
@@ -28,7 +28,7 @@ pub struct Trouble {
 
 #[derive(Debug, Default)]
 pub(super) struct RecentFailures {
-    kept: Mutex<Vec<Trouble>>,
+    kept: Mutex<Vec<ConnectionFailure>>,
     log: Mutex<LogLimiter<LogKey>>,
 }
 
@@ -45,7 +45,7 @@ impl RecentFailures {
             if kept.len() >= KEPT_MAX {
                 kept.remove(0);
             }
-            kept.push(Trouble {
+            kept.push(ConnectionFailure {
                 addr,
                 is_caller,
                 fault: fault.clone(),
@@ -75,7 +75,7 @@ impl RecentFailures {
         lock(&self.kept).retain(|one| one.is_caller || one.addr != addr);
     }
 
-    pub(super) fn within(&self, time: Duration) -> Vec<Trouble> {
+    pub(super) fn within(&self, time: Duration) -> Vec<ConnectionFailure> {
         let kept = lock(&self.kept);
         let fresh = kept.iter().rev().filter(|one| one.at.elapsed() < time);
         fresh.cloned().collect()
@@ -85,7 +85,7 @@ impl RecentFailures {
 /// Returns whether a recorded failure matches the peer `addr` and the direction of the connection.
 /// `is_caller` is true for incoming connections. Those are matched by IP address alone, because
 /// their source port varies.
-fn is_same(one: &Trouble, addr: SocketAddr, is_caller: bool) -> bool {
+fn is_same(one: &ConnectionFailure, addr: SocketAddr, is_caller: bool) -> bool {
     let is_same_peer = if is_caller {
         one.addr.ip() == addr.ip()
     } else {

@@ -54,7 +54,7 @@ pub struct Ca {
 
 /// The parameters of a new certificate.
 #[derive(Debug, Clone)]
-pub struct Wish {
+pub struct CertificateParameters {
     /// The name that the certificate is for, such as `server.<datacenter>.<domain>` for a server.
     /// The certificate is also valid for `localhost` and 127.0.0.1.
     pub name: String,
@@ -95,7 +95,7 @@ impl Ca {
     }
 }
 
-impl Wish {
+impl CertificateParameters {
     /// Generates a key and a certificate, signed by the given CA.
     ///
     /// # Errors

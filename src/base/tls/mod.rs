@@ -29,7 +29,7 @@ pub use caller::Caller;
 pub use enrolment::{Channel, sha256};
 pub use error::TlsError;
 pub use expiry::Expiry;
-pub use failures::Trouble;
+pub use failures::ConnectionFailure;
 pub use fault::Fault;
 pub use material::Issued;
 pub use node::{
@@ -255,7 +255,7 @@ impl Tls {
     }
 
     /// Returns the recent TLS failures, newest first. Failures older than `within` are left out.
-    pub fn troubles(&self, within: Duration) -> Vec<Trouble> {
+    pub fn troubles(&self, within: Duration) -> Vec<ConnectionFailure> {
         self.failures.within(within)
     }
 }

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
-use quorate_autojoin::backup::{Head, Location, Name, Position};
+use quorate_autojoin::backup::{Location, Manifest, Name, Position};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::tls::ClusterSecret;
 use quorate_base::types::{ClusterId, bytes, short_list};
@@ -130,13 +130,13 @@ pub(super) async fn upload(
         )));
     }
     // New servers must not overlook that the store now has data of two clusters.
-    let add_rival = |head: &mut Head| {
-        if head.number > 0 && head.cluster != cluster {
-            head.rivals.insert(cluster);
+    let add_rival = |manifest: &mut Manifest| {
+        if manifest.number > 0 && manifest.cluster != cluster {
+            manifest.rivals.insert(cluster);
         }
     };
     bucket
-        .change_head(cluster, add_rival)
+        .change_manifest(cluster, add_rival)
         .await
         .map_err(failed)?;
     let name = Name::after(
@@ -239,12 +239,12 @@ fn below(bucket: &Bucket, folder: &str) -> Bucket {
     name.map_or_else(|| bucket.clone(), |name| bucket.below(name))
 }
 
-/// The head as new servers would see it. The commands also work if it cannot be read.
-async fn head_with_rivals(datacenter: &Bucket) -> Option<Head> {
-    let mut head = datacenter.head().await.ok()??;
-    let newest = datacenter.newest_of_predecessor(&head).await;
-    head.note_backup_of_predecessor(newest.unwrap_or_default());
-    Some(head)
+/// The manifest as new servers would see it. The commands also work if it cannot be read.
+async fn manifest_with_rivals(datacenter: &Bucket) -> Option<Manifest> {
+    let mut manifest = datacenter.manifest().await.ok()??;
+    let newest = datacenter.newest_of_predecessor(&manifest).await;
+    manifest.note_backup_of_predecessor(newest.unwrap_or_default());
+    Some(manifest)
 }
 
 async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure> {
@@ -256,16 +256,16 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure
             continue;
         }
         let datacenter = below(bucket, folder);
-        let head = head_with_rivals(&datacenter).await;
-        if let Some(head) = head.as_ref().filter(|head| head.is_disputed()) {
+        let manifest = manifest_with_rivals(&datacenter).await;
+        if let Some(manifest) = manifest.as_ref().filter(|manifest| manifest.is_disputed()) {
             return Err(Failure::new(format!(
                 "Error: cluster {} and a copy of it have both stored backups in {}; give the URL of one",
-                head.cluster, datacenter.location
+                manifest.cluster, datacenter.location
             )));
         }
         let history = datacenter.history().await.map_err(failed)?;
         let path_of = |cluster| Some(format!("{folder}{}", history.source(cluster)?));
-        let rivals = head.map(|head| head.rivals).unwrap_or_default();
+        let rivals = manifest.map(|manifest| manifest.rivals).unwrap_or_default();
         for latest in &history.latest() | &rivals {
             found.latest.extend(path_of(latest));
             for (old, claim) in history.claims_of(latest) {
@@ -328,8 +328,8 @@ impl List {
         let folders = paths.iter().filter_map(|path| Some(split(path)?.0));
         let mut rivals = BTreeSet::new();
         for folder in folders.collect::<BTreeSet<_>>() {
-            let head = head_with_rivals(&below(&bucket, folder)).await;
-            rivals.extend(head.into_iter().flat_map(|head| head.rivals));
+            let manifest = manifest_with_rivals(&below(&bucket, folder)).await;
+            rivals.extend(manifest.into_iter().flat_map(|manifest| manifest.rivals));
         }
         let mut all = Vec::new();
         for object in &objects {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use quorate_base::tls::make::Wish;
+use quorate_base::tls::make::CertificateParameters;
 
 use super::{check_word, file_names, save};
 use crate::cli::{Failure, World};
@@ -85,7 +85,7 @@ impl Create {
         let name = format!("{role}.{dc}.{domain}");
         let mut dns_names = self.dns_names;
         dns_names.extend(self.node.map(|node| format!("{node}.{name}")));
-        let wish = Wish {
+        let parameters = CertificateParameters {
             name,
             days: self.days,
             dns_names,
@@ -104,7 +104,7 @@ impl Create {
             ca.display(),
             ca_key.display()
         ));
-        let made = wish.make(&ca, &ca_key);
+        let made = parameters.make(&ca, &ca_key);
         let made = made.map_err(|error| Failure::new(error.to_string()))?;
         save(
             &made,

@@ -74,14 +74,14 @@ pub(super) fn call(name: &str, args: &[Value], all: &[Interface]) -> Result<Valu
             let decisive = args.iter().find(|it| it.is_true() == (name == "or"));
             decisive.unwrap_or(last).clone()
         }
-        ("not", [value]) => truth(!value.is_true()),
-        ("eq", [value, others @ ..]) if !others.is_empty() => truth(others.contains(value)),
-        ("ne", [one, other]) => truth(one != other),
+        ("not", [value]) => boolean(!value.is_true()),
+        ("eq", [value, others @ ..]) if !others.is_empty() => boolean(others.contains(value)),
+        ("ne", [one, other]) => boolean(one != other),
         _ => return stage(name, args),
     })
 }
 
-fn truth(is_true: bool) -> Value {
+fn boolean(is_true: bool) -> Value {
     Value::Text(if is_true { "true" } else { "" }.to_owned())
 }
 

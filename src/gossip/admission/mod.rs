@@ -19,10 +19,10 @@ use tokio::time::Instant;
 
 use self::clusters::MetClusters;
 use self::deferred::Deferred;
-use super::conflict::{Conflict, ConflictKind, Party, RefusedBy};
+use super::conflict::{Conflict, ConflictKind, PeerIdentity, RefusedBy};
 use super::table::{List, Table, Update, rules};
 use super::wire::swim::State;
-use super::wire::{MemberList, News, RECORDS_MAX, Record};
+use super::wire::{Broadcast, MemberList, RECORDS_MAX, Record};
 
 /// Maximum number of clusters that an agent remembers while it has no cluster of its own. A small
 /// limit is enough: as soon as an agent has met two clusters, it refuses to join either.
@@ -96,8 +96,8 @@ impl Admission {
 
     /// Holds back a gossiped member announcement while this agent waits for results from its
     /// `retry_join` entries. Drops the announcement if the member has no cluster id.
-    pub(crate) fn defer_news(&mut self, news: News) {
-        if let (Some(deferred), News::Says { says, renewal }) = (&mut self.deferred, news) {
+    pub(crate) fn defer_news(&mut self, news: Broadcast) {
+        if let (Some(deferred), Broadcast::Says { says, renewal }) = (&mut self.deferred, news) {
             deferred.add(says, renewal);
         }
     }
@@ -173,17 +173,21 @@ impl Admission {
     ///
     /// While a new agent is still trying its own join addresses, announcements from existing
     /// clusters are set aside instead.
-    pub(crate) fn apply_news(&mut self, table: &mut Table, news: Vec<News>) -> BTreeSet<NodeId> {
+    pub(crate) fn apply_news(
+        &mut self,
+        table: &mut Table,
+        news: Vec<Broadcast>,
+    ) -> BTreeSet<NodeId> {
         let mut changed = BTreeSet::new();
         let is_deferring = self.is_deferring(&table.list);
         for news in news {
             let (node_id, update) = match news {
-                News::Says { ref says, .. } if is_deferring && says.cluster.is_some() => {
+                Broadcast::Says { ref says, .. } if is_deferring && says.cluster.is_some() => {
                     self.defer_news(news);
                     continue;
                 }
-                News::Says { says, renewal } => (says.node_id, table.apply(says, renewal)),
-                News::Intent(intent) => (intent.node_id, Ok(table.apply_intent(intent))),
+                Broadcast::Says { says, renewal } => (says.node_id, table.apply(says, renewal)),
+                Broadcast::Intent(intent) => (intent.node_id, Ok(table.apply_intent(intent))),
             };
             match update {
                 Ok(update) => changed.extend((update == Update::New).then_some(node_id)),
@@ -208,8 +212,8 @@ impl Admission {
         {
             return Err(Box::new(Conflict {
                 kind: ConflictKind::AmbiguousCluster,
-                ours: Party::from(&*other.says),
-                theirs: Party::from(&*from.says),
+                ours: PeerIdentity::from(&*other.says),
+                theirs: PeerIdentity::from(&*from.says),
                 own: false,
                 refused_by: None,
             }));
@@ -245,7 +249,7 @@ impl Admission {
 
     /// Handles another agent's refusal to exchange member lists with this agent.
     pub(crate) fn refused(&mut self, now: Instant, table: &mut Table, conflict: &Conflict) {
-        let Party { addr, node_id, .. } = conflict.theirs;
+        let PeerIdentity { addr, node_id, .. } = conflict.theirs;
         let is_direct = conflict.refused_by == Some(RefusedBy::Other);
         match (conflict.kind, is_direct) {
             // The peer refused us because it knows a third agent with our node id or name. Contact
@@ -285,7 +289,7 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
 /// Builds a member `Record` for an agent that is known only from a conflict. The record serves to
 /// remember that agent's cluster. Some fields are placeholders, so the record is never added to the
 /// member table.
-fn as_record(party: &Party) -> Option<Record> {
+fn as_record(party: &PeerIdentity) -> Option<Record> {
     let says = Announcement {
         node_id: party.node_id?,
         name: party.name.clone()?,

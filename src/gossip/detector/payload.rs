@@ -6,7 +6,7 @@ use quorate_base::types::NodeId;
 use serde::de::DeserializeOwned;
 
 use crate::wire::swim::{Header, Member, Message};
-use crate::wire::{News, PAYLOAD_BYTES_MAX, parse_news};
+use crate::wire::{Broadcast, PAYLOAD_BYTES_MAX, parse_news};
 
 /// The size of the number of states, and of the length in front of an item.
 pub(super) const PREFIX_BYTES: usize = size_of::<u16>();
@@ -53,12 +53,12 @@ pub(super) fn take_states(header: &Header, rest: &mut &[u8]) -> Option<Vec<Membe
     (0..rest.try_get_u16().ok()?).map(|_| take(rest)).collect()
 }
 
-/// Parses the [`News`] in a payload, skipping items of an unknown kind. Returns nothing if the
+/// Parses the [`Broadcast`] in a payload, skipping items of an unknown kind. Returns nothing if the
 /// payload is malformed or addressed to another node.
 ///
 /// Apply these before the rest of the payload, because one of them may introduce its sender. That
 /// is common when many agents join at once.
-pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<News> {
+pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<Broadcast> {
     items(payload, own).flat_map(parse_news).collect()
 }
 

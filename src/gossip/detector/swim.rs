@@ -17,7 +17,7 @@ use crate::config::Spread;
 use crate::identity::Identity;
 use crate::table::{Entry, Table};
 use crate::wire::swim::{Header, Member, Message, State};
-use crate::wire::{Intent, IntentKind, News, PAYLOAD_BYTES_MAX, encode_news};
+use crate::wire::{Broadcast, Intent, IntentKind, PAYLOAD_BYTES_MAX, encode_news};
 
 /// How many members are drawn at a time to be probed in turn. In a cluster up to this size, each
 /// member is thus probed once per round.
@@ -353,19 +353,19 @@ impl Swim {
     }
 
     /// Queues `news` to be gossiped.
-    pub(crate) fn broadcast(&mut self, table: &Table, news: &News) {
+    pub(crate) fn broadcast(&mut self, table: &Table, news: &Broadcast) {
         let own = self.identity().node_id;
         let (key, urgency) = match news {
-            News::Says { says, .. }
+            Broadcast::Says { says, .. }
                 if says.server().is_none() && self.is_in_burst && says.node_id != own =>
             {
                 ((says.node_id, false), Urgency::Bulk)
             }
-            News::Says { says, .. } if says.server().is_none() => {
+            Broadcast::Says { says, .. } if says.server().is_none() => {
                 ((says.node_id, false), Urgency::Low)
             }
-            News::Says { says, .. } => ((says.node_id, false), Urgency::High),
-            News::Intent(intent) => ((intent.node_id, true), Urgency::High),
+            Broadcast::Says { says, .. } => ((says.node_id, false), Urgency::High),
+            Broadcast::Intent(intent) => ((intent.node_id, true), Urgency::High),
         };
         if let Some(bytes) = encode_news(news) {
             let times = transmissions(&self.spread, table.list.size(), urgency);
@@ -406,10 +406,10 @@ impl Swim {
         };
         if !entry.is_down() {
             let (says, renewal) = (Announcement::clone(&entry.says), entry.renewal);
-            self.broadcast(table, &News::Says { says, renewal });
+            self.broadcast(table, &Broadcast::Says { says, renewal });
         }
         if let Some(intent) = entry.intent {
-            self.broadcast(table, &News::Intent(intent));
+            self.broadcast(table, &Broadcast::Intent(intent));
         }
     }
 
@@ -433,7 +433,7 @@ impl Swim {
     pub(crate) fn begin_leave(&mut self, table: &mut Table) {
         let intent = Intent::about(self.identity(), IntentKind::Leave);
         table.update_own(|own| own.intent = Some(intent));
-        self.broadcast(table, &News::Intent(intent));
+        self.broadcast(table, &Broadcast::Intent(intent));
         self.phase = Phase::Leaving;
     }
 

@@ -10,7 +10,7 @@ use quorate_base::log::{debug, warn};
 use quorate_base::types::{NodeId, NodeName, Reason};
 use tokio::time::Instant;
 
-use crate::conflict::{Conflict, ConflictKind, Party};
+use crate::conflict::{Conflict, ConflictKind, PeerIdentity};
 use crate::conflict_log::{ConflictLog, SeenConflict};
 use crate::counters::Counters;
 use crate::detector::Rejected;
@@ -97,7 +97,7 @@ impl Report {
     /// If this agent has no cluster id yet, it skips the exchange. The exchange would reveal a
     /// second cluster, and an agent that knows of two clusters joins neither.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
-        let mut ours = Party::from(&**table.list.own());
+        let mut ours = PeerIdentity::from(&**table.list.own());
         let has_no_cluster = ours.cluster.is_none();
         ours.cluster = table.list.cluster();
         let conflict = Conflict {
@@ -107,7 +107,7 @@ impl Report {
                 ConflictKind::Cluster
             },
             ours,
-            theirs: Party::unknown(from),
+            theirs: PeerIdentity::unknown(from),
             own: true,
             refused_by: None,
         };

@@ -44,23 +44,23 @@ pub(crate) struct Claims {
     waiting: BTreeMap<NodeId, (Record, Instant)>,
     /// The servers among them that have not been probed, each with the time when that is due.
     probes: BTreeMap<NodeId, Instant>,
-    homes: BTreeMap<NodeId, Home>,
+    former_addresses: BTreeMap<NodeId, FormerAddress>,
 }
 
 #[derive(Debug)]
-struct Home {
+struct FormerAddress {
     addr: SocketAddr,
     called: Option<Instant>,
 }
 
 impl Claims {
-    pub(crate) fn remember_old_addresses(&mut self, homes: &[(NodeId, SocketAddr)]) {
-        let home = |&(node_id, addr)| (node_id, Home { addr, called: None });
-        self.homes = homes.iter().map(home).collect();
+    pub(crate) fn remember_old_addresses(&mut self, former_addresses: &[(NodeId, SocketAddr)]) {
+        let former = |&(node_id, addr)| (node_id, FormerAddress { addr, called: None });
+        self.former_addresses = former_addresses.iter().map(former).collect();
     }
 
     pub(super) fn forget_old_address(&mut self, node_id: NodeId) {
-        self.homes.remove(&node_id);
+        self.former_addresses.remove(&node_id);
     }
 
     /// Returns whether to delay admitting a member until its previous address has been probed.
@@ -73,14 +73,14 @@ impl Claims {
         says: &Announcement,
         calls: &mut Vec<Call>,
     ) -> bool {
-        let home = self.homes.get_mut(&says.node_id);
-        let Some(home) = home.filter(|home| home.addr != says.gossip_addr) else {
+        let former = self.former_addresses.get_mut(&says.node_id);
+        let Some(former) = former.filter(|former| former.addr != says.gossip_addr) else {
             return false;
         };
-        if home.called.is_none() {
-            calls.push(Call::CheckOldAddress(home.addr, says.node_id));
+        if former.called.is_none() {
+            calls.push(Call::CheckOldAddress(former.addr, says.node_id));
         }
-        now.saturating_duration_since(*home.called.get_or_insert(now)) < OLD_ADDRESS_TIMEOUT
+        now.saturating_duration_since(*former.called.get_or_insert(now)) < OLD_ADDRESS_TIMEOUT
     }
 
     /// Stores an announcement from a member's new address, to be applied once the member is gone

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use quorate_base::types::{Announcement, ClusterId, MemberStatus};
 
 use super::{Entry, List};
-use crate::conflict::{Conflict, ConflictKind, Party};
+use crate::conflict::{Conflict, ConflictKind, PeerIdentity};
 use crate::wire::Record;
 use crate::wire::swim::State;
 
@@ -133,8 +133,8 @@ pub(super) fn admit_name(list: &List, says: &Announcement) -> Verdict {
 fn refuse(list: &List, kind: ConflictKind, ours: &Announcement, theirs: &Announcement) -> Verdict {
     Err(Box::new(Conflict {
         kind,
-        ours: Party::from(ours),
-        theirs: Party::from(theirs),
+        ours: PeerIdentity::from(ours),
+        theirs: PeerIdentity::from(theirs),
         own: ours.node_id == list.own().node_id,
         refused_by: None,
     }))

@@ -233,7 +233,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::conflict::{ConflictKind, Party};
+    use crate::conflict::{ConflictKind, PeerIdentity};
     use crate::testing::record;
 
     fn list(others: u16) -> Message {
@@ -249,8 +249,8 @@ mod tests {
     fn messages_round_trip() {
         let conflict = Conflict {
             kind: ConflictKind::NodeName,
-            ours: Party::unknown("10.0.0.1:1".parse().unwrap()),
-            theirs: Party::from(&*record("s1", 1).says),
+            ours: PeerIdentity::unknown("10.0.0.1:1".parse().unwrap()),
+            theirs: PeerIdentity::from(&*record("s1", 1).says),
             own: true,
             refused_by: None,
         };

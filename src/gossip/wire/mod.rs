@@ -19,7 +19,7 @@ pub(crate) use message::Lineage;
 pub(crate) use message::{KeyringRequest, KeyringResponse, MemberList, Message, RECORDS_MAX};
 pub(crate) use position::Position;
 pub(crate) use record::{
-    Intent, IntentKind, News, Record, check_size, encode_news, is_reachable, parse_news,
+    Broadcast, Intent, IntentKind, Record, check_size, encode_news, is_reachable, parse_news,
 };
 pub(crate) use stream::{
     Header, Mismatch, Side, StreamError, malformed, read_body, read_header, write_message,

@@ -6,7 +6,7 @@ use super::swim::State;
 use super::*;
 use crate::identity::Identity;
 use crate::testing::{key, keys, says};
-use crate::{Conflict, ConflictKind, KeyChange, Party};
+use crate::{Conflict, ConflictKind, KeyChange, PeerIdentity};
 
 const CLUSTER: Option<ClusterId> = Some(ClusterId::new(7 << 64));
 
@@ -46,12 +46,12 @@ fn intent(kind: IntentKind) -> Intent {
 fn broadcast_bytes_are_pinned() {
     let (says, renewal) = (server(), 4);
     pinned(
-        &encode_news(&News::Says { says, renewal }).unwrap(),
+        &encode_news(&Broadcast::Says { says, renewal }).unwrap(),
         "00020173036463316401007f0000010205302e312e30018080808080808080800e0105000a000002\
          ec4001030004",
     );
     let kinds = [IntentKind::Forced, IntentKind::Leave, IntentKind::Prune];
-    let intents = kinds.map(|kind| encode_news(&News::Intent(intent(kind))).unwrap());
+    let intents = kinds.map(|kind| encode_news(&Broadcast::Intent(intent(kind))).unwrap());
     pinned(&intents.concat(), "010264040001026404010102640402");
 }
 
@@ -113,8 +113,8 @@ fn message_bytes_are_pinned() {
     pinned(&short.map(|it| it.encode()).concat(), "02040607");
     let conflict = Conflict {
         kind: ConflictKind::NodeName,
-        ours: Party::from(&server()),
-        theirs: Party::unknown(says("c", 1).gossip_addr),
+        ours: PeerIdentity::from(&server()),
+        theirs: PeerIdentity::unknown(says("c", 1).gossip_addr),
         own: true,
         refused_by: None,
     };

@@ -1,4 +1,4 @@
-//! The wire formats of member data. [`News`] is gossiped in UDP datagrams. [`Record`] is one entry
+//! The wire formats of member data. [`Broadcast`] is gossiped in UDP datagrams. [`Record`] is one entry
 //! in the member lists that agents exchange over TCP.
 
 use std::net::SocketAddr;
@@ -62,7 +62,7 @@ impl Intent {
 
 /// A broadcast about one member, piggybacked on datagrams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum News {
+pub(crate) enum Broadcast {
     /// The announcement of a member.
     Says {
         /// The announcement.
@@ -120,9 +120,9 @@ pub(crate) fn check_size(says: &Announcement) -> Result<(), GossipError> {
     Ok(())
 }
 
-/// Returns the worst-case size of `says`, in bytes, when it is encoded as a [`News`] broadcast.
+/// Returns the worst-case size of `says`, in bytes, when it is encoded as a [`Broadcast`] broadcast.
 fn record_bytes(says: &Announcement) -> usize {
-    let news = News::Says {
+    let news = Broadcast::Says {
         says: says.clone(),
         renewal: u32::MAX,
     };
@@ -130,18 +130,18 @@ fn record_bytes(says: &Announcement) -> usize {
 }
 
 /// Encodes a broadcast. Serialising these types never fails in practice.
-pub(crate) fn encode_news(news: &News) -> Option<Vec<u8>> {
+pub(crate) fn encode_news(news: &Broadcast) -> Option<Vec<u8>> {
     postcard::to_stdvec(news).ok()
 }
 
 /// Parses a broadcast. Trailing bytes are an error.
-pub(crate) fn parse_news(bytes: &[u8]) -> Result<News, Malformed> {
+pub(crate) fn parse_news(bytes: &[u8]) -> Result<Broadcast, Malformed> {
     let malformed = Malformed { what: "news" };
     if bytes.len() > RECORD_BYTES_MAX {
         return Err(malformed);
     }
     match postcard::take_from_bytes(bytes) {
-        Ok((News::Says { says, .. }, _)) if !is_valid(&says) => Err(malformed),
+        Ok((Broadcast::Says { says, .. }, _)) if !is_valid(&says) => Err(malformed),
         Ok((news, [])) => Ok(news),
         Ok(_) | Err(_) => Err(malformed),
     }
@@ -197,11 +197,11 @@ mod tests {
             life: Life::default(),
             kind: IntentKind::Leave,
         };
-        let announcement = News::Says {
+        let announcement = Broadcast::Says {
             says: says("s1", 1),
             renewal: 3,
         };
-        for news in [announcement, News::Intent(intent)] {
+        for news in [announcement, Broadcast::Intent(intent)] {
             let bytes = encode_news(&news).unwrap();
             assert_eq!(parse_news(&bytes), Ok(news));
             assert!(parse_news(&bytes[1..]).is_err(), "cut in front");
@@ -227,7 +227,7 @@ mod tests {
         ] {
             let mut announcement = says("s1", 1);
             announcement.build = build.to_owned();
-            let news = News::Says {
+            let news = Broadcast::Says {
                 says: announcement,
                 renewal: 0,
             };
@@ -241,7 +241,7 @@ mod tests {
         for addr in ["0.0.0.0:1", "127.0.0.1:0", "224.0.0.1:5", "[::]:7"] {
             let mut announcement = says("s1", 1);
             announcement.gossip_addr = addr.parse().unwrap();
-            let news = News::Says {
+            let news = Broadcast::Says {
                 says: announcement,
                 renewal: 0,
             };
@@ -255,7 +255,7 @@ mod tests {
         let mut announcement = says("s1", 1);
         announcement.build = "x".repeat(RECORD_BYTES_MAX);
         assert!(record_bytes(&announcement) > RECORD_BYTES_MAX);
-        let news = News::Says {
+        let news = Broadcast::Says {
             says: announcement,
             renewal: 0,
         };

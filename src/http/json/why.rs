@@ -3,8 +3,8 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use quorate_autojoin::why::{
-    Details, Finding, Founding, Gap, ListedWarning, Listing, Problem, Refused, Report, ServerWord,
-    Source, WarningCode,
+    BootstrapProgress, Details, Finding, Gap, ListedWarning, Listing, Problem, Refused, Report,
+    ServerWord, Source, WarningCode,
 };
 use quorate_base::telemetry::rfc3339;
 use serde::{Deserialize, Serialize};
@@ -57,7 +57,7 @@ pub struct DetailedWhyJson {
     /// The progress of the cluster bootstrap that this server is waiting for. Null on a client
     /// agent. Also null once the cluster exists.
     #[serde(default)]
-    founding: Option<FoundingJson>,
+    founding: Option<BootstrapProgressJson>,
     /// The code of the observed cause, from which `advice` then follows; empty if none is known.
     #[serde(default)]
     cause: String,
@@ -154,7 +154,7 @@ struct DetailedSourceJson {
 /// The progress of bootstrapping, as seen by a server that has no cluster yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct FoundingJson {
+pub struct BootstrapProgressJson {
     /// The number of servers that the bootstrap needs; null if `bootstrap_expect` is not set.
     pub expect: Option<u32>,
     /// Names of the servers that are ready to bootstrap, including this one.
@@ -319,7 +319,7 @@ impl DetailedWhyJson {
             ready: why.ready,
             formed: why.formed,
             sources: sources.collect(),
-            founding: details.founding.map(FoundingJson::from),
+            founding: details.founding.map(BootstrapProgressJson::from),
         }
     }
 
@@ -447,8 +447,8 @@ impl From<Source> for SourceJson {
     }
 }
 
-impl From<Founding> for FoundingJson {
-    fn from(founding: Founding) -> Self {
+impl From<BootstrapProgress> for BootstrapProgressJson {
+    fn from(founding: BootstrapProgress) -> Self {
         Self {
             expect: founding.expect,
             here: founding.here,

@@ -25,7 +25,7 @@ use quorate_api::node::{
     Abandoned, AutopilotReport, Found, Node, NodeError, Own, PeerName, RaftConfiguration, RaftPeer,
     Read,
 };
-use quorate_autojoin::why::{Details, Report, Said, ServerWord};
+use quorate_autojoin::why::{Details, Readiness, Report, ServerWord};
 use quorate_base::types::testing::{member, server};
 use quorate_base::types::{
     Announcement, AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, Role, SessionId,
@@ -356,7 +356,7 @@ impl Node for FakeNode {
     }
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
-        let word = |(name, said): (&str, Result<Said, String>)| ServerWord {
+        let word = |(name, said): (&str, Result<Readiness, String>)| ServerWord {
             name: name.to_owned(),
             node_id: NodeId::new(1),
             address: ([192, 0, 2, 1], 8300).into(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::host::Stream;
-use quorate_base::tls::make::{Ca, Wish};
+use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::tls::{Caller, Settings, Tls};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -29,13 +29,13 @@ impl Files {
         };
         files.keep("ca", &ca.make().unwrap());
         for name in ["server.dc1.consul", "client.dc1.consul"] {
-            let wish = Wish {
+            let parameters = CertificateParameters {
                 name: name.to_owned(),
                 days: 1,
                 dns_names: Vec::new(),
                 addresses: Vec::new(),
             };
-            let made = wish.make(&files.path("ca.pem"), &files.path("ca-key.pem"));
+            let made = parameters.make(&files.path("ca.pem"), &files.path("ca-key.pem"));
             files.keep(name, &made.unwrap());
         }
         files

@@ -1,6 +1,6 @@
 //! Why an agent does not serve, the probes, and the metrics.
 
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::types::Reason;
 use serde_json::{Value, json};
 
@@ -94,7 +94,7 @@ async fn why_blocks_on_hash_until_change_or_timeout() {
     served.node.waits.notified().await;
     let change = async {
         served.node.waits.notified().await;
-        served.node.report.lock().unwrap().said = Said::plain(Reason::Ready);
+        served.node.report.lock().unwrap().said = Readiness::plain(Reason::Ready);
         served.node.reports.send_replace(());
     };
     let (next, ()) = tokio::join!(get(&served, &held), change);
@@ -146,7 +146,7 @@ async fn probes_return_status_and_reason() {
         let mut report = served.node.report.lock().unwrap();
         report.is_formed = false;
         report.is_live = false;
-        report.said = Said::plain(Reason::Ready);
+        report.said = Readiness::plain(Reason::Ready);
     }
     let line = "ready: the agent serves requests\n";
     let rows = [

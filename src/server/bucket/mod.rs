@@ -1,7 +1,7 @@
 //! Stores backups and their records in a folder or a bucket (ADR 62).
 //!
 //! ```text
-//! DATACENTER/head/NUMBER.json              the head record; only the highest number counts
+//! DATACENTER/head/NUMBER.json              the manifest; only the highest number counts
 //! DATACENTER/head/probe                    shows whether the store refuses a second create
 //! DATACENTER/CLUSTER/INDEX-RANDOM.backup   an encrypted snapshot
 //! DATACENTER/CLUSTER/restored.json         when the cluster has begun from a backup that may lack writes
@@ -16,7 +16,7 @@
 mod connect;
 mod encryption;
 mod error;
-mod head;
+mod manifest;
 #[cfg(test)]
 mod tests;
 mod transfer;

@@ -6,7 +6,7 @@ mod store;
 use std::io::Write;
 use std::sync::Mutex;
 
-use quorate_autojoin::backup::{Head, Server, SuccessorRecord};
+use quorate_autojoin::backup::{Manifest, Server, SuccessorRecord};
 use quorate_base::tls::{ClusterSecret, Rotation};
 use quorate_base::types::RaftId;
 use quorate_providers::{BoxFuture, Environment, FakeDns, Http, HttpError, Reply, Request};
@@ -156,9 +156,9 @@ async fn changed_cut_or_foreign_object_is_refused() {
         start + 2 * SEALED,
         good.len() - 1,
     ];
-    let (head, segments) = good.split_at(start);
+    let (header, segments) = good.split_at(start);
     let swapped = [
-        head,
+        header,
         &segments[SEALED..2 * SEALED],
         &segments[..SEALED],
         &segments[2 * SEALED..],
@@ -225,7 +225,7 @@ async fn upload_that_reads_back_wrong_is_deleted() {
     });
     let error = save(&bucket, 1, &key(1), 5_000).await.unwrap_err();
     assert!(matches!(error, BucketError::Damaged(_)), "{error}");
-    assert_eq!(bucket.head().await.unwrap(), None);
+    assert_eq!(bucket.manifest().await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -249,21 +249,21 @@ async fn claim_whose_answer_is_lost_is_recognised_and_a_second_one_loses() {
     );
     for successor in [2, 3] {
         bucket.claim(CLUSTER, &claim(successor)).await.unwrap();
-        let winner = bucket.head().await.unwrap().unwrap().cluster;
+        let winner = bucket.manifest().await.unwrap().unwrap().cluster;
         assert_eq!(winner, ClusterId::new(2));
     }
 }
 
 /// Pins the format: this is what version 0.7 has stored.
 #[tokio::test]
-async fn head_of_the_first_format_is_written_as_it_was_read() {
+async fn manifest_of_the_first_format_is_written_as_it_was_read() {
     let (fake, bucket) = Fake::s3().await;
     let stored = include_str!("../../../tests/formats/head.json");
     let path = |number: u64| format!("dc1/head/{number:020}.json");
     fake.0.lock().unwrap().0.insert(path(7), stored.into());
-    let head = bucket.head().await.unwrap().unwrap();
+    let manifest = bucket.manifest().await.unwrap().unwrap();
     bucket
-        .propose_head(Some(&head), head.clone())
+        .propose_manifest(Some(&manifest), manifest.clone())
         .await
         .unwrap();
     let written = fake.0.lock().unwrap().0[&path(8)].clone();
@@ -274,19 +274,19 @@ async fn head_of_the_first_format_is_written_as_it_was_read() {
 
 /// Pins the fields that version 0.8 has added.
 #[tokio::test]
-async fn head_with_stops_and_addresses_is_written_as_it_was_read() {
+async fn manifest_with_stops_and_addresses_is_written_as_it_was_read() {
     let (fake, bucket) = Fake::s3().await;
     let stored = include_str!("../../../tests/formats/head-with-stops.json");
     let path = |number: u64| format!("dc1/head/{number:020}.json");
     fake.0.lock().unwrap().0.insert(path(7), stored.into());
-    let head = bucket.head().await.unwrap().unwrap();
-    bucket.propose_head(None, head).await.unwrap();
+    let manifest = bucket.manifest().await.unwrap().unwrap();
+    bucket.propose_manifest(None, manifest).await.unwrap();
     let written = fake.0.lock().unwrap().0[&path(8)].clone();
     assert_eq!(String::from_utf8(written).unwrap(), stored.trim());
 }
 
 #[tokio::test]
-async fn head_follows_the_servers_although_the_store_refuses_overwrites() {
+async fn manifest_follows_the_servers_although_the_store_refuses_overwrites() {
     let refusals: [Tamper; 3] = [
         |request, reply| refuse_change(request, reply, 403, "RetentionPolicyNotMet"),
         |request, reply| refuse_change(request, reply, 403, "AccessDenied"),
@@ -301,17 +301,20 @@ async fn head_follows_the_servers_although_the_store_refuses_overwrites() {
     };
     for refusal in refusals {
         let (fake, bucket) = Fake::s3().await;
-        let lead =
-            |ids| move |head: &mut Head| (head.leader, head.servers) = (Some(1), servers(ids));
-        bucket.change_head(CLUSTER, lead([1, 2])).await.unwrap();
+        let lead = |ids| {
+            move |manifest: &mut Manifest| {
+                (manifest.leader, manifest.servers) = (Some(1), servers(ids));
+            }
+        };
+        bucket.change_manifest(CLUSTER, lead([1, 2])).await.unwrap();
         let list = format!("dc1/{CLUSTER}/servers.json");
         let first = fake.0.lock().unwrap().0[&list].clone();
         fake.tamper(refusal);
-        bucket.change_head(CLUSTER, lead([1, 3])).await.unwrap();
+        bucket.change_manifest(CLUSTER, lead([1, 3])).await.unwrap();
         // The fake has refused only in its answer.
         fake.0.lock().unwrap().0.insert(list, first);
-        let head = bucket.head().await.unwrap().unwrap();
-        assert_eq!((head.number, head.servers), (2, servers([1, 3])));
+        let manifest = bucket.manifest().await.unwrap().unwrap();
+        assert_eq!((manifest.number, manifest.servers), (2, servers([1, 3])));
         assert!(bucket.overwrite("other", &1).await.is_err());
     }
 }
@@ -350,7 +353,7 @@ async fn retries_outlast_a_limit_of_one_change_a_second() {
 }
 
 #[tokio::test]
-async fn rebuilt_head_matches_no_retry_join() {
+async fn rebuilt_manifest_matches_no_retry_join() {
     let (_fake, bucket) = Fake::s3().await;
     let mut label = Label::default();
     label.position.term = Some(1);
@@ -360,7 +363,10 @@ async fn rebuilt_head_matches_no_retry_join() {
         .store(name(1), label, &keys, empty, progress)
         .await
         .unwrap();
-    assert_eq!(bucket.head().await.unwrap().unwrap().sources, ["unknown"]);
+    assert_eq!(
+        bucket.manifest().await.unwrap().unwrap().sources,
+        ["unknown"]
+    );
 }
 
 #[tokio::test]
@@ -368,19 +374,19 @@ async fn stalled_writer_changes_nothing_even_if_its_number_was_pruned() {
     let (_fake, bucket) = Fake::s3().await;
     for day in 1..=15 {
         bucket
-            .change_head(CLUSTER, |head| head.day = day)
+            .change_manifest(CLUSTER, |manifest| manifest.day = day)
             .await
             .unwrap();
     }
     assert_eq!(bucket.objects().await.unwrap().len(), 10);
     for number in [0, 14] {
-        let stalled = Head {
+        let stalled = Manifest {
             number,
-            ..Head::new(ClusterId::new(2))
+            ..Manifest::new(ClusterId::new(2))
         };
-        bucket.propose_head(None, stalled).await.unwrap();
-        let head = bucket.head().await.unwrap().unwrap();
-        assert_eq!((head.cluster, head.day), (CLUSTER, 15));
+        bucket.propose_manifest(None, stalled).await.unwrap();
+        let manifest = bucket.manifest().await.unwrap().unwrap();
+        assert_eq!((manifest.cluster, manifest.day), (CLUSTER, 15));
     }
 }
 
@@ -403,9 +409,12 @@ async fn store_of_0_6_is_imported_although_its_claims_are_archived() {
         bucket.claim(cluster, &next).await.unwrap();
     }
     let cluster = ClusterId::new(101);
-    let head = bucket.head().await.unwrap().unwrap();
-    assert_eq!((head.cluster, head.predecessors.len()), (cluster, 32));
-    assert!(head.rivals.is_empty() && head.inherited.is_empty());
+    let manifest = bucket.manifest().await.unwrap().unwrap();
+    assert_eq!(
+        (manifest.cluster, manifest.predecessors.len()),
+        (cluster, 32)
+    );
+    assert!(manifest.rivals.is_empty() && manifest.inherited.is_empty());
 
     fake.put(
         Name {
@@ -420,8 +429,8 @@ async fn store_of_0_6_is_imported_although_its_claims_are_archived() {
         }
         _ => reply,
     });
-    let head = bucket.head().await.unwrap().unwrap();
-    assert_eq!((head.cluster, head.rivals.len()), (cluster, 0));
+    let manifest = bucket.manifest().await.unwrap().unwrap();
+    assert_eq!((manifest.cluster, manifest.rivals.len()), (cluster, 0));
 }
 
 #[tokio::test]
@@ -434,8 +443,11 @@ async fn import_notices_a_backup_that_was_stored_after_its_cluster_was_replaced(
     bucket.claim(CLUSTER, &drill).await.unwrap();
     for (index, rivals) in [(1, 0), (2, 1)] {
         fake.put(name(index), Vec::new());
-        let head = bucket.head().await.unwrap().unwrap();
-        assert_eq!((head.cluster, head.rivals.len()), (drill.successor, rivals));
+        let manifest = bucket.manifest().await.unwrap().unwrap();
+        assert_eq!(
+            (manifest.cluster, manifest.rivals.len()),
+            (drill.successor, rivals)
+        );
     }
 }
 

@@ -155,11 +155,13 @@ impl Bucket {
 
     /// Checks the start of the backup that new servers would restore, and returns its name.
     pub async fn check_newest(&self, keys: &Keys) -> Result<Option<Name>, BucketError> {
-        let Some(head) = self.head().await? else {
+        let Some(manifest) = self.manifest().await? else {
             return Ok(None);
         };
-        let newest = self.describe_last(&self.backups(head.cluster).await?).await;
-        let Some(Backup { name, .. }) = head.source(newest) else {
+        let newest = self
+            .describe_last(&self.backups(manifest.cluster).await?)
+            .await;
+        let Some(Backup { name, .. }) = manifest.source(newest) else {
             return Ok(None);
         };
         self.check_start(&name.to_string(), keys)

@@ -16,8 +16,8 @@ use quorate_base::types::{JoinTokenText, MemberStatus};
 use quorate_raft::Freshness;
 use quorate_state::Applied;
 use quorate_state::enrolment::{
-    Change, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement, SINCE_0_8,
-    Standing,
+    Change, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement,
+    SINCE_0_8,
 };
 use serde_json::{Value, json};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -160,7 +160,7 @@ impl Issuer {
         let has_moved = self
             .running_address(name)
             .is_some_and(|address| address != contact.advertised);
-        contact.standing == Standing::Changed || has_moved && record.method.group().is_some()
+        contact.standing == ContactStatus::Changed || has_moved && record.method.group().is_some()
     }
 
     fn running_address(&self, name: &str) -> Option<IpAddr> {

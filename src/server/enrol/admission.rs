@@ -9,8 +9,8 @@ use quorate_base::log::info;
 use quorate_base::tls::sha256;
 use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
 use quorate_state::enrolment::{
-    Admission, Basis, Change, Contact, Digest, Method, Replacement, SINCE_0_7, SINCE_0_8, Standing,
-    refusal,
+    Admission, Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, SINCE_0_7,
+    SINCE_0_8, refusal,
 };
 use quorate_state::{Applied, SERF_HEALTH, State};
 
@@ -380,7 +380,7 @@ fn contact(
     };
     let is_unchanged = earlier.is_some_and(|earlier| {
         (earlier.address, earlier.token) == (address, token)
-            && earlier.standing != Standing::Unchecked
+            && earlier.standing != ContactStatus::Unchecked
             && !caller.wants_review
     });
     Contact {
@@ -388,9 +388,9 @@ fn contact(
         advertised: caller.advertised(),
         token,
         standing: if checked_ms.is_some() || is_unchanged {
-            Standing::Checked
+            ContactStatus::Checked
         } else {
-            Standing::Unchecked
+            ContactStatus::Unchecked
         },
         checked_ms: checked_ms.or_else(|| earlier?.checked_ms),
     }

@@ -14,7 +14,7 @@ use quorate_base::log::{debug, info};
 use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, short_list};
 use quorate_state::State;
 use quorate_state::enrolment::{
-    Admission, Change, Class, Contact, Digest, Record, Replacement, SINCE_0_8, Standing,
+    Admission, Change, Class, Contact, ContactStatus, Digest, Record, Replacement, SINCE_0_8,
 };
 use tokio::time::{Instant, sleep};
 
@@ -88,7 +88,7 @@ impl Node {
 
     /// Whether anything has changed since it last met the rule of `group`.
     fn is_unchecked(&self, group: &str) -> bool {
-        self.contact.standing == Standing::Unchecked
+        self.contact.standing == ContactStatus::Unchecked
             || self.moved_to.is_some()
             || self.unknown_token.is_some()
             || self.record.method.group() != Some(group)
@@ -286,15 +286,15 @@ impl Issuer {
         } = decision;
         let is_changed =
             (&record.method, &record.instance) != (&node.record.method, &node.record.instance);
-        if !is_changed && node.contact.standing != Standing::Unchecked {
+        if !is_changed && node.contact.standing != ContactStatus::Unchecked {
             return Ok(());
         }
         let contact = Contact {
             checked_ms: Some(self.clock.now_ms()),
             standing: if is_changed {
-                Standing::Changed
+                ContactStatus::Changed
             } else {
-                Standing::Checked
+                ContactStatus::Checked
             },
             ..node.contact.clone()
         };

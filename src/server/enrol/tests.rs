@@ -11,7 +11,7 @@ use data_encoding::HEXLOWER;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use quorate_base::host::{Host as _, Real};
-use quorate_base::tls::make::{Ca, Wish};
+use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::tls::{Issued, NodeCertificate, Registry, Settings, Tls, create_ca, sha256};
 use quorate_base::types::{JoinTokenText, NodeId};
 use rcgen::{KeyPair, SigningKey as _};
@@ -78,14 +78,14 @@ impl Pki {
     /// An agent with the operator's certificate for `name`. It checks no names, which is the
     /// weakest setting that verifies clients.
     fn agent(self: &Arc<Self>, name: &str) -> Tls {
-        let wish = Wish {
+        let parameters = CertificateParameters {
             name: name.to_owned(),
             days: 1,
             dns_names: Vec::new(),
             addresses: Vec::new(),
         };
         let path = |name| self.dir.path().join(name);
-        let made = wish.make(&path("ca"), &path("ca-key")).unwrap();
+        let made = parameters.make(&path("ca"), &path("ca-key")).unwrap();
         std::fs::write(path("own"), made.certificate + &made.key).unwrap();
         let tls = Tls::load(&Settings {
             cert_file: Some(path("own")),

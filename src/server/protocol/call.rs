@@ -14,7 +14,7 @@ use quorate_api::wan::{FailedOver, Failover};
 use quorate_api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select};
 use quorate_autojoin::bootstrap;
 use quorate_autojoin::bootstrap::machines::Addresses;
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::acl::{Grant, Object};
 use quorate_base::types::{ClusterId, NodeName, RaftId, SessionId};
 use quorate_state::acl::{Comparison, Offer, Piece, Primary, Pull, Question};
@@ -144,7 +144,7 @@ calls! {
     removal(server: RaftId) -> Option<RemovalEntry> {
         Request::Removal(server), Response::Removal(entry) => entry
     }
-    why() -> Said {
+    why() -> Readiness {
         Request::Why, Response::Why(reason) => reason.into()
     }
     predecessors() -> bootstrap::Offer {

@@ -25,7 +25,7 @@ use quorate_api::node::{
 use quorate_api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
 use quorate_autojoin::bootstrap;
 use quorate_autojoin::bootstrap::machines::Addresses;
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::acl::{Grant, Initiator, Object};
 use quorate_base::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};
 use quorate_state::acl::{Offer, Piece, Primary, Pull, Question};
@@ -523,8 +523,8 @@ pub struct WireReason {
     pub(crate) missing: Vec<String>,
 }
 
-impl From<Said> for WireReason {
-    fn from(said: Said) -> Self {
+impl From<Readiness> for WireReason {
+    fn from(said: Readiness) -> Self {
         Self {
             code: said.reason.code().to_owned(),
             line: said.line,
@@ -533,7 +533,7 @@ impl From<Said> for WireReason {
     }
 }
 
-impl From<WireReason> for Said {
+impl From<WireReason> for Readiness {
     /// Decodes another agent's readiness status. An unknown reason code becomes `NoLeader`, which
     /// counts as not ready. The explanation text is kept.
     fn from(wire: WireReason) -> Self {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use quorate_autojoin::bootstrap::Speech;
+use quorate_autojoin::bootstrap::SenderCluster;
 use quorate_base::types::RaftId;
 use quorate_raft::{Peer, Transport, TransportError};
 
@@ -28,7 +28,7 @@ pub struct RpcTransport {
     pub bulk: Pool,
     /// The cluster id to attach to outgoing raft messages, and whether that cluster has committed
     /// its first entry. Both come from this server's persisted bootstrap state.
-    pub speech: watch::Receiver<Option<Speech>>,
+    pub sender: watch::Receiver<Option<SenderCluster>>,
     /// Used to reject responses from the wrong process. Two processes can have the same raft id,
     /// for example after a data directory was copied.
     pub generations: Generations,
@@ -44,10 +44,10 @@ impl Transport for RpcTransport {
     ) -> BoxFuture<'a, Result<Bytes, TransportError>> {
         async move {
             let unreachable = |reason: String| TransportError::Unreachable { reason };
-            let Some(Speech {
+            let Some(SenderCluster {
                 cluster,
                 has_committed,
-            }) = *self.speech.borrow()
+            }) = *self.sender.borrow()
             else {
                 return Err(unreachable("this server has no cluster id yet".to_owned()));
             };
@@ -106,14 +106,14 @@ mod tests {
         let datacenter = "dc1".parse().unwrap();
         let (_cluster, cluster) = watch::channel(None);
         let pool = Pool::new(Identity::new(NodeId::new(1), name, datacenter, cluster));
-        let (_speech, speech) = watch::channel(Some(Speech {
+        let (_speech, sender) = watch::channel(Some(SenderCluster {
             cluster: ClusterId::new(1),
             has_committed: true,
         }));
         let transport = RpcTransport {
             bulk: pool.sibling(),
             pool,
-            speech,
+            sender,
             generations: Generations::new(1),
         };
         let to = Peer {

@@ -11,7 +11,7 @@ use std::io;
 use quorate_base::tls::{self, Fault};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::{Identity, Party};
+use super::{Identity, PeerIdentity};
 
 /// The magic bytes that start the RPC handshake. The first byte alone tells this protocol apart
 /// from Consul's, which starts with 0 to 9, and from TLS, which starts with `0x16`.
@@ -34,7 +34,7 @@ const FULL: [u8; 1] = [0];
 /// A received hello.
 #[derive(Debug)]
 pub(super) struct Hello {
-    pub(super) party: Party,
+    pub(super) party: PeerIdentity,
     /// Whether the sender is a listener that takes `Cancel` frames.
     pub(super) takes_cancel: bool,
 }
@@ -229,7 +229,7 @@ mod tests {
 
     use super::*;
 
-    fn identity(party: Party) -> Identity {
+    fn identity(party: PeerIdentity) -> Identity {
         let cluster = tokio::sync::watch::channel(party.cluster).1;
         Identity::new(party.node_id, party.name, party.datacenter, cluster)
             .in_life(party.generation)
@@ -240,12 +240,12 @@ mod tests {
         let mut bytes = Vec::new();
         send_full(&mut bytes).now_or_never().unwrap().unwrap();
         assert_eq!(bytes, b"qrte\x00\x01\x00\x01\x00");
-        postcard::from_bytes::<Party>(&FULL).unwrap_err();
+        postcard::from_bytes::<PeerIdentity>(&FULL).unwrap_err();
     }
 
     #[test]
     fn bytes_of_the_hello_are_pinned() {
-        quorate_formats::pin_as("rpc-hello", |party: Party| {
+        quorate_formats::pin_as("rpc-hello", |party: PeerIdentity| {
             let mut bytes = Vec::new();
             send(&mut bytes, &identity(party))
                 .now_or_never()
@@ -253,7 +253,7 @@ mod tests {
                 .unwrap();
             bytes
         });
-        quorate_formats::pin_as("rpc-listener-hello", |party: Party| {
+        quorate_formats::pin_as("rpc-listener-hello", |party: PeerIdentity| {
             let (mut bytes, own) = (Vec::new(), identity(party.clone()));
             answer(&mut bytes, &own).now_or_never().unwrap().unwrap();
             // This is how earlier releases read it.

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 /// The identity that an agent sends in the handshake of an RPC connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Party {
+pub struct PeerIdentity {
     /// The agent's node id.
     pub node_id: NodeId,
     /// The agent's name.
@@ -31,7 +31,7 @@ pub struct Party {
     pub generation: u64,
 }
 
-impl fmt::Display for Party {
+impl fmt::Display for PeerIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}) of ", self.name, self.node_id)?;
         match self.cluster {
@@ -45,7 +45,7 @@ impl fmt::Display for Party {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remote {
     /// The identity that the peer sent in the handshake.
-    pub party: Party,
+    pub party: PeerIdentity,
     /// The peer's socket address. For an inbound connection, this is its source address.
     pub addr: SocketAddr,
 }
@@ -67,9 +67,9 @@ pub struct Caller {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
     /// This agent's identity when the cluster ids were found to differ.
-    pub own: Party,
+    pub own: PeerIdentity,
     /// The other agent's identity when the cluster ids were found to differ.
-    pub other: Party,
+    pub other: PeerIdentity,
     /// The other agent's address.
     pub addr: SocketAddr,
 }
@@ -173,8 +173,8 @@ impl Identity {
     }
 
     /// The identity to send in a handshake, with the current cluster id.
-    pub(super) fn party(&self) -> Party {
-        Party {
+    pub(super) fn party(&self) -> PeerIdentity {
+        PeerIdentity {
             node_id: self.node_id,
             name: self.name.clone(),
             datacenter: self.datacenter.clone(),
@@ -209,11 +209,11 @@ impl Identity {
         theirs: Option<ClusterId>,
     ) -> Arc<Conflict> {
         let conflict = Arc::new(Conflict {
-            own: Party {
+            own: PeerIdentity {
                 cluster: ours,
                 ..self.party()
             },
-            other: Party {
+            other: PeerIdentity {
                 cluster: theirs,
                 ..remote.party.clone()
             },
@@ -252,7 +252,7 @@ mod tests {
 
     fn remote() -> Remote {
         Remote {
-            party: Party {
+            party: PeerIdentity {
                 node_id: NodeId::new(2),
                 name: "s2".parse().unwrap(),
                 datacenter: "dc1".parse().unwrap(),

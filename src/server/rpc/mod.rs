@@ -13,7 +13,7 @@
 //!      ^              | waiting: id -> caller                              | connection)
 //!      +--------------+                                                    +--> Service::call
 //!
-//!  hello   "qrte" | version u16 | length u16 | the sender's `Party`, in postcard | features u8
+//!  hello   "qrte" | version u16 | length u16 | the sender's `PeerIdentity`, in postcard | features u8
 //!  frame   length u32 | kind u8 | request id u64 | cluster id u128, 0 if none yet | payload
 //! ```
 //!
@@ -37,7 +37,7 @@ mod tests;
 
 pub use error::{Outcome, RpcError};
 pub use hello::HelloError;
-pub use identity::{Caller, Conflict, Conflicts, Identity, Party, Remote};
+pub use identity::{Caller, Conflict, Conflicts, Identity, PeerIdentity, Remote};
 pub use limits::Limits;
 pub use listener::Enrolments;
 pub use listener::Listener;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::identity::Peers;
 use super::outbound::{Connection, Dialler, Outgoing, Ticket};
-use super::{Identity, Limits, Outcome, Party, RpcError};
+use super::{Identity, Limits, Outcome, PeerIdentity, RpcError};
 
 /// How many failed peers a connection may have to read about at once: more than there are servers.
 const FAILED_MAX: usize = 32;
@@ -234,7 +234,7 @@ impl Pool {
 
     /// Who answers at `addr`, as a handshake on a connection of its own shows.
     #[doc(hidden)]
-    pub async fn party_at(&self, addr: SocketAddr) -> Option<Party> {
+    pub async fn party_at(&self, addr: SocketAddr) -> Option<PeerIdentity> {
         let dialler = self.dialler(addr);
         let (_stream, link) = dialler.dial().await.ok()?;
         Some(link.remote.party)

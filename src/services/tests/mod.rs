@@ -12,14 +12,14 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep};
 
-use super::testing::{FakeCatalog, MemoryKeeper, RULES, node};
+use super::testing::{FakeCatalog, MemoryFiles, RULES, node};
 use super::*;
 
 /// An agent with its files and the catalog of its cluster.
 struct World {
     services: Services,
     catalog: Arc<FakeCatalog>,
-    keeper: Arc<MemoryKeeper>,
+    file_store: Arc<MemoryFiles>,
     running: JoinHandle<()>,
 }
 
@@ -28,8 +28,8 @@ impl World {
         Self::on(Arc::default(), Arc::default(), &[]).await
     }
 
-    async fn on(catalog: Arc<FakeCatalog>, keeper: Arc<MemoryKeeper>, files: &[Value]) -> Self {
-        let kept = Arc::<MemoryKeeper>::clone(&keeper);
+    async fn on(catalog: Arc<FakeCatalog>, file_store: Arc<MemoryFiles>, files: &[Value]) -> Self {
+        let kept = Arc::<MemoryFiles>::clone(&file_store);
         let services = Services::new(RULES, node("n1"), kept);
         services.take_files(files, &[]).await;
         services.restore().await;
@@ -42,7 +42,7 @@ impl World {
         Self {
             services,
             catalog,
-            keeper,
+            file_store,
             running,
         }
     }
@@ -50,7 +50,7 @@ impl World {
     /// The same agent after its process was killed and started again.
     async fn restarted(self, files: &[Value]) -> Self {
         self.running.abort();
-        Self::on(self.catalog, self.keeper, files).await
+        Self::on(self.catalog, self.file_store, files).await
     }
 
     async fn register(&self, body: Value) {
@@ -370,7 +370,7 @@ async fn restart_keeps_services_and_check_status() {
     assert_eq!(state(&world, "service:run"), passing);
     assert_eq!(state(&world, NODE_MAINTENANCE), Some(Health::Critical));
     // The reported state is valid for its TTL only, whether the agent runs or not.
-    *world.keeper.now_ms.lock().unwrap() = 31_000;
+    *world.file_store.now_ms.lock().unwrap() = 31_000;
     let world = world.restarted(&[]).await;
     assert_eq!(state(&world, "service:web"), Some(Health::Critical));
     world.services.deregister("web").await.unwrap();
@@ -381,7 +381,7 @@ async fn restart_keeps_services_and_check_status() {
 #[tokio::test(start_paused = true)]
 async fn result_counts_after_a_restart_only_if_it_is_recent_and_of_this_boot() {
     let world = World::new().await;
-    let set_clock = |seconds: u64| *world.keeper.now_ms.lock().unwrap() = seconds * 1000;
+    let set_clock = |seconds: u64| *world.file_store.now_ms.lock().unwrap() = seconds * 1000;
     set_clock(100);
     world.services.set_boot("first".to_owned());
     // This kind of check ends without any input or output.
@@ -398,8 +398,8 @@ async fn result_counts_after_a_restart_only_if_it_is_recent_and_of_this_boot() {
         ("second", 101, Health::Critical),
     ] {
         set_clock(seconds);
-        let keeper = Arc::<MemoryKeeper>::clone(&world.keeper);
-        let services = Services::new(RULES, node("n1"), keeper);
+        let file_store = Arc::<MemoryFiles>::clone(&world.file_store);
+        let services = Services::new(RULES, node("n1"), file_store);
         services.set_boot(boot.to_owned());
         services.restore().await;
         services.change(|table, _| table.compare(Some(&found)));
@@ -419,8 +419,8 @@ async fn result_of_consul_counts_until_the_first_run() {
     Arc::make_mut(&mut found.checks[0].check).status = Health::Passing;
     let mark = quorate_base::types::META_ON_CONSUL.to_owned();
     found.node.info.meta.insert(mark, "pending".to_owned());
-    let keeper = Arc::<MemoryKeeper>::clone(&world.keeper);
-    let started = Services::new(RULES, node("n1"), keeper);
+    let file_store = Arc::<MemoryFiles>::clone(&world.file_store);
+    let started = Services::new(RULES, node("n1"), file_store);
     started.set_boot("other".to_owned());
     started.restore().await;
     for (services, expected) in [
@@ -438,13 +438,13 @@ async fn restart_does_not_renew_a_ttl() {
     let status = |world: &World| world.health("service:web").unwrap().0;
     let world = World::on(Arc::default(), Arc::default(), &files).await;
     world.update_ttl("service:web", Health::Passing, "").await;
-    *world.keeper.now_ms.lock().unwrap() = 20_000;
+    *world.file_store.now_ms.lock().unwrap() = 20_000;
     let world = world.restarted(&files).await;
     sleep(Duration::from_secs(11)).await;
     assert_eq!(status(&world), Health::Passing);
     sleep(Duration::from_secs(3)).await;
     assert_eq!(status(&world), Health::Critical);
-    *world.keeper.now_ms.lock().unwrap() = 34_000;
+    *world.file_store.now_ms.lock().unwrap() = 34_000;
     assert_eq!(status(&world.restarted(&files).await), Health::Critical);
 }
 
@@ -506,7 +506,7 @@ async fn remote_script_checks_need_permission() {
             api_runs_scripts,
             ..RULES
         };
-        Services::new(rules, node("n1"), Arc::new(MemoryKeeper::default()))
+        Services::new(rules, node("n1"), Arc::new(MemoryFiles::default()))
     };
     let told = with(false).register_check(check()).await.unwrap_err();
     assert!(
@@ -539,7 +539,7 @@ fn definition(body: Value) -> ServiceDefinition {
 async fn registration_that_cannot_be_stored_has_no_effect() {
     for folder in [files::SERVICES, files::CHECKS] {
         let world = World::new().await;
-        *world.keeper.broken.lock().unwrap() = Some(folder);
+        *world.file_store.broken.lock().unwrap() = Some(folder);
         let services = &world.services;
         services
             .register(definition(with_ttl("web")), false)
@@ -559,11 +559,11 @@ async fn registration_that_cannot_be_stored_has_no_effect() {
 
 #[tokio::test(start_paused = true)]
 async fn stored_registration_takes_effect_even_if_the_client_hangs_up() {
-    let keeper = MemoryKeeper {
+    let file_store = MemoryFiles {
         hangs: true,
-        ..MemoryKeeper::default()
+        ..MemoryFiles::default()
     };
-    let services = Services::new(RULES, node("n1"), Arc::new(keeper));
+    let services = Services::new(RULES, node("n1"), Arc::new(file_store));
     let registering = services.register(definition(with_ttl("web")), false);
     tokio::time::timeout(Duration::from_secs(1), registering)
         .await
@@ -582,7 +582,7 @@ async fn ttl_check_from_a_file_keeps_its_state_across_a_restart() {
     let fine = (Health::Passing, "fine".to_owned());
     assert_eq!(world.health("service:web"), Some(fine));
     // The stored state doesn't apply to a check of another type with the same id.
-    let services = Services::new(RULES, node("n1"), world.keeper);
+    let services = Services::new(RULES, node("n1"), world.file_store);
     let script = json!({"Name": "web", "Check": {"Args": ["true"], "Interval": "1h"}});
     services.take_files(&[script], &[]).await;
     services.restore().await;
@@ -619,8 +619,8 @@ fn full_service() -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn files_of_services_and_checks_are_pinned() {
-    let keeper = Arc::new(MemoryKeeper::default());
-    let open = || Services::new(RULES, node("n1"), Arc::<MemoryKeeper>::clone(&keeper));
+    let file_store = Arc::new(MemoryFiles::default());
+    let open = || Services::new(RULES, node("n1"), Arc::<MemoryFiles>::clone(&file_store));
     let written = open();
     written
         .register(definition(full_service()), false)
@@ -631,7 +631,7 @@ async fn files_of_services_and_checks_are_pinned() {
         .await
         .unwrap();
     written.maintain(None, true, "work").await.unwrap();
-    let files = keeper.files.lock().unwrap().clone();
+    let files = file_store.files.lock().unwrap().clone();
     let lines = files.iter().map(|((folder, name), bytes)| {
         let mut content: Value = serde_json::from_slice(bytes).unwrap();
         content.sort_all_objects();
@@ -653,7 +653,7 @@ async fn files_of_services_and_checks_are_pinned() {
 #[tokio::test]
 async fn registrations_stop_at_the_agents_limit_and_leave_room_for_another_token() {
     let services = testing::idle("n1");
-    lock(&services.0.table).room.max = 40_000;
+    lock(&services.0.table).capacity.max = 40_000;
     let register = async |token, name: &str| {
         let own = services.for_caller(ApiCaller::with_token(token));
         own.register(definition(with_ttl(name)), false).await
@@ -676,5 +676,5 @@ async fn registrations_stop_at_the_agents_limit_and_leave_room_for_another_token
     for name in &names {
         services.deregister(name).await.unwrap();
     }
-    assert_eq!(services.read(|table| table.room.taken), 0);
+    assert_eq!(services.read(|table| table.capacity.taken), 0);
 }

@@ -140,9 +140,9 @@ async fn service_that_fails_while_its_token_is_denied_leaves_the_catalog_until_t
     assert_eq!(world.health("service:web").unwrap().0, Health::Critical);
 }
 
-/// An agent with the stored files of `keeper`, whose writes with the token `other` go to `refusing`.
-async fn with_refused_token(keeper: Arc<MemoryKeeper>, refusing: &Arc<FakeCatalog>) -> World {
-    let services = Services::new(RULES, node("n1"), Arc::<MemoryKeeper>::clone(&keeper));
+/// An agent with the stored files of `file_store`, whose writes with the token `other` go to `refusing`.
+async fn with_refused_token(file_store: Arc<MemoryFiles>, refusing: &Arc<FakeCatalog>) -> World {
+    let services = Services::new(RULES, node("n1"), Arc::<MemoryFiles>::clone(&file_store));
     services.restore().await;
     let catalog = Arc::<FakeCatalog>::default();
     let (allowing, refusing) = (Arc::clone(&catalog), Arc::clone(refusing));
@@ -155,7 +155,7 @@ async fn with_refused_token(keeper: Arc<MemoryKeeper>, refusing: &Arc<FakeCatalo
     World {
         services,
         catalog,
-        keeper,
+        file_store,
         running,
     }
 }
@@ -177,7 +177,7 @@ async fn service_is_out_of_the_catalog_while_a_rejected_check_of_another_token_i
 
         // After a leave, the catalog has nothing of the node.
         world.running.abort();
-        let world = with_refused_token(world.keeper, &refusing).await;
+        let world = with_refused_token(world.file_store, &refusing).await;
         sleep(Duration::from_secs(1)).await;
         let writes = || world.catalog.written.lock().unwrap().len();
         let before = writes();

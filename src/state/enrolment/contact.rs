@@ -21,12 +21,12 @@ pub struct Contact {
     pub token: Option<Digest>,
     /// When its proof or its address last met its rule, if that is known.
     pub checked_ms: Option<u64>,
-    pub standing: Standing,
+    pub standing: ContactStatus,
 }
 
 /// What is left to do about a contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum ContactStatus {
     Checked,
     /// The node has renewed with another address or token, or after a reboot.
     Unchecked,
@@ -57,7 +57,7 @@ mod tests {
             advertised: [2; 4].into(),
             token: Some([3; 32]),
             checked_ms: Some(4),
-            standing: Standing::Changed,
+            standing: ContactStatus::Changed,
         };
         let contacts = Contacts(OrdMap::unit("n".to_owned(), contact));
         let wanted = [

@@ -22,7 +22,7 @@ use super::map::{changed_keys, reindex_on_load};
 use crate::Version;
 use crate::counted::CountedMap;
 pub(crate) use contact::Contacts;
-pub use contact::{Contact, Standing};
+pub use contact::{Contact, ContactStatus};
 pub use index::Class;
 use quorate_base::acl::{NodeRights, Object};
 use quorate_base::types::{NodeId, NodeName};

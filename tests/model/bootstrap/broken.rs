@@ -2,8 +2,8 @@
 //! broken, everything passes through unchanged.
 
 use quorate_autojoin::bootstrap::{
-    Answer, Change, Contact, Decision, Draft, Expectation, Fate, Ledger, Message, Says, Seat,
-    Server, Standing, Step, Tally, View, Waiting,
+    Answer, BootstrapState, Change, Contact, Decision, Draft, Expectation, Ledger, LedgerState,
+    Message, ProposalStatus, Says, Server, Step, Tally, View, Waiting,
 };
 use quorate_base::types::MemberStatus;
 
@@ -37,7 +37,11 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
         let is_alive = peer.status == MemberStatus::Alive;
         let is_in_attempt = matches!(
             peer.last_said,
-            Some(Standing::Proposing(_) | Standing::Promised(_) | Standing::Founding(_))
+            Some(
+                BootstrapState::Proposing(_)
+                    | BootstrapState::Promised(_)
+                    | BootstrapState::Founding(_)
+            )
         );
         match lie {
             Lie::TooFewFound => peer.expectation = asked,
@@ -52,7 +56,7 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
             Lie::AttemptIgnored if is_in_attempt => peer.status = MemberStatus::Failed,
             Lie::BlankByHearsay if is_alive && peer.contact == Contact::Unasked => {
                 peer.contact = Contact::Answered;
-                peer.last_said = Some(Standing::Blank);
+                peer.last_said = Some(BootstrapState::Blank);
             }
             _ => {}
         }
@@ -79,7 +83,7 @@ pub(super) fn decision(lie: Lie, view: &View, decision: Decision) -> Decision {
 }
 
 fn is_founder(view: &View) -> bool {
-    matches!(view.ledger.seat(), Seat::Founding(proposal)
+    matches!(view.ledger.seat(), LedgerState::Founding(proposal)
         if proposal.ballot.proposer == view.own.server.raft_id)
 }
 
@@ -97,8 +101,8 @@ fn any_proposes(view: &View) -> Decision {
 
 /// Alters the view passed to `answer`.
 pub(super) fn answerer(lie: Lie, mut view: View, message: &Message) -> View {
-    let is_promised = matches!(view.ledger.seat(), Seat::Promised { .. });
-    let is_member = matches!(view.ledger.seat(), Seat::Member(_));
+    let is_promised = matches!(view.ledger.seat(), LedgerState::Promised { .. });
+    let is_member = matches!(view.ledger.seat(), LedgerState::Member(_));
     let Message::Prepare(proposal) = message else {
         return view;
     };
@@ -115,10 +119,10 @@ pub(super) fn answerer(lie: Lie, mut view: View, message: &Message) -> View {
 pub(super) fn step(lie: Lie, view: &View, mut step: Step) -> Step {
     match (lie, step.answer.says) {
         (Lie::ProposerHoldsOn, Says::Noted) if is_founder(view) => step.write = None,
-        (Lie::RenounceForgotten, Says::Fate(Fate::Dead)) => step.write = None,
-        (Lie::AnyoneEnds, Says::Fate(Fate::Unbound)) => {
+        (Lie::RenounceForgotten, Says::Fate(ProposalStatus::Dead)) => step.write = None,
+        (Lie::AnyoneEnds, Says::Fate(ProposalStatus::Unbound)) => {
             step.answer = Answer {
-                says: Says::Fate(Fate::Dead),
+                says: Says::Fate(ProposalStatus::Dead),
                 ..step.answer
             };
         }
@@ -130,10 +134,10 @@ pub(super) fn step(lie: Lie, view: &View, mut step: Step) -> Step {
 /// The corrupted bootstrap record after a restart, if the broken rule affects restarts.
 pub(super) fn restarted(lie: Lie, ledger: &Ledger) -> Option<Ledger> {
     let forgets = match ledger.seat() {
-        Seat::Promised { .. } => lie == Lie::PromiseForgotten,
-        Seat::Preparing(_) => lie == Lie::PreparingForgotten,
-        Seat::Blank => lie == Lie::HeardForgotten && !ledger.heard().is_empty(),
-        Seat::Founding(_) | Seat::Wiping(_) | Seat::Member(_) => false,
+        LedgerState::Promised { .. } => lie == Lie::PromiseForgotten,
+        LedgerState::Preparing(_) => lie == Lie::PreparingForgotten,
+        LedgerState::Blank => lie == Lie::HeardForgotten && !ledger.heard().is_empty(),
+        LedgerState::Founding(_) | LedgerState::Wiping(_) | LedgerState::Member(_) => false,
     };
     forgets.then(Ledger::default)
 }
@@ -145,7 +149,7 @@ pub(super) fn tally(lie: Lie, mut tally: Tally) -> Tally {
         for member in tally.proposal().members.clone() {
             tally.hear(&Answer {
                 from: member.raft_id,
-                standing: Standing::Promised(cluster),
+                standing: BootstrapState::Promised(cluster),
                 says: Says::Yes {
                     cluster,
                     electorate: 1,

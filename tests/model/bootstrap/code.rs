@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_autojoin::bootstrap::{
-    Admission, Answer, Contact, Decision, Draft, Expectation, Ledger, Message, Own, Peer, Proposal,
-    Raft, Safety, Server, Speech, Standing, Tally, Verdict, View, admit, answer,
+    Admission, Answer, BootstrapState, Contact, Decision, Draft, Expectation, Ledger, Message, Own,
+    Peer, Proposal, Raft, Safety, SenderCluster, Server, Tally, Verdict, View, admit, answer,
 };
 use quorate_base::types::{Address, ClusterId, MemberStatus};
 
 use super::terms::{
-    Act, Begun, Count, Door, Fates, Map, NOBODY, Numbers, SERVERS, Seen, Sight, UNTOLD, index,
-    raft_id, server,
+    Act, Begun, Count, Door, Map, NOBODY, Numbers, ProposalStatuses, SERVERS, Seen, Sight, UNTOLD,
+    index, raft_id, server,
 };
 use super::unseen::{Unseen, is_ignored_by_restore};
 use super::world::{Lie, Setup};
@@ -22,10 +22,10 @@ use super::{broken, seen};
 /// The only join source.
 const SOURCE: &str = "provider";
 
-type DecideKey = (usize, u16, Raft, Sight, Fates);
+type DecideKey = (usize, u16, Raft, Sight, ProposalStatuses);
 type AnswerKey = (usize, u16, Raft, u8, u16);
 type CountKey = (u16, u16, usize, bool, Sight);
-type DoorKey = (usize, u16, Raft, Speech);
+type DoorKey = (usize, u16, Raft, SenderCluster);
 
 /// The code under test, with its interned values and cached results.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub(super) struct Code {
     counted: Map<CountKey, Count>,
     heard: Map<(u16, Answer), u16>,
     restarted: Map<u16, u16>,
-    standings: Map<(u16, Raft), Standing>,
+    standings: Map<(u16, Raft), BootstrapState>,
 }
 
 /// Checks invariants I2 to I4 for a new proposal: it has the expected size, no cluster is known,
@@ -152,8 +152,8 @@ impl Code {
         if let Some(door) = self.admitted.get(&key) {
             return *door;
         }
-        let (own, ledger, raft, speech) = key;
-        let admission = admit(self.ledgers.get(ledger), raft_id(own), raft, speech);
+        let (own, ledger, raft, sender) = key;
+        let admission = admit(self.ledgers.get(ledger), raft_id(own), raft, sender);
         self.seen.insert(seen::admission(&admission));
         let door = match admission {
             Admission::Open => Door::Open,
@@ -211,7 +211,7 @@ impl Code {
         count
     }
 
-    pub(super) fn standing(&mut self, ledger: u16, raft: Raft) -> Standing {
+    pub(super) fn standing(&mut self, ledger: u16, raft: Raft) -> BootstrapState {
         if let Some(standing) = self.standings.get(&(ledger, raft)) {
             return *standing;
         }

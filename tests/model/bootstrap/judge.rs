@@ -1,10 +1,10 @@
 //! The invariants of every state, and the goal states.
 
-use quorate_autojoin::bootstrap::{Expectation, Seat, Standing};
+use quorate_autojoin::bootstrap::{BootstrapState, Expectation, LedgerState};
 use quorate_base::types::ClusterId;
 
 use super::steps::Steps;
-use super::terms::{Fates, NOBODY, UNTOLD};
+use super::terms::{NOBODY, ProposalStatuses, UNTOLD};
 use super::world::{Knowledge, OLD_CLUSTER, OTHER_CLUSTER, PROPOSALS, has, place_of, raft_number};
 use super::world::{OLD_RAFT, OTHER_RAFT};
 
@@ -86,7 +86,7 @@ impl Steps<'_> {
     pub(super) fn is_good(&mut self) -> bool {
         let mut left = self.left();
         let may_lose = self.setup.ledger_losses;
-        left.retain(|s| !has(may_lose, *s) || self.word(*s) != Some(Standing::Lost));
+        left.retain(|s| !has(may_lose, *s) || self.word(*s) != Some(BootstrapState::Lost));
         let clusters: Vec<Option<ClusterId>> =
             left.iter().map(|s| self.ledger(*s).cluster()).collect();
         let is_one = clusters.first().is_some_and(Option::is_some)
@@ -101,7 +101,8 @@ impl Steps<'_> {
     /// Whether a member has admitted a raft message but has not stored the first entry.
     fn is_that_instant(&self, left: &[usize]) -> bool {
         left.iter().any(|s| {
-            matches!(self.ledger(*s).seat(), Seat::Founding(_)) && self.world.nodes[*s].raft == 0
+            matches!(self.ledger(*s).seat(), LedgerState::Founding(_))
+                && self.world.nodes[*s].raft == 0
         })
     }
 
@@ -139,7 +140,7 @@ impl Steps<'_> {
         let Some(place) = bound.as_ref().and_then(place_of) else {
             return false;
         };
-        let mut fates: Fates = UNTOLD;
+        let mut fates: ProposalStatuses = UNTOLD;
         for other in (0..self.setup.places()).filter(|other| *other != own) {
             let answers = has(self.world.here & !self.world.lost, other);
             let fate = answers.then(|| self.ask_fate(other, place).1);

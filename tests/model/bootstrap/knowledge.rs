@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use quorate_autojoin::bootstrap::{Fate, Raft, Seat, Standing};
+use quorate_autojoin::bootstrap::{BootstrapState, LedgerState, ProposalStatus, Raft};
 use quorate_base::types::ClusterId;
 
 use super::steps::Steps;
-use super::terms::{Act, Fates, Map, NOBODY, SERVERS, Seen, Sight, UNTOLD};
+use super::terms::{Act, Map, NOBODY, ProposalStatuses, SERVERS, Seen, Sight, UNTOLD};
 use super::world::{Knowledge, Lie, cluster_of, has};
 
 /// A placeholder for cases where the cluster id is irrelevant.
@@ -18,7 +18,7 @@ pub(super) struct ActsKey {
     own: usize,
     ledger: u16,
     raft: Raft,
-    words: [Option<Standing>; SERVERS],
+    words: [Option<BootstrapState>; SERVERS],
     lost: u8,
     said: [u8; SERVERS],
 }
@@ -27,7 +27,12 @@ pub(super) struct ActsKey {
 pub(super) type Memo = Map<ActsKey, Rc<[Act]>>;
 
 /// The states that a server may report for a proposal, in bit order.
-const FATES: [Fate; 4] = [Fate::Dead, Fate::Refused, Fate::Founding, Fate::Committed];
+const FATES: [ProposalStatus; 4] = [
+    ProposalStatus::Dead,
+    ProposalStatus::Refused,
+    ProposalStatus::Founding,
+    ProposalStatus::Committed,
+];
 
 impl Steps<'_> {
     /// Every decision that a server can make, over all its possible views.
@@ -35,7 +40,7 @@ impl Steps<'_> {
         let node = self.world.nodes[own];
         let raft = self.raft_fact(own);
         let seat = self.code.ledgers.get(node.ledger).seat();
-        let is_settled = matches!(seat, Seat::Member(_) | Seat::Wiping(_));
+        let is_settled = matches!(seat, LedgerState::Member(_) | LedgerState::Wiping(_));
         let mut key = ActsKey {
             own,
             ledger: node.ledger,
@@ -66,7 +71,7 @@ impl Steps<'_> {
     }
 
     /// A server's reported state; `None` if it has not started yet.
-    pub(super) fn word(&mut self, other: usize) -> Option<Standing> {
+    pub(super) fn word(&mut self, other: usize) -> Option<BootstrapState> {
         if !has(self.world.here, other) {
             return None;
         }
@@ -74,7 +79,7 @@ impl Steps<'_> {
         let word = self.code.standing(node.ledger, self.raft_fact(other));
         let lies = self.setup.lie == Lie::ClusterDenied;
         match word {
-            Standing::InCluster(_) if lies => Some(Standing::Blank),
+            BootstrapState::InCluster(_) if lies => Some(BootstrapState::Blank),
             word => Some(word),
         }
     }
@@ -107,13 +112,13 @@ impl Steps<'_> {
     }
 
     /// The possible views of one server, including stale views such as its initial blank state.
-    fn ways(&self, own: usize, other: usize, now: Standing, is_bound: bool) -> Vec<Seen> {
+    fn ways(&self, own: usize, other: usize, now: BootstrapState, is_bound: bool) -> Vec<Seen> {
         let is_lost = has(self.world.lost, other);
         let down = |said| Seen::Down(Some(said));
         if is_bound {
             // A server bound to a proposal only cares whether the peer knows of a cluster.
             return match now {
-                Standing::Blank => vec![Seen::Not],
+                BootstrapState::Blank => vec![Seen::Not],
                 _ if is_lost => vec![down(now), Seen::Not],
                 _ => vec![Seen::Says(now), Seen::Not],
             };
@@ -122,8 +127,8 @@ impl Steps<'_> {
         let was_seen_blank = !self.is_old(other)
             && !self.setup.has_heard
             && (has(self.setup.latecomers, other) || !has(self.setup.latecomers, own));
-        if now != Standing::Blank && was_seen_blank {
-            said.push(Standing::Blank);
+        if now != BootstrapState::Blank && was_seen_blank {
+            said.push(BootstrapState::Blank);
         }
         let mut ways: Vec<Seen> = Vec::new();
         if is_lost || self.setup.knowledge == Knowledge::Cut {
@@ -157,7 +162,7 @@ impl Steps<'_> {
     }
 
     /// The least that `own` may know of a server if its provider or gossip does not show it running.
-    fn least_known(&self, own: usize, other: usize, now: Standing) -> Seen {
+    fn least_known(&self, own: usize, other: usize, now: BootstrapState) -> Seen {
         match self.setup.knowledge {
             Knowledge::Failed => Seen::Down(self.is_old(other).then_some(now)),
             Knowledge::Partial => Seen::Unlisted,
@@ -175,7 +180,7 @@ impl Steps<'_> {
             let Some(now) = self.word(other) else {
                 continue;
             };
-            let blank = Seen::Down((!self.is_old(other)).then_some(Standing::Blank));
+            let blank = Seen::Down((!self.is_old(other)).then_some(BootstrapState::Blank));
             let is_lost = has(self.world.lost, other);
             sights[0][other] = Seen::Silent;
             sights[1][other] = match self.setup.knowledge {
@@ -190,7 +195,7 @@ impl Steps<'_> {
                 }
             };
             sights[2][other] = match bare(now, true) {
-                Standing::Blank => Seen::Silent,
+                BootstrapState::Blank => Seen::Silent,
                 _ if is_lost => Seen::Down(Some(now)),
                 word => Seen::Says(word),
             };
@@ -202,7 +207,7 @@ impl Steps<'_> {
 
     /// All combinations of answers that a server may have received about the proposal it is bound
     /// to.
-    fn fates(&self, key: &ActsKey, place: Option<usize>) -> Vec<Fates> {
+    fn fates(&self, key: &ActsKey, place: Option<usize>) -> Vec<ProposalStatuses> {
         let mut all = vec![UNTOLD];
         let Some(place) = place else {
             return all;
@@ -225,7 +230,7 @@ impl Steps<'_> {
         all
     }
 
-    pub(super) fn may_have_said(&self, other: usize, place: usize, fate: Fate) -> bool {
+    pub(super) fn may_have_said(&self, other: usize, place: usize, fate: ProposalStatus) -> bool {
         said(self.said_bits(other, place)).contains(&Some(fate))
     }
 
@@ -248,8 +253,8 @@ impl Steps<'_> {
 }
 
 /// A server's possible answers about a proposal: none, pending, and the fates in `bits`.
-fn said(bits: u8) -> Vec<Option<Fate>> {
-    let mut said = vec![None, Some(Fate::Pending)];
+fn said(bits: u8) -> Vec<Option<ProposalStatus>> {
+    let mut said = vec![None, Some(ProposalStatus::Pending)];
     let fates = FATES.iter().enumerate();
     said.extend(fates.filter(|f| bits >> f.0 & 1 == 1).map(|f| Some(*f.1)));
     said
@@ -257,13 +262,13 @@ fn said(bits: u8) -> Vec<Option<Fate>> {
 
 /// Normalizes a reported state to shrink the search. The proposal's id never matters, and to a
 /// bound server only the existence of a cluster does.
-const fn bare(word: Standing, is_bound: bool) -> Standing {
+const fn bare(word: BootstrapState, is_bound: bool) -> BootstrapState {
     match word {
-        Standing::InCluster(_) | Standing::Heard(_) => word,
-        _ if is_bound => Standing::Blank,
-        Standing::Proposing(_) => Standing::Proposing(SOME),
-        Standing::Promised(_) => Standing::Promised(SOME),
-        Standing::Founding(_) => Standing::Founding(SOME),
-        Standing::Blank | Standing::Lost => word,
+        BootstrapState::InCluster(_) | BootstrapState::Heard(_) => word,
+        _ if is_bound => BootstrapState::Blank,
+        BootstrapState::Proposing(_) => BootstrapState::Proposing(SOME),
+        BootstrapState::Promised(_) => BootstrapState::Promised(SOME),
+        BootstrapState::Founding(_) => BootstrapState::Founding(SOME),
+        BootstrapState::Blank | BootstrapState::Lost => word,
     }
 }

@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 use lies::Broken;
 // Most of these are for the product's code in `unseen`.
 use quorate_autojoin::bootstrap::{
-    Decision, Expectation, Ledger, Peer, Safety, Standing, View, Waiting, decide,
+    BootstrapState, Decision, Expectation, Ledger, Peer, Safety, View, Waiting, decide,
 };
 
 use results::holds;

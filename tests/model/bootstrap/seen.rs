@@ -1,8 +1,8 @@
 //! Coverage labels for every outcome of the bootstrap rules.
 
 use quorate_autojoin::bootstrap::{
-    Aborted, Admission, Change, Contact, Decision, Expectation, Fate, Message, No, Says, Shut,
-    Standing, Step, Verdict, View, Waiting,
+    Aborted, Admission, BootstrapState, Change, Contact, Decision, Expectation, Message, No,
+    ProposalStatus, Says, Shut, Step, Verdict, View, Waiting,
 };
 
 /// Every rule, reason and answer that must come up in some run. The answers `Malformed`, `Full`,
@@ -99,7 +99,8 @@ pub(super) fn decision(view: &View, decision: &Decision) -> &'static str {
 /// Whether rule 4 (a live server does not answer) applies. It takes precedence over rule 5.
 fn has_silent(view: &View) -> bool {
     view.alive().any(|peer| {
-        peer.contact != Contact::Answered || matches!(peer.last_said, None | Some(Standing::Lost))
+        peer.contact != Contact::Answered
+            || matches!(peer.last_said, None | Some(BootstrapState::Lost))
     })
 }
 
@@ -110,12 +111,12 @@ pub(super) fn answer(message: &Message, step: &Step) -> &'static str {
         Says::Noted => "over: noted",
         Says::Yes { .. } => "yes",
         Says::Fate(fate) => match fate {
-            Fate::Unbound => "fate: unbound",
-            Fate::Pending => "fate: pending",
-            Fate::Refused => "fate: refused",
-            Fate::Founding => "fate: founding",
-            Fate::Committed => "fate: committed",
-            Fate::Dead => "fate: dead",
+            ProposalStatus::Unbound => "fate: unbound",
+            ProposalStatus::Pending => "fate: pending",
+            ProposalStatus::Refused => "fate: refused",
+            ProposalStatus::Founding => "fate: founding",
+            ProposalStatus::Committed => "fate: committed",
+            ProposalStatus::Dead => "fate: dead",
         },
         Says::No { why, .. } => match why {
             No::Malformed => "no: malformed",

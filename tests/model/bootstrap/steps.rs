@@ -1,6 +1,6 @@
 //! Generates successor states: the main loop, and the steps that a server takes on its own.
 
-use quorate_autojoin::bootstrap::{Ballot, Ledger, Raft, Seat};
+use quorate_autojoin::bootstrap::{Ballot, Ledger, LedgerState, Raft};
 
 use super::code::Code;
 use super::knowledge::Memo;
@@ -134,7 +134,12 @@ impl Steps<'_> {
     pub(super) fn write(&mut self, mut next: World, own: usize, ledger: u16) -> World {
         let before = self.code.ledgers.get(self.world.nodes[own].ledger);
         let after = self.code.ledgers.get(ledger);
-        let binds = |seat: &Seat| matches!(seat, Seat::Preparing(_) | Seat::Promised { .. });
+        let binds = |seat: &LedgerState| {
+            matches!(
+                seat,
+                LedgerState::Preparing(_) | LedgerState::Promised { .. }
+            )
+        };
         if binds(after.seat()) && !binds(before.seat()) {
             let knows = before.cluster().is_some() || !before.heard().is_empty();
             if knows {
@@ -144,10 +149,10 @@ impl Steps<'_> {
         next.nodes[own].ledger = ledger;
         if let Some(proposal) = after.bound() {
             match (after.seat(), place_of(proposal)) {
-                (Seat::Promised { refused: true, .. }, Some(place)) => {
+                (LedgerState::Promised { refused: true, .. }, Some(place)) => {
                     next.refused[place] |= bit(own);
                 }
-                (Seat::Founding(_), Some(place)) => next.founding[place] |= bit(own),
+                (LedgerState::Founding(_), Some(place)) => next.founding[place] |= bit(own),
                 _ => {}
             }
         }
@@ -164,7 +169,7 @@ impl Steps<'_> {
             self.act(own, *act);
         }
         if self.setup.lie == Lie::AllInitialize
-            && let Seat::Founding(proposal) = self.ledger(own).seat().clone()
+            && let LedgerState::Founding(proposal) = self.ledger(own).seat().clone()
             && self.world.nodes[own].raft == 0
         {
             let proposal = self.code.proposals.of(&proposal);

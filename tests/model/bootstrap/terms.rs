@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 use std::net::{Ipv4Addr, SocketAddr};
 
-use quorate_autojoin::bootstrap::{Answer, Fate, Says, Server, Standing};
+use quorate_autojoin::bootstrap::{Answer, BootstrapState, ProposalStatus, Says, Server};
 use quorate_base::types::{NodeId, RaftId};
 
 /// The maximum number of servers in a run.
@@ -28,22 +28,22 @@ pub(super) enum Seen {
     /// Gossip sees it; it does not answer.
     Silent,
     /// It reports this bootstrap state.
-    Says(Standing),
+    Says(BootstrapState),
     /// It is down or partitioned, with its last reported state, if any.
-    Down(Option<Standing>),
+    Down(Option<BootstrapState>),
 }
 
 /// How a server sees the others.
 pub(super) type Sight = [Seen; SERVERS];
 
 /// Each peer's answer about a proposal: `None` if not asked, `Some(None)` if it did not answer.
-pub(super) type Fates = [Option<Option<Fate>>; SERVERS];
+pub(super) type ProposalStatuses = [Option<Option<ProposalStatus>>; SERVERS];
 
 /// A view with no other servers.
 pub(super) const NOBODY: Sight = [Seen::Not; SERVERS];
 
 /// No member has been asked.
-pub(super) const UNTOLD: Fates = [None; SERVERS];
+pub(super) const UNTOLD: ProposalStatuses = [None; SERVERS];
 
 /// A server's next action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

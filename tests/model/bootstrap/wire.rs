@@ -1,6 +1,6 @@
 //! Steps that deliver messages: bootstrap requests, their responses, and raft messages.
 
-use quorate_autojoin::bootstrap::{Answer, Fate, Says, Speech, Standing};
+use quorate_autojoin::bootstrap::{Answer, BootstrapState, ProposalStatus, Says, SenderCluster};
 
 use super::steps::Steps;
 use super::terms::{Door, index, is_yes, raft_id};
@@ -35,24 +35,24 @@ impl Steps<'_> {
     fn ask_about(&mut self, own: usize, place: usize) {
         let (next, fate) = self.ask_fate(own, place);
         let is_expected = next != self.world || self.may_have_said(own, place, fate);
-        if !is_expected && fate != Fate::Unbound {
+        if !is_expected && fate != ProposalStatus::Unbound {
             self.next
                 .push(Err(format!("the history of {own} lacks {fate:?}")));
         }
         self.push_about(own, "is asked about", place, next);
     }
 
-    pub(super) fn ask_fate(&mut self, own: usize, place: usize) -> (World, Fate) {
+    pub(super) fn ask_fate(&mut self, own: usize, place: usize) -> (World, ProposalStatus) {
         let (mut next, answer) = self.ask(own, 0, place);
         match answer.says {
-            Says::Fate(Fate::Dead)
+            Says::Fate(ProposalStatus::Dead)
                 if matches!(
                     self.setup.lie,
                     Lie::RenounceForgotten | Lie::AnyoneEnds | Lie::MemberPromises
                 ) =>
             {
                 next.denied[place] |= bit(own);
-                (next, Fate::Dead)
+                (next, ProposalStatus::Dead)
             }
             Says::Fate(fate) => (next, fate),
             says => panic!("an answer to another question: {says:?}"),
@@ -99,7 +99,7 @@ impl Steps<'_> {
             for electorate in self.electorates(from) {
                 let said = Answer {
                     from: raft_id(from),
-                    standing: Standing::Promised(cluster_of(place)),
+                    standing: BootstrapState::Promised(cluster_of(place)),
                     says: Says::Yes {
                         cluster: cluster_of(place),
                         electorate,
@@ -151,7 +151,7 @@ impl Steps<'_> {
         }
     }
 
-    fn add(&mut self, own: usize, cluster: Speech, raft: u8) {
+    fn add(&mut self, own: usize, cluster: SenderCluster, raft: u8) {
         let node = self.world.nodes[own];
         let key = (own, node.ledger, self.raft_fact(own), cluster);
         let mut next = self.world;
@@ -188,14 +188,14 @@ impl Steps<'_> {
 
     fn speak(&mut self, own: usize, place: usize, has_committed: bool) {
         let cluster = cluster_of(place);
-        let speech = Speech {
+        let sender = SenderCluster {
             cluster,
             has_committed,
         };
         let node = self.world.nodes[own];
         let door = self
             .code
-            .admit((own, node.ledger, self.raft_fact(own), speech));
+            .admit((own, node.ledger, self.raft_fact(own), sender));
         match door {
             Door::Shut => {}
             Door::Adopt(ledger) => {

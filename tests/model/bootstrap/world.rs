@@ -7,7 +7,7 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-use quorate_autojoin::bootstrap::{Expectation, Ledger, Proposal, Raft, Safety, Speech};
+use quorate_autojoin::bootstrap::{Expectation, Ledger, Proposal, Raft, Safety, SenderCluster};
 use quorate_base::types::ClusterId;
 
 use super::code::Code;
@@ -20,7 +20,7 @@ pub(super) const PROPOSALS: usize = 3;
 pub(super) const OLD_RAFT: u8 = 9;
 
 /// The envelope of that cluster's raft messages.
-pub(super) const OLD_CLUSTER: Speech = Speech {
+pub(super) const OLD_CLUSTER: SenderCluster = SenderCluster {
     cluster: ClusterId::new(99),
     has_committed: true,
 };
@@ -29,7 +29,7 @@ pub(super) const OLD_CLUSTER: Speech = Speech {
 pub(super) const OTHER_RAFT: u8 = 8;
 
 /// The envelope of that cluster's raft messages.
-pub(super) const OTHER_CLUSTER: Speech = Speech {
+pub(super) const OTHER_CLUSTER: SenderCluster = SenderCluster {
     cluster: ClusterId::new(98),
     has_committed: true,
 };
@@ -312,12 +312,12 @@ pub(super) fn start(setup: &Setup, code: &mut Code) -> World {
         }
         if server >= setup.servers - setup.living {
             let is_other = setup.is_other && server == setup.servers - 1;
-            let (speech, raft) = if is_other {
+            let (sender, raft) = if is_other {
                 (OTHER_CLUSTER, OTHER_RAFT)
             } else {
                 (OLD_CLUSTER, OLD_RAFT)
             };
-            let Door::Adopt(ledger) = code.admit((server, blank, Raft::Pristine, speech)) else {
+            let Door::Adopt(ledger) = code.admit((server, blank, Raft::Pristine, sender)) else {
                 panic!("a blank server is adopted");
             };
             world.nodes[server].ledger = ledger;

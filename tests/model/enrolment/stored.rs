@@ -225,7 +225,7 @@ impl World {
         if is_in || is_revoked || is_foreign || (0..NAMES.len()).any(is_in_the_way) {
             return Ok(());
         }
-        Err("a machine with a valid proof stays out")
+        Err("a machine with a valid proof is refused")
     }
 }
 
@@ -306,9 +306,9 @@ fn valid_proof_gets_in_whatever_is_stored_and_displaces_no_live_node() {
 #[test]
 fn search_finds_each_flaw() {
     for (flaw, words) in [
-        (Flaw::OwnMemberBlocks, "stays out"),
-        (Flaw::RecordsNeverYield, "stays out"),
-        (Flaw::TrustsStoredCredentials, "stays out"),
+        (Flaw::OwnMemberBlocks, "is refused"),
+        (Flaw::RecordsNeverYield, "is refused"),
+        (Flaw::TrustsStoredCredentials, "is refused"),
         (Flaw::IgnoresLiveNodes, "lost its name"),
         (Flaw::EnrolsAnyCluster, "must stay out"),
     ] {

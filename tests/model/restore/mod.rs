@@ -1,9 +1,9 @@
-//! The head record, over every order of events. The product's own code makes the decisions.
+//! The manifest, over every order of events. The product's own code makes the decisions.
 
 #[path = "../../../src/autojoin/backup/decide.rs"]
 mod decide;
-#[path = "../../../src/autojoin/backup/head.rs"]
-mod head;
+#[path = "../../../src/autojoin/backup/manifest.rs"]
+mod manifest;
 #[expect(dead_code, reason = "the model's cloud answers at once")]
 #[path = "../../../src/autojoin/backup/observed.rs"]
 mod observed;
@@ -21,7 +21,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use quorate_base::types::{ClusterId, RaftId};
 
-use head::Head;
+use manifest::Manifest;
 use observed::{Answer, Leader, Member, Observed, Role, Stored};
 use records::{Backup, Machine, Name, Position, Server};
 
@@ -97,19 +97,19 @@ fn member(role: Role, own: &Server, position: Position) -> Member {
     }
 }
 
-/// The head of a cluster whose only server is on machine 0.
-fn first_head() -> Head {
-    Head {
+/// The manifest of a cluster whose only server is on machine 0.
+fn first_manifest() -> Manifest {
+    Manifest {
         number: 1,
         servers: vec![server(0, 0)],
         leader: Some(0),
         addresses: Some(vec![PRODUCTION.to_owned()]),
-        ..Head::new(FIRST)
+        ..Manifest::new(FIRST)
     }
 }
 
 /// What a blank server without peers sees in a store that works, before it has asked the cloud.
-fn observed(own: Server, head: Head, newest: Option<Backup>) -> Observed {
+fn observed(own: Server, manifest: Manifest, newest: Option<Backup>) -> Observed {
     let backups = newest.iter().map(|backup| backup.name).collect();
     Observed {
         own,
@@ -121,7 +121,7 @@ fn observed(own: Server, head: Head, newest: Option<Backup>) -> Observed {
         released: BTreeSet::new(),
         knew_of_backup: false,
         bootstrap_obstacle: None,
-        head: Some(head),
+        manifest: Some(manifest),
         answer: Answer::Pending,
         stored: Some(Stored {
             backups,

@@ -3,17 +3,17 @@
 use quorate_base::types::ClusterId;
 
 use super::decide::{Cause, Stage, decide};
-use super::head::{Fork, Head, UNKNOWN_SOURCE};
+use super::manifest::{Fork, Manifest, UNKNOWN_SOURCE};
 use super::observed::{Answer, CloudReport, Observed, Peer, Role};
 use super::records::{Name, SuccessorRecord};
 use super::stop::Stop;
-use super::{FIRST, after, backup, first_head, leader, member, observed, position, server};
+use super::{FIRST, after, backup, first_manifest, leader, member, observed, position, server};
 
 /// A blank server on machine 1 that has all it needs to declare the first cluster lost.
 fn about_to_take_over() -> Observed {
     let seen = observed(
         server(1, 1),
-        first_head().challenged(None),
+        first_manifest().challenged(None),
         Some(backup(position(1, 5))),
     );
     Observed {
@@ -23,9 +23,9 @@ fn about_to_take_over() -> Observed {
     }
 }
 
-fn written(seen: &Observed) -> Head {
+fn written(seen: &Observed) -> Manifest {
     match decide(seen) {
-        Stage::Write(head) => *head,
+        Stage::Write(manifest) => *manifest,
         other => panic!("{other:?}"),
     }
 }
@@ -35,13 +35,13 @@ fn neither_a_blank_server_nor_a_survivor_gives_a_cluster_up_in_doubt() {
     type Change = fn(&mut Observed);
     let doubts: [(Change, Cause); 7] = [
         (
-            |seen| seen.head.as_mut().unwrap().sources = vec![UNKNOWN_SOURCE.to_owned()],
+            |seen| seen.manifest.as_mut().unwrap().sources = vec![UNKNOWN_SOURCE.to_owned()],
             Cause::Doubt("the store has lost its record of them".to_owned()),
         ),
         (|seen| seen.addresses.clear(), Cause::OtherSources),
         (
             |seen| {
-                seen.head
+                seen.manifest
                     .as_mut()
                     .unwrap()
                     .sources
@@ -50,7 +50,7 @@ fn neither_a_blank_server_nor_a_survivor_gives_a_cluster_up_in_doubt() {
             Cause::OtherSources,
         ),
         (
-            |seen| seen.head.as_mut().unwrap().fork = Some(Fork::Copied),
+            |seen| seen.manifest.as_mut().unwrap().fork = Some(Fork::Copied),
             Cause::Copied,
         ),
         (
@@ -81,7 +81,7 @@ fn neither_a_blank_server_nor_a_survivor_gives_a_cluster_up_in_doubt() {
 #[test]
 fn server_whose_folder_is_not_mounted_starts_no_empty_cluster() {
     let mut seen = Observed {
-        head: None,
+        manifest: None,
         ..about_to_take_over()
     };
     assert_eq!(decide(&seen), Stage::Idle);
@@ -116,23 +116,23 @@ fn old_disks_on_new_machines_wait_although_their_index_has_caught_up() {
 }
 
 #[test]
-fn leader_that_is_overwritten_in_its_term_disputes_the_head_until_an_operator_confirms() {
+fn leader_that_is_overwritten_in_its_term_disputes_the_manifest_until_an_operator_confirms() {
     let mut own = leader(0, position(1, 5));
-    own.note(&first_head(), FIRST);
-    let leading = |head| Observed {
+    own.note(&first_manifest(), FIRST);
+    let leading = |manifest| Observed {
         member: Some(member(Role::Leader(own), &server(0, 0), own.elected)),
-        ..observed(server(0, 0), head, None)
+        ..observed(server(0, 0), manifest, None)
     };
-    let mut head = written(&leading(Head {
+    let mut manifest = written(&leading(Manifest {
         number: 2,
         leader: Some(7),
-        ..first_head()
+        ..first_manifest()
     }));
-    assert_eq!(head.fork, Some(Fork::Copied));
-    head.leader = Some(7);
-    assert_eq!(decide(&leading(head.clone())), Stage::Idle);
-    head.confirm(FIRST);
-    assert_eq!(written(&leading(head)).fork, Some(Fork::Confirmed));
+    assert_eq!(manifest.fork, Some(Fork::Copied));
+    manifest.leader = Some(7);
+    assert_eq!(decide(&leading(manifest.clone())), Stage::Idle);
+    manifest.confirm(FIRST);
+    assert_eq!(written(&leading(manifest)).fork, Some(Fork::Confirmed));
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn cluster_that_was_recovered_by_hand_on_a_new_machine_needs_no_second_command()
         decide(&beside_stopped_machines),
         Stage::Blocked(Cause::Doubt(String::new()))
     );
-    seen.head = Some(written(&seen));
+    seen.manifest = Some(written(&seen));
     assert!(matches!(decide(&seen), Stage::Succeed(_)));
 }
 
@@ -168,14 +168,18 @@ fn objection_is_named_even_without_a_cloud() {
 #[test]
 fn store_of_an_earlier_version_restores_although_it_has_no_addresses() {
     let mut seen = about_to_take_over();
-    seen.head.as_mut().unwrap().addresses = None;
+    seen.manifest.as_mut().unwrap().addresses = None;
     assert!(written(&seen).is_lost());
 }
 
 #[test]
 fn survivor_needs_no_entry_of_the_leaders_retry_join() {
     let mut seen = about_to_take_over();
-    seen.head.as_mut().unwrap().servers.push(seen.own.clone());
+    seen.manifest
+        .as_mut()
+        .unwrap()
+        .servers
+        .push(seen.own.clone());
     seen.member = Some(member(Role::Survivor, &seen.own, position(1, 5)));
     seen.addresses.clear();
     assert!(written(&seen).is_lost());
@@ -186,7 +190,7 @@ fn cloud_is_not_asked_about_a_reimaged_machine() {
     let mut seen = about_to_take_over();
     seen.cloud = None;
     let listed = vec![server(0, 0), server(7, 1), server(8, 2)];
-    seen.head.as_mut().unwrap().servers = listed;
+    seen.manifest.as_mut().unwrap().servers = listed;
     let others = vec![server(0, 0), server(8, 2)];
     assert_eq!(decide(&seen), Stage::AskCloud(others));
 
@@ -201,8 +205,8 @@ fn cloud_is_not_asked_about_a_reimaged_machine() {
     assert_eq!(decide(&seen), Stage::AskCloud(vec![server(8, 2)]));
 }
 
-/// The head after the blank server has restored the first cluster's backup with the index 5.
-fn head_of_successor() -> Head {
+/// The manifest after the blank server has restored the first cluster's backup with the index 5.
+fn manifest_of_successor() -> Manifest {
     let lost = written(&about_to_take_over());
     let claim = SuccessorRecord {
         successor: ClusterId::new(2),
@@ -215,28 +219,28 @@ fn head_of_successor() -> Head {
 
 #[test]
 fn backup_of_a_replaced_cluster_is_a_conflict_until_an_operator_ends_it() {
-    let with_backup_at = |head: &Head, index| {
-        let mut seen = observed(server(2, 2), head.clone(), None);
+    let with_backup_at = |manifest: &Manifest, index| {
+        let mut seen = observed(server(2, 2), manifest.clone(), None);
         seen.cloud = Some(CloudReport::Gone);
         seen.stored.as_mut().unwrap().newest_of_predecessor =
             Some(Name::after(None, FIRST, index, 0));
         seen
     };
-    let head = head_of_successor();
-    assert!(written(&with_backup_at(&head, 5)).challenge.is_some());
-    let mut head = written(&with_backup_at(&head, 6));
-    let both = Cause::SeveralClusters([FIRST, head.cluster].into());
-    assert_eq!(decide(&with_backup_at(&head, 6)), Stage::Blocked(both));
-    head.rivals.clear();
-    assert!(written(&with_backup_at(&head, 6)).challenge.is_some());
+    let manifest = manifest_of_successor();
+    assert!(written(&with_backup_at(&manifest, 5)).challenge.is_some());
+    let mut manifest = written(&with_backup_at(&manifest, 6));
+    let both = Cause::SeveralClusters([FIRST, manifest.cluster].into());
+    assert_eq!(decide(&with_backup_at(&manifest, 6)), Stage::Blocked(both));
+    manifest.rivals.clear();
+    assert!(written(&with_backup_at(&manifest, 6)).challenge.is_some());
 }
 
 #[test]
 fn record_from_another_store_stops_nobody() {
-    for mut head in [written(&about_to_take_over()), head_of_successor()] {
-        assert!(head.has_replaced(FIRST, &server(0, 0)));
-        head.forget_verdicts();
-        assert!(!head.has_replaced(FIRST, &server(0, 0)));
+    for mut manifest in [written(&about_to_take_over()), manifest_of_successor()] {
+        assert!(manifest.has_replaced(FIRST, &server(0, 0)));
+        manifest.forget_verdicts();
+        assert!(!manifest.has_replaced(FIRST, &server(0, 0)));
     }
 }
 
@@ -250,11 +254,11 @@ fn server_that_runs_again_takes_back_its_stop() {
         voters: [own.raft_id].into(),
         backup: None,
     };
-    let mut head = first_head();
-    head.note_stop(FIRST, &stop);
+    let mut manifest = first_manifest();
+    manifest.note_stop(FIRST, &stop);
     let seen = Observed {
         member: Some(member(Role::Follower, &own, position(1, 5))),
-        ..observed(own, head, None)
+        ..observed(own, manifest, None)
     };
-    assert_eq!(written(&seen), first_head());
+    assert_eq!(written(&seen), first_manifest());
 }

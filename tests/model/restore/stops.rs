@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use quorate_base::types::RaftId;
 
-use super::head::Head;
+use super::manifest::Manifest;
 use super::records::{Backup, Name, Position, SuccessorRecord};
 use super::stop::{LastBackup, Stop, last_backup};
-use super::{FIRST, Property, after, backup, first_head, position, search, server};
+use super::{FIRST, Property, after, backup, first_manifest, position, search, server};
 
 const LEADER: usize = 0;
 const SERVERS: [usize; 3] = [0, 1, 2];
@@ -35,7 +35,7 @@ enum Process {
     Stopping,
     /// It has compared its log with the newest backup, and uploads this one.
     Uploading(Backup),
-    /// It is about to note its stop in the head, with the backup that covers its log.
+    /// It is about to note its stop in the manifest, with the backup that covers its log.
     Stored(Option<Position>),
     Ended,
 }
@@ -51,7 +51,7 @@ struct World {
     /// The last acknowledged write that a stopped server with the store has had.
     within_reach: u64,
     backups: BTreeSet<Backup>,
-    head: Head,
+    manifest: Manifest,
 }
 
 impl World {
@@ -105,7 +105,7 @@ impl World {
             voters,
             backup,
         };
-        self.head.note_stop(FIRST, &stop);
+        self.manifest.note_stop(FIRST, &stop);
         self.processes[at] = Process::Ended;
     }
 
@@ -147,7 +147,7 @@ impl World {
             restores: Some(newest.name),
             index: 0,
         };
-        let successor = self.head.with_newest(Some(newest)).succeeded_by(claim);
+        let successor = self.manifest.with_newest(Some(newest)).succeeded_by(claim);
         successor.complete_backup == Some(newest.name)
     }
 
@@ -181,7 +181,7 @@ fn stop_all(without: Without, reaches_store: [bool; 3]) -> Result<Vec<World>, Pr
         committed: [START; 3],
         within_reach: START,
         backups: [backup(position(1, START))].into(),
-        head: first_head(),
+        manifest: first_manifest(),
     };
     let worlds = search(first, World::steps, World::violation)?;
     Ok(worlds.into_iter().filter(World::has_ended).collect())

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::decide::{Stage, decide};
-use super::head::{Head, Phase};
+use super::manifest::{Manifest, Phase};
 use super::observed::{Answer, CloudReport, Peer, Role};
 use super::records::{Backup, Position};
-use super::{Property, after, backup, first_head, member, observed, position, search, server};
+use super::{Property, after, backup, first_manifest, member, observed, position, search, server};
 
 const COMMITTED: Position = position(2, 20);
 /// From the worst to the best: an old disk that has held many elections, a former leader whose last
@@ -30,7 +30,7 @@ enum Survivor {
 struct World {
     survivors: [Survivor; 4],
     uploading: [Option<Backup>; 4],
-    head: Head,
+    manifest: Manifest,
     backups: BTreeSet<Backup>,
     restored: Option<Position>,
 }
@@ -38,15 +38,19 @@ struct World {
 impl World {
     fn hand_over(&mut self, at: usize) {
         let own = server(at, at);
-        let mut seen = observed(own.clone(), self.head.clone(), self.backups.last().copied());
+        let mut seen = observed(
+            own.clone(),
+            self.manifest.clone(),
+            self.backups.last().copied(),
+        );
         seen.member
             .insert(member(Role::Survivor, &own, LOGS[at]))
             .is_fenced = true;
         match decide(&seen) {
-            Stage::Write(next) => self.head = *next,
+            Stage::Write(next) => self.manifest = *next,
             Stage::Upload => {
                 let mut upload = backup(LOGS[at]);
-                upload.name.index = upload.name.index.max(self.head.index + 1);
+                upload.name.index = upload.name.index.max(self.manifest.index + 1);
                 // Of two equal indexes, the worse data gets the later name.
                 upload.name.random = u32::try_from(LOGS.len() - at).unwrap();
                 self.uploading[at] = Some(upload);
@@ -63,7 +67,7 @@ impl World {
     fn restore(&mut self) {
         let mut seen = observed(
             server(9, 9),
-            self.head.clone(),
+            self.manifest.clone(),
             self.backups.last().copied(),
         );
         let peer = |at| Peer {
@@ -76,7 +80,7 @@ impl World {
         seen.answer = Answer::Silence;
         seen.cloud = (!self.survivors.contains(&Survivor::Running)).then_some(CloudReport::Gone);
         match decide(&seen) {
-            Stage::Write(next) => self.head = *next,
+            Stage::Write(next) => self.manifest = *next,
             Stage::Restore { backup, .. } => {
                 let found = self.backups.iter().find(|stored| stored.name == backup);
                 self.restored = Some(found.unwrap().position);
@@ -115,20 +119,20 @@ impl World {
     }
 }
 
-/// The positions that a successor has begun with, if the head knows this one as committed.
+/// The positions that a successor has begun with, if the manifest knows this one as committed.
 fn restored(committed: Position) -> Result<BTreeSet<Position>, Property> {
-    let head = Head {
+    let manifest = Manifest {
         phase: Phase::Lost {
             declared_by: server(0, 0),
             committed,
         },
         servers: (0..LOGS.len()).map(|at| server(at, at)).collect(),
-        ..first_head()
+        ..first_manifest()
     };
     let first = World {
         survivors: [Survivor::Running; 4],
         uploading: [None; 4],
-        head: head.with_newest(Some(backup(COMMITTED))),
+        manifest: manifest.with_newest(Some(backup(COMMITTED))),
         backups: [backup(COMMITTED)].into(),
         restored: None,
     };

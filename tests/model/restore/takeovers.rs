@@ -1,5 +1,5 @@
 //! A cluster, a copy of its disks and new servers compete for one store. The cloud calls every machine
-//! gone, writes to the head and claims arrive late, and a cluster may lose its store or be reverted.
+//! gone, writes to the manifest and claims arrive late, and a cluster may lose its store or be reverted.
 //!
 //! One server stands for each group. The only assumption about time is that a leader which reaches the
 //! store completes a round while a challenge stands.
@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_base::types::ClusterId;
 
 use super::decide::{Stage, decide};
-use super::head::{Head, Order};
+use super::manifest::{Manifest, Order};
 use super::observed::{Answer, CloudReport, Member, Role};
 use super::records::{Backup, Name, Position, Server, SuccessorRecord};
 use super::{
-    FIRST, Property, after, backup, first_head, leader, member, observed, position, search, server,
+    FIRST, Property, after, backup, first_manifest, leader, member, observed, position, search,
+    server,
 };
 
 /// Bounds the search. It allows for two takeovers in a row, or for one after an objection.
@@ -29,7 +30,7 @@ enum Without {
     Fence,
     Condition,
     RevertCheck,
-    /// The head records only provider strings.
+    /// The manifests only provider strings.
     Addresses,
     /// A recorded predecessor counts as an operator's command.
     TestsAfterRecovery,
@@ -40,7 +41,7 @@ enum Kind {
     Original,
     Copy,
     Blank,
-    /// It claims the succession without a challenge, and knows no head.
+    /// It claims the succession without a challenge, and knows no manifest.
     BlankOf06,
     /// A blank server with another `retry_join`.
     Stranger,
@@ -77,7 +78,7 @@ enum Operator {
 /// A write that is on its way to the store.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Sent {
-    Head(Box<Head>),
+    Head(Box<Manifest>),
     Claim(ClusterId, SuccessorRecord),
 }
 
@@ -106,7 +107,7 @@ struct World {
     groups: Vec<Group>,
     /// Between the original and the store. A cut also stands for a stop.
     link: Link,
-    stored: Head,
+    stored: Manifest,
     claims: BTreeMap<ClusterId, SuccessorRecord>,
     /// The first cluster's newest backup.
     newest: Backup,
@@ -144,7 +145,7 @@ impl World {
                 .map(group)
                 .collect(),
             link: Link::Unbroken,
-            stored: first_head(),
+            stored: first_manifest(),
             claims: BTreeMap::new(),
             newest: backup(SNAPSHOT),
             unanswered: None,
@@ -158,32 +159,33 @@ impl World {
         }
     }
 
-    /// As `Bucket::head` reads it.
-    fn head(&self) -> Head {
-        let mut head = self.stored.clone();
-        head.addresses
+    /// As `Bucket::manifest` reads it.
+    fn manifest(&self) -> Manifest {
+        let mut manifest = self.stored.clone();
+        manifest
+            .addresses
             .take_if(|_| self.without == Without::Addresses);
         let mut seen = BTreeSet::new();
         while let Some(claim) = self
             .claims
-            .get(&head.cluster)
-            .filter(|_| seen.insert(head.cluster))
+            .get(&manifest.cluster)
+            .filter(|_| seen.insert(manifest.cluster))
         {
-            head = head.succeeded_by(claim.clone());
+            manifest = manifest.succeeded_by(claim.clone());
         }
-        head
+        manifest
     }
 
     fn reaching_store(&self) -> std::ops::Range<usize> {
         usize::from(self.link == Link::Cut)..self.groups.len()
     }
 
-    fn decide(&mut self, at: usize, head: &Head) -> Stage {
+    fn decide(&mut self, at: usize, manifest: &Manifest) -> Stage {
         let group = &mut self.groups[at];
         let mut seen = observed(
             group.server.clone(),
-            head.clone(),
-            (head.cluster == FIRST).then_some(self.newest),
+            manifest.clone(),
+            (manifest.cluster == FIRST).then_some(self.newest),
         );
         seen.cloud = Some(CloudReport::Gone);
         if group.kind.is_stranger() {
@@ -191,13 +193,13 @@ impl World {
         }
         if group.kind.names_first_as_predecessor() {
             seen.released.insert(FIRST);
-            let is_named = self.without == Without::TestsAfterRecovery && head.cluster == FIRST;
-            if is_named && head.challenge.is_none() && !head.is_lost() {
-                let order = order_for(&group.server, head);
-                return Stage::Write(Box::new(head.challenged(Some(order))));
+            let is_named = self.without == Without::TestsAfterRecovery && manifest.cluster == FIRST;
+            if is_named && manifest.challenge.is_none() && !manifest.is_lost() {
+                let order = order_for(&group.server, manifest);
+                return Stage::Write(Box::new(manifest.challenged(Some(order))));
             }
         }
-        if head
+        if manifest
             .challenge
             .as_ref()
             .is_some_and(|challenge| Some(challenge.number) == self.unanswered)
@@ -206,7 +208,7 @@ impl World {
         }
         if let Some(cluster) = group.cluster {
             let mut leader = leader(at.try_into().unwrap(), group.position);
-            leader.note(head, cluster);
+            leader.note(manifest, cluster);
             leader.recorded_in = group.recorded_in.or(leader.recorded_in);
             group.recorded_in = leader.recorded_in;
             seen.member = Some(Member {
@@ -220,7 +222,7 @@ impl World {
         match group.kind {
             Kind::BlankOf06 if self.claims.is_empty() => Stage::Restore {
                 backup: self.newest.name,
-                index: head.next_index(),
+                index: manifest.next_index(),
             },
             Kind::BlankOf06 => Stage::Idle,
             _ => decide(&seen),
@@ -232,38 +234,40 @@ impl World {
         if let Some(sent) = self.groups[at].sent.take() {
             return self.arrive(at, sent);
         }
-        let head = self.head();
-        let stage = self.decide(at, &head);
+        let manifest = self.manifest();
+        let stage = self.decide(at, &manifest);
         let group = &mut self.groups[at];
         match stage {
             Stage::Write(next) => {
-                let takes_over = next.is_lost() && !head.is_lost() || next.leader != head.leader;
+                let takes_over =
+                    next.is_lost() && !manifest.is_lost() || next.leader != manifest.leader;
                 let is_older =
-                    head.cluster == FIRST && group.position.index < self.newest.position.index;
+                    manifest.cluster == FIRST && group.position.index < self.newest.position.index;
                 self.has_taken_with_old_data |= group.has_moved && takes_over && is_older;
                 group.sent = Some(Sent::Head(next));
             }
             Stage::Fence(is_fenced) => group.is_fenced = is_fenced,
             Stage::Succeed(claim) => {
                 self.claims.remove(&claim.successor);
-                group.sent = Some(Sent::Claim(head.cluster, claim));
+                group.sent = Some(Sent::Claim(manifest.cluster, claim));
             }
             Stage::Restore { backup, index } => {
-                assert!(index > head.index, "an index repeats");
+                assert!(index > manifest.index, "an index repeats");
                 let successor =
-                    ClusterId::new(u128::from(head.number) * 10 + u128::try_from(at).unwrap());
+                    ClusterId::new(u128::from(manifest.number) * 10 + u128::try_from(at).unwrap());
                 let claim = SuccessorRecord {
                     successor,
                     servers: vec![group.server.clone()],
                     restores: Some(backup),
                     index,
                 };
-                group.sent = Some(Sent::Claim(head.cluster, claim));
+                group.sent = Some(Sent::Claim(manifest.cluster, claim));
             }
             Stage::Idle => {
                 group.has_moved = false;
-                group.awaits_restore &=
-                    !group.cluster.is_some_and(|cluster| head.is_led_by(cluster));
+                group.awaits_restore &= !group
+                    .cluster
+                    .is_some_and(|cluster| manifest.is_led_by(cluster));
             }
             Stage::Blocked(_) => {}
             other => panic!("{other:?}"),
@@ -277,7 +281,7 @@ impl World {
                 let successor = claim.successor;
                 let has_won = self.claims.entry(old).or_insert(claim).successor == successor;
                 if self.groups[at].kind == Kind::BlankOf06 && has_won
-                    || self.head().admits(successor)
+                    || self.manifest().admits(successor)
                 {
                     self.groups[at].cluster = Some(successor);
                 }
@@ -285,9 +289,9 @@ impl World {
         }
     }
 
-    fn create(&mut self, next: Head) {
+    fn create(&mut self, next: Manifest) {
         if next.number == self.stored.number || self.without == Without::Condition {
-            self.stored = Head {
+            self.stored = Manifest {
                 number: self.stored.number + 1,
                 ..next
             };
@@ -306,7 +310,7 @@ impl World {
     }
 
     fn let_challenge_stand(&mut self) {
-        let Some(challenge) = self.head().challenge else {
+        let Some(challenge) = self.manifest().challenge else {
             return;
         };
         if self.without != Without::Objection {
@@ -318,26 +322,27 @@ impl World {
     /// As the leader's schedule does it.
     fn back_up(&mut self, at: usize) {
         let own = self.groups[at].position;
-        let mut head = self.head();
+        let mut manifest = self.manifest();
         if own.is_behind(self.newest.position, own) && self.without != Without::RevertCheck {
-            head.note_revert(FIRST, self.newest.name);
-            self.create(head.clone());
+            manifest.note_revert(FIRST, self.newest.name);
+            self.create(manifest.clone());
         }
         let name = Name::after(Some(self.newest), FIRST, own.index, 0);
         assert!(
             name > self.newest.name,
             "the leader's backup does not count as the newest"
         );
-        self.has_lost_data |=
-            own.index < self.newest.position.index && head.cluster == FIRST && head.fork.is_none();
+        self.has_lost_data |= own.index < self.newest.position.index
+            && manifest.cluster == FIRST
+            && manifest.fork.is_none();
         self.newest = Backup::at(name, own);
     }
 
     /// An operator runs `replace-cluster -force` on a group that waits.
     fn order(&mut self, at: usize) {
-        let head = self.head();
-        let order = order_for(&self.groups[at].server, &head);
-        self.create(head.challenged(Some(order)));
+        let manifest = self.manifest();
+        let order = order_for(&self.groups[at].server, &manifest);
+        self.create(manifest.challenged(Some(order)));
         self.operator = Operator::HasOrdered;
     }
 
@@ -384,12 +389,14 @@ impl World {
     }
 
     fn violation(&self) -> Option<Property> {
-        if self.link == Link::Unbroken && self.head().has_replaced(FIRST, &self.groups[0].server) {
+        if self.link == Link::Unbroken
+            && self.manifest().has_replaced(FIRST, &self.groups[0].server)
+        {
             return Some(Property::LivingClusterIsKept);
         }
-        let head = self.head();
+        let manifest = self.manifest();
         let has_store =
-            |group: &Group| group.kind.is_stranger() && group.cluster == Some(head.cluster);
+            |group: &Group| group.kind.is_stranger() && group.cluster == Some(manifest.cluster);
         if self.operator != Operator::HasOrdered && self.groups.iter().any(has_store) {
             return Some(Property::StrangerNeedsACommand);
         }
@@ -411,10 +418,10 @@ impl World {
     }
 }
 
-fn order_for(server: &Server, head: &Head) -> Order {
+fn order_for(server: &Server, manifest: &Manifest) -> Order {
     Order {
         given_to: server.clone(),
-        cluster: head.cluster,
+        cluster: manifest.cluster,
         backup: None,
     }
 }

@@ -1,5 +1,5 @@
 //! A simulated disk with a file system, below the agent's real code for its log, snapshots and
-//! records. This file has what a season does to a disk.
+//! records. This file has what a fault run does to a disk.
 //!
 //! `tree` decides what a power cut leaves, `calls` answers the agent, and `debts` reports a missing
 //! sync without waiting for a power cut.

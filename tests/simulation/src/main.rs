@@ -1,4 +1,4 @@
-//! Simulates whole agents. `simulate SEED` runs one *season* (a run with random faults) and prints
+//! Simulates whole agents. `simulate SEED` runs one *fault run* (a run with random faults) and prints
 //! its trace. `simulate --cold SEED` runs one cold start without faults, and `--succession SEED`
 //! replaces a cluster. A leading `--quiet` prints only the result, and `--counts` also what the run
 //! has reached.
@@ -27,6 +27,7 @@ mod disaster;
 mod discovery;
 mod disk;
 mod entropy;
+mod fault_run;
 mod fleet;
 mod host;
 mod many;
@@ -36,7 +37,6 @@ mod oracle;
 mod platform;
 mod process;
 mod rehearsal;
-mod season;
 mod security;
 mod store;
 mod story;
@@ -50,10 +50,10 @@ mod zones;
 use std::process::ExitCode;
 
 use cold::{Cold, Figures};
+use fault_run::FaultRun;
 use many::{COUNT, COUNTS_FLAG, TIME};
 use rehearsal::Cloud;
 use rehearsal::comparison::{self, WITHOUT_CLOUD_FLAG};
-use season::Season;
 
 /// A tenth of a run's time would go to the C library's allocator.
 #[global_allocator]
@@ -68,14 +68,17 @@ fn main() -> ExitCode {
     };
     let (kind, numbers) = match words {
         [kind, rest @ ..] if kind.starts_with("--") => (*kind, rest),
-        all => ("--season", all),
+        all => ("--faults", all),
     };
     let numbers: Result<Vec<u64>, _> = numbers.iter().map(|word| word.parse()).collect();
     let has_held = match (kind, &numbers.unwrap_or_default()[..]) {
         ("--many", &[count]) => many::run(count, 0),
         ("--many", &[count, first]) => many::run(count, first),
-        ("--season", &[seed]) => checked(seed, output, || {
-            println!("{TIME}{} healed after the faults", Season::new(seed).run());
+        ("--faults", &[seed]) => checked(seed, output, || {
+            println!(
+                "{TIME}{} healed after the faults",
+                FaultRun::new(seed).run()
+            );
         }),
         ("--cold", &[seed]) => checked(seed, output, || {
             if let Some(Figures { led_ms, joined_ms }) = Cold::new(seed).run() {

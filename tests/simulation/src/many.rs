@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::checks::Check;
 use crate::coverage::{BRANCHES, Event};
 use crate::disk::DiskEvent;
-use crate::{disaster, rehearsal, season, store, wan, zones};
+use crate::{disaster, fault_run, rehearsal, store, wan, zones};
 
 /// The flag that makes a run print its counts.
 pub const COUNTS_FLAG: &str = "--counts";
@@ -37,7 +37,7 @@ const fn kind(name: &'static str, flag: &'static str, seeds_per_run: u64) -> Kin
 
 /// The short runs come last, so that no core idles while another finishes a long one.
 const KINDS: [Kind; 10] = [
-    kind("seasons", "--season", 1),
+    kind("fault runs", "--faults", 1),
     kind("runs with twenty datacenters", "--datacenters", 200),
     kind("runs with three datacenters", "--wan", 24),
     kind("years in a scaling group", "--rehearsal", 20),
@@ -128,7 +128,7 @@ fn run_child(flag: &str, seed: u64, totals: &Mutex<Totals>) -> bool {
         );
         let recipe = format!(
             "simulate{}",
-            flag.trim_start_matches("--season").replace("--", "-")
+            flag.trim_start_matches("--faults").replace("--", "-")
         );
         println!("    its story: just {recipe} {seed}");
     }
@@ -154,7 +154,7 @@ impl Totals {
         let all = Check::names().chain(Event::names());
         let all = all
             .chain(DiskEvent::names())
-            .chain(season::counted())
+            .chain(fault_run::counted())
             .chain(wan::counted())
             .chain(disaster::Loss::names())
             .chain(rehearsal::forks::Fork::names())

@@ -1,5 +1,5 @@
 //! The operator's procedures, step by step as the manual gives them: rotations, restores and
-//! recoveries. Seasons and the runs with datacenters share them.
+//! recoveries. Fault runs and the runs with datacenters share them.
 
 mod recovery;
 mod rotation;

@@ -56,7 +56,7 @@ impl WanLookup {
         };
         let policy = Policy::configured(config.wan.retry_interval, None);
         Self {
-            engine: Engine::new(policy, sources.manners()),
+            engine: Engine::new(policy, sources.options()),
             files: Files::new(&lookup, sources.of_files()),
             sources,
             lookup,

@@ -20,7 +20,7 @@ use quorate_server::protocol::call;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use crate::components::Parts;
+use crate::components::Components;
 
 const FILE: &str = "https-ca.pem";
 /// How often the agent looks whether its own certificate has changed. That needs no request.
@@ -32,20 +32,20 @@ const REFRESH: FleetInterval = FleetInterval {
 };
 
 /// Runs until the agent stops.
-pub(crate) async fn run(parts: Arc<Parts>) {
+pub(crate) async fn run(components: Arc<Components>) {
     let mut certificate = None;
     let mut due = Instant::now();
     let mut retries = Backoff::default();
     let mut log = LogLimiter::default();
-    while !parts.end.is_closed() {
-        parts.router.servers_known().await;
-        let current = parts.tls.issued_certificate();
+    while !components.end.is_closed() {
+        components.router.servers_known().await;
+        let current = components.tls.issued_certificate();
         if current != certificate || Instant::now() >= due && retries.attempt() {
             certificate = current;
             due = Instant::now();
-            match Box::pin(refresh(&parts)).await {
+            match Box::pin(refresh(&components)).await {
                 Ok(true) => {
-                    due += REFRESH.at(parts.peers.fleet());
+                    due += REFRESH.at(components.peers.fleet());
                     retries = Backoff::default();
                 }
                 Err(error) if log.allow((), due).is_some() => {
@@ -59,11 +59,11 @@ pub(crate) async fn run(parts: Arc<Parts>) {
 }
 
 /// Returns whether a server has listed the node CAs.
-async fn refresh(parts: &Parts) -> io::Result<bool> {
-    let nodes = node_cas(parts).await;
+async fn refresh(components: &Components) -> io::Result<bool> {
+    let nodes = node_cas(components).await;
     let is_complete = nodes.is_some();
-    let servers = parts.tls.cluster_cas();
-    parts
+    let servers = components.tls.cluster_cas();
+    components
         .dir
         .work(move |dir| {
             dir.path()
@@ -73,8 +73,11 @@ async fn refresh(parts: &Parts) -> io::Result<bool> {
     Ok(is_complete)
 }
 
-async fn node_cas(parts: &Parts) -> Option<String> {
-    let answer = parts.router.ask(call::enrolment(Operation::Roots)).await;
+async fn node_cas(components: &Components) -> Option<String> {
+    let answer = components
+        .router
+        .ask(call::enrolment(Operation::Roots))
+        .await;
     let answer: Value = serde_json::from_str(answer.ok()?.expose()).ok()?;
     let roots = answer.get("Roots")?.as_array()?.iter();
     roots.map(|root| root.get("RootCert")?.as_str()).collect()

@@ -19,7 +19,7 @@ use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
 
 use crate::access::tokens::Inherited;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::error::End;
 
 /// The longest pause between two rounds.
@@ -46,8 +46,8 @@ struct Asked {
 }
 
 /// Decides when an enrolled client asks the servers, renews or restarts.
-pub(super) struct Keeper {
-    parts: Arc<Parts>,
+pub(super) struct CredentialRenewer {
+    components: Arc<Components>,
     joiner: Arc<Joiner>,
     /// The name that this agent has without a rule.
     host: NodeName,
@@ -71,16 +71,16 @@ pub(super) struct Keeper {
     rename_at: Option<Instant>,
 }
 
-impl Keeper {
+impl CredentialRenewer {
     /// Returns `None` if this agent does not enrol.
     pub(super) fn new(
-        parts: &Arc<Parts>,
+        components: &Arc<Components>,
         host: NodeName,
         inherited: Option<Inherited>,
     ) -> Option<Self> {
         Some(Self {
-            joiner: parts.joiner.clone()?,
-            parts: Arc::clone(parts),
+            joiner: components.joiner.clone()?,
+            components: Arc::clone(components),
             host,
             inherited,
             asked: None,
@@ -113,12 +113,12 @@ impl Keeper {
 
     /// Whether a server has answered the last round of probes, and so accepts the certificate.
     fn is_served(&self) -> bool {
-        matches!(*self.parts.peers.reason().borrow(), Some(Ok(_)))
+        matches!(*self.components.peers.reason().borrow(), Some(Ok(_)))
     }
 
     /// Asks what the issued token may do: when it is new, when something is refused, and now and then.
     async fn ask_for_rights(&mut self) -> Option<()> {
-        let (parts, tokens) = (&self.parts, &self.parts.access.tokens);
+        let (components, tokens) = (&self.components, &self.components.access.tokens);
         let (known, token) = (self.inherited?, tokens.issued()?);
         let caller = ApiCaller::with_token(token.expose());
         self.asked.take_if(|it| it.token != token);
@@ -131,21 +131,21 @@ impl Keeper {
             denials: Backoff::default(),
         });
         asked.is_doubted |= tokens.take_doubt();
-        let is_denied = parts.services.denied(&[], |_| None).is_some()
-            || parts.denied_lookup.is_after(asked.at);
+        let is_denied = components.services.denied(&[], |_| None).is_some()
+            || components.denied_lookup.is_after(asked.at);
         let is_due = asked.is_doubted && asked.doubts.attempt()
             || (is_denied || !asked.is_answered) && asked.denials.attempt()
             || asked.at.elapsed() >= RIGHTS_INTERVAL;
         if !is_due {
             return None;
         }
-        let answer = parts.router.ask_for(caller, call::resolve(None)).await;
+        let answer = components.router.ask_for(caller, call::resolve(None)).await;
         (asked.at, asked.is_answered, asked.is_doubted) = (Instant::now(), answer.is_ok(), false);
         match answer {
             Ok(grant) => self.inherit(known, &grant).await,
             // A restore may have taken the tokens of all clients at once.
             Err(error) if error.kind() == ErrorKind::UnknownToken && !self.is_outdated => {
-                self.renewal = Backoff::spread(parts.gossip.roster().len());
+                self.renewal = Backoff::spread(components.gossip.roster().len());
                 self.is_outdated = true;
             }
             Err(_) => {}
@@ -154,19 +154,19 @@ impl Keeper {
     }
 
     async fn inherit(&mut self, known: Inherited, grant: &Grant) {
-        let (parts, acl) = (&self.parts, &self.parts.config.acl);
+        let (components, acl) = (&self.components, &self.components.config.acl);
         if self.rights.as_ref() != Some(grant) {
             self.rights = Some(grant.clone());
-            parts.access.tokens.set_rights(Authorizer::new(grant));
-            inherit::store_rights(&parts.dir, grant.clone()).await;
+            components.access.tokens.set_rights(Authorizer::new(grant));
+            inherit::store_rights(&components.dir, grant.clone()).await;
         }
         let next = inherit::derive(known, grant);
         if next != known {
             self.inherited = Some(next);
-            parts.access.tokens.inherit(next);
-            inherit::store(&parts.dir, next).await;
+            components.access.tokens.inherit(next);
+            inherit::store(&components.dir, next).await;
         }
-        parts.access.tokens.confirm_rights();
+        components.access.tokens.confirm_rights();
         let is_open = next.policy.is_none() && !acl.enabled && !acl.is_stated;
         let warning = (is_open && grant.default == Some(DefaultPolicy::Deny)).then(|| {
             Warning::new(
@@ -175,12 +175,15 @@ impl Keeper {
                  or `acl.enabled` to false to keep the API open.",
             )
         });
-        parts.why.warnings.set(WarningCode::AclApiOpen, warning);
+        components
+            .why
+            .warnings
+            .set(WarningCode::AclApiOpen, warning);
     }
 
     /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.
     async fn ask_for_changes(&mut self) -> Option<()> {
-        let (gossip, members) = (&self.parts.gossip, self.parts.gossip.servers());
+        let (gossip, members) = (&self.components.gossip, self.components.gossip.servers());
         let said = alive_servers(&members).map(|(it, _)| &it.says);
         let servers = said.map(|it| (it.node_id, it.generation, it.version));
         let servers: Vec<_> = servers.collect();
@@ -193,7 +196,7 @@ impl Keeper {
             return None;
         }
         let question = call::enrolment(self.joiner.question()?);
-        let json = self.parts.router.ask(question).await.ok()?;
+        let json = self.components.router.ask(question).await.ok()?;
         self.is_outdated |= json.expose().parse::<bool>().ok()?;
         self.question = None;
         // The leader may also have changed this node's grants.
@@ -218,14 +221,14 @@ impl Keeper {
         if !self.renewal.is_due() {
             return;
         }
-        let troubles = self.parts.tls.troubles(self.trusted_at.elapsed());
+        let troubles = self.components.tls.troubles(self.trusted_at.elapsed());
         // If this agent refuses a server, a new join token may have the pin of its CA.
         let has = |is: fn(&Fault) -> bool| !is_served && troubles.iter().any(|it| is(&it.fault));
         let is_rejected = has(|it| matches!(it, Fault::Ours(_)));
         let is_doubtful = self.is_outdated
             || is_rejected
             || has(|it| matches!(it, Fault::Theirs(_)))
-            || self.inherited.is_some() && self.parts.access.tokens.is_issued_refused();
+            || self.inherited.is_some() && self.components.access.tokens.is_issued_refused();
         let Some(renewed) = self.joiner.renew(is_doubtful, self.has_new_settings).await else {
             self.renewal = Backoff::default();
             return;
@@ -246,7 +249,10 @@ impl Keeper {
 
     /// Whether this client's own cluster has refused it. A successor may only be holding it back.
     fn is_final(&self, failure: &JoinFailure) -> bool {
-        let (members, own) = (self.parts.gossip.servers(), self.parts.membership.cluster());
+        let (members, own) = (
+            self.components.gossip.servers(),
+            self.components.membership.cluster(),
+        );
         failure.is_refusal
             && alive_servers(&members)
                 .any(|(it, role)| failure.server == Some(role.rpc_addr) && it.says.cluster == own)
@@ -265,20 +271,21 @@ impl Keeper {
             return;
         }
         warn!(target: "agent", "the servers refuse this node, so it leaves the cluster until it can enrol again");
-        self.parts.gossip.leave().await;
-        let _already_ending = self.parts.end.try_send(End::Restart);
+        self.components.gossip.leave().await;
+        let _already_ending = self.components.end.try_send(End::Restart);
     }
 
     /// Restarts a client without `node_name` under the name that a server offers.
     async fn take_name(&mut self) {
-        let (parts, now) = (&self.parts, Instant::now());
+        let (components, now) = (&self.components, Instant::now());
         let offered = self.joiner.offered_name();
-        let Some(name) = offered.filter(|_| parts.config.enrolment.secure_join.takes_name) else {
+        let Some(name) = offered.filter(|_| components.config.enrolment.secure_join.takes_name)
+        else {
             self.rename_at = None;
             return;
         };
         let at = self.rename_at.get_or_insert_with(|| {
-            if parts.config.node_name == self.host || !self.joiner.stored.awaits_keys() {
+            if components.config.node_name == self.host || !self.joiner.stored.awaits_keys() {
                 return now;
             }
             warn!(target: "agent", member = %name, wait_ms = RENAME_PAUSE.as_millis(),
@@ -289,7 +296,9 @@ impl Keeper {
             return;
         }
         *at = now + RENAME_PAUSE;
-        if let Err(error) = inherit::store_name(&parts.dir, self.host.clone(), name.clone()).await {
+        if let Err(error) =
+            inherit::store_name(&components.dir, self.host.clone(), name.clone()).await
+        {
             warn!(target: "agent", error = %chain(&error), "cannot store the node name, will retry");
             return;
         }
@@ -299,6 +308,6 @@ impl Keeper {
         } else {
             info!(target: "agent", member = %name, "taking the node name that the servers' rule gives");
         }
-        let _already_ending = parts.end.try_send(End::Restart);
+        let _already_ending = components.end.try_send(End::Restart);
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_api::{ErrorKind, NodeError};
 use quorate_autojoin::peers::datacenters::{
-    Claim, Contact, Listed, Met, Rejection, Trouble, TroubleKind,
+    Claim, Contact, ExchangeFailure, ExchangeFailureKind, Listed, Met, Rejection,
 };
 use quorate_base::host::lock;
 use quorate_base::tls::Fault;
@@ -336,11 +336,11 @@ impl Datacenters {
         }
     }
 
-    fn explain(&self, to: &Contact, failure: Failure) -> Trouble {
+    fn explain(&self, to: &Contact, failure: Failure) -> ExchangeFailure {
         let kind = |rejection| match rejection {
-            Rejection::Conflict(_) => TroubleKind::Conflict,
-            Rejection::NoCluster => TroubleKind::Waiting,
-            _ => TroubleKind::Refused,
+            Rejection::Conflict(_) => ExchangeFailureKind::Conflict,
+            Rejection::NoCluster => ExchangeFailureKind::Waiting,
+            _ => ExchangeFailureKind::Refused,
         };
         let (kind, cause) = match failure {
             Failure::Call(CallError::Rpc(error @ RpcError::Refused { .. })) => {
@@ -348,13 +348,13 @@ impl Datacenters {
                     "{}; a server before 0.4 links no datacenters",
                     chain(&error)
                 );
-                (TroubleKind::Refused, cause)
+                (ExchangeFailureKind::Refused, cause)
             }
             Failure::Call(CallError::Rpc(error)) => (kind_of(&error), chain(&error)),
-            Failure::Call(error) => (TroubleKind::Unreachable, chain(&error)),
+            Failure::Call(error) => (ExchangeFailureKind::Unreachable, chain(&error)),
             Failure::Misplaced(name) => {
                 let cause = format!("a server of {name} answers there");
-                (TroubleKind::Unreachable, cause)
+                (ExchangeFailureKind::Unreachable, cause)
             }
             Failure::Theirs(name, why) => {
                 (kind(why), format!("{name} refuses {}: {why}", self.own))
@@ -364,7 +364,7 @@ impl Datacenters {
                 (kind(why), cause)
             }
         };
-        Trouble {
+        ExchangeFailure {
             kind,
             name: to.name.clone(),
             addr: to.addr,
@@ -374,12 +374,12 @@ impl Datacenters {
 }
 
 /// Whether an error means that the other side is there, and says no.
-pub(crate) fn kind_of(error: &RpcError) -> TroubleKind {
+pub(crate) fn kind_of(error: &RpcError) -> ExchangeFailureKind {
     match error {
         RpcError::Hello {
             source: HelloError::Tls(fault),
             ..
-        } if *fault != Fault::Interrupted => TroubleKind::Refused,
-        _ => TroubleKind::Unreachable,
+        } if *fault != Fault::Interrupted => ExchangeFailureKind::Refused,
+        _ => ExchangeFailureKind::Unreachable,
     }
 }

@@ -13,7 +13,9 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::NodeError;
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::peers::datacenters::{Contact, Listed, Stored, Table, Trouble, TroubleKind};
+use quorate_autojoin::peers::datacenters::{
+    Contact, ExchangeFailure, ExchangeFailureKind, Listed, Stored, Table,
+};
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::{Host, lock};
@@ -41,29 +43,29 @@ const ROUND: Duration = Duration::from_secs(1);
 /// The pause after the record could not be written.
 const STORE_RETRY: Duration = Duration::from_secs(30);
 
-const WARNINGS: [(TroubleKind, WarningCode, &str); 4] = [
+const WARNINGS: [(ExchangeFailureKind, WarningCode, &str); 4] = [
     (
-        TroubleKind::Unreachable,
+        ExchangeFailureKind::Unreachable,
         WarningCode::DatacenterUnreachable,
         "Open the server port of that address to this server, or correct `advertise_addr_wan` there. \
          If its servers were replaced, run `quorate info -why` on a new one. If a datacenter is gone \
          for good, run `quorate force-leave -wan '*.NAME'`.",
     ),
     (
-        TroubleKind::Waiting,
+        ExchangeFailureKind::Waiting,
         WarningCode::DatacenterUnreachable,
         "Run `quorate info -why` on the server that is in no cluster yet: it waits for other \
          servers, or for `replace-cluster`. The link then comes up by itself.",
     ),
     (
-        TroubleKind::Refused,
+        ExchangeFailureKind::Refused,
         WarningCode::DatacenterRefused,
         "Give the servers of both datacenters the same secret file. Without one, they need \
          certificates of one CA, each for its own server.DATACENTER.consul, or else one gossip key. \
          After a removal, run `quorate join -wan`.",
     ),
     (
-        TroubleKind::Conflict,
+        ExchangeFailureKind::Conflict,
         WarningCode::DatacenterConflict,
         "Give one of the two clusters another `datacenter`. If the first is gone for good, run \
          `quorate join -wan` between the second and another datacenter.",
@@ -193,7 +195,7 @@ impl Datacenters {
     }
 
     /// Takes a server out of use until it answers a probe.
-    pub(crate) fn note_trouble(&self, trouble: Trouble) {
+    pub(crate) fn note_trouble(&self, trouble: ExchangeFailure) {
         let to = Contact {
             addr: trouble.addr,
             name: trouble.name.clone(),
@@ -425,7 +427,7 @@ impl Datacenters {
     /// Logs the datacenters that came or went since `before`, and sets the warnings.
     fn report(&self, warnings: &Warnings, before: &mut BTreeSet<Datacenter>) {
         let (listed, troubles) = self.table(|table| {
-            let troubles: Vec<Trouble> = table.troubles().into_iter().cloned().collect();
+            let troubles: Vec<ExchangeFailure> = table.troubles().into_iter().cloned().collect();
             (table.listed(), troubles)
         });
         let names: BTreeSet<Datacenter> = listed.into_iter().map(|it| it.name).collect();
@@ -444,7 +446,7 @@ impl Datacenters {
 }
 
 /// The warning with this code. It has the advice for each kind of trouble that it lists.
-fn warning(code: WarningCode, troubles: &[Trouble]) -> Option<Warning> {
+fn warning(code: WarningCode, troubles: &[ExchangeFailure]) -> Option<Warning> {
     let (mut listed, mut advice) = (Vec::new(), Vec::new());
     for (kind, _, text) in WARNINGS.into_iter().filter(|it| it.1 == code) {
         listed.extend(troubles.iter().filter(|it| it.kind == kind));

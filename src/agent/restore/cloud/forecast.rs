@@ -1,11 +1,11 @@
 //! Lets a healthy leader put the questions of a restore to the cloud, and warn of what would block it.
 //!
-//! This runs beside the head's task, because a slow cloud must not delay an objection.
+//! This runs beside the manifest's task, because a slow cloud must not delay an objection.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_autojoin::backup::Head;
+use quorate_autojoin::backup::Manifest;
 use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
 use quorate_raft::Raft;
@@ -17,7 +17,7 @@ use super::super::advice::NEEDS_OPERATOR;
 use super::super::observe::READ_INTERVAL;
 use super::ask_cloud;
 use super::leftovers::{Leftovers, answering};
-use crate::components::Parts;
+use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
 /// A restore outlasts a machine that boots or shuts down, and a passing error of the cloud. Those take
@@ -26,7 +26,7 @@ const PASSING: Duration = Duration::from_mins(2);
 
 /// One server's task.
 pub(crate) struct Forecast<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     stores: &'a Stores,
     raft: &'a Raft,
     evidence: watch::Receiver<Evidence>,
@@ -37,13 +37,13 @@ pub(crate) struct Forecast<'a> {
 
 impl<'a> Forecast<'a> {
     pub(crate) const fn new(
-        parts: &'a Parts,
+        components: &'a Components,
         stores: &'a Stores,
         raft: &'a Raft,
         evidence: watch::Receiver<Evidence>,
     ) -> Self {
         Self {
-            parts,
+            components,
             stores,
             raft,
             evidence,
@@ -55,20 +55,20 @@ impl<'a> Forecast<'a> {
     /// Runs until the agent stops, or returns at once if the settings rule an automatic restore out.
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn run(mut self) {
-        let (backups, config) = (&self.parts.backups, &self.parts.config);
+        let (backups, config) = (&self.components.backups, &self.components.config);
         if !backups.restores || !config.cloud.enabled {
             return;
         }
         loop {
             sleep(READ_INTERVAL).await;
-            let head = lock(&backups.head).clone();
-            let Some(head) = head.filter(|_| self.raft.status().is_leader()) else {
+            let manifest = lock(&backups.manifest).clone();
+            let Some(manifest) = manifest.filter(|_| self.raft.status().is_leader()) else {
                 self.silent_since.clear();
                 self.failing_since = None;
                 *lock(&backups.forecast) = None;
                 continue;
             };
-            let warning = match Box::pin(self.ask(&head)).await {
+            let warning = match Box::pin(self.ask(&manifest)).await {
                 Ok(warning) => {
                     self.failing_since = None;
                     warning
@@ -95,14 +95,17 @@ impl<'a> Forecast<'a> {
     }
 
     /// Fails if the cloud cannot answer.
-    async fn ask(&mut self, head: &Head) -> Result<Option<Warning>, String> {
-        let Self { parts, stores, .. } = *self;
-        ask_cloud(parts, stores, &head.servers).await?;
+    async fn ask(&mut self, manifest: &Manifest) -> Result<Option<Warning>, String> {
+        let Self {
+            components, stores, ..
+        } = *self;
+        ask_cloud(components, stores, &manifest.servers).await?;
         // A server that is down is no leftover while it belongs to the cluster.
-        let mut known = answering(parts, &self.evidence);
+        let mut known = answering(components, &self.evidence);
         let servers = self.raft.status().peers;
         known.extend(servers.iter().map(|server| server.peer.rpc_addr.ip()));
-        let mut found = Leftovers::find(parts, stores, head, &head.servers, known).await?;
+        let mut found =
+            Leftovers::find(components, stores, manifest, &manifest.servers, known).await?;
 
         self.silent_since
             .retain(|name, _| found.machines.contains(name));

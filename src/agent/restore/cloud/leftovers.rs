@@ -1,19 +1,19 @@
-//! Finds servers and machines that the head does not list, although they may hold the cluster's data.
+//! Finds servers and machines that the manifest does not list, although they may hold the cluster's data.
 //! They block a restore.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_autojoin::backup::{Head, Server};
+use quorate_autojoin::backup::{Manifest, Server};
 use quorate_base::types::{Member, MemberStatus, chain, short_list};
 use quorate_providers::{Host, Instance};
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 
-use crate::components::Parts;
+use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
-/// What may be a server of the head's cluster.
+/// What may be a server of the manifest's cluster.
 pub(super) struct Leftovers {
     /// The names of failed servers that gossip knows.
     members: Vec<String>,
@@ -25,9 +25,9 @@ impl Leftovers {
     /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
     /// cannot list all machines.
     pub(super) async fn find(
-        parts: &Parts,
+        components: &Components,
         stores: &Stores,
-        head: &Head,
+        manifest: &Manifest,
         listed: &[Server],
         known: BTreeSet<IpAddr>,
     ) -> Result<Self, String> {
@@ -48,13 +48,13 @@ impl Leftovers {
         });
         let is_unlisted = |member: &&Member| {
             let role = member.says.server();
-            // The head of a lost cluster lists only its survivors.
-            !head.is_lost()
-                && member.says.cluster == Some(head.cluster)
+            // The manifest of a lost cluster lists only its survivors.
+            !manifest.is_lost()
+                && member.says.cluster == Some(manifest.cluster)
                 && member.status == MemberStatus::Failed
                 && role.is_some_and(|role| listed.iter().all(|known| known.raft_id != role.raft_id))
         };
-        let members = parts.gossip.servers();
+        let members = components.gossip.servers();
         let unlisted = members.iter().filter(is_unlisted);
         Ok(Self {
             members: unlisted
@@ -92,8 +92,11 @@ impl Leftovers {
 }
 
 /// The addresses at which an agent answers. One that has left or failed was once reached too.
-pub(super) fn answering(parts: &Parts, evidence: &watch::Receiver<Evidence>) -> BTreeSet<IpAddr> {
-    let (members, evidence) = (parts.gossip.members(), evidence.borrow());
+pub(super) fn answering(
+    components: &Components,
+    evidence: &watch::Receiver<Evidence>,
+) -> BTreeSet<IpAddr> {
+    let (members, evidence) = (components.gossip.members(), evidence.borrow());
     let mut known: BTreeSet<_> = evidence.reached.iter().map(SocketAddr::ip).collect();
     let (alive, gone): (Vec<_>, Vec<_>) = members
         .iter()

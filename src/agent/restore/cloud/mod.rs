@@ -1,6 +1,6 @@
 //! Asks the cloud whether the machines of a cluster are gone.
 //!
-//! The cloud has to say so twice. The head's list may be out of date, so there must be no
+//! The cloud has to say so twice. The manifest's list may be out of date, so there must be no
 //! [`Leftovers`] either.
 
 mod forecast;
@@ -11,7 +11,7 @@ pub(super) use forecast::Forecast;
 use std::time::Duration;
 
 use quorate_autojoin::backup::observed::CloudReport;
-use quorate_autojoin::backup::{Head, Server};
+use quorate_autojoin::backup::{Manifest, Server};
 use quorate_autojoin::cloud::{CONFIRMATION, Report};
 use quorate_base::host::lock;
 use quorate_base::types::{chain, short_list};
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use self::leftovers::{Leftovers, answering};
 use crate::cloud::report;
-use crate::components::Parts;
+use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
 /// No cloud denies a machine that has existed for this long.
@@ -30,7 +30,7 @@ pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);
 
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     stores: &'a Stores,
     evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
@@ -39,12 +39,12 @@ pub(super) struct Witness<'a> {
 
 impl<'a> Witness<'a> {
     pub(super) fn new(
-        parts: &'a Parts,
+        components: &'a Components,
         stores: &'a Stores,
         evidence: watch::Receiver<Evidence>,
     ) -> Self {
         Self {
-            parts,
+            components,
             stores,
             evidence,
             gone: None,
@@ -53,38 +53,42 @@ impl<'a> Witness<'a> {
 
     pub(super) fn forget(&mut self) {
         self.gone = None;
-        lock(&self.parts.backups.existing_machines).clear();
+        lock(&self.components.backups.existing_machines).clear();
     }
 
-    /// Asks about these `servers` of the head's cluster.
-    pub(super) async fn report(&mut self, head: &Head, servers: &[Server]) -> CloudReport {
+    /// Asks about these `servers` of the manifest's cluster.
+    pub(super) async fn report(&mut self, manifest: &Manifest, servers: &[Server]) -> CloudReport {
         let before = self.gone.take();
         let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
-        let (mut lag, existing) = match Box::pin(ask_cloud(self.parts, self.stores, servers)).await
-        {
-            Ok(answer) => answer,
-            Err(why) => return CloudReport::Unknown(why),
-        };
-        lock(&self.parts.backups.existing_machines).clone_from(&existing);
+        let (mut lag, existing) =
+            match Box::pin(ask_cloud(self.components, self.stores, servers)).await {
+                Ok(answer) => answer,
+                Err(why) => return CloudReport::Unknown(why),
+            };
+        lock(&self.components.backups.existing_machines).clone_from(&existing);
         if !existing.is_empty() {
             let existing = short_list(existing);
             return CloudReport::Exists(format!(
                 "these machines still exist, running or stopped: {existing}"
             ));
         }
-        if head.has_old_machines && servers.iter().all(|server| head.servers.contains(server)) {
+        if manifest.has_old_machines
+            && servers
+                .iter()
+                .all(|server| manifest.servers.contains(server))
+        {
             lag = lag.saturating_sub(NEW_MACHINE_TIME);
         }
         let since = before.map_or_else(Instant::now, |(_, since)| since);
         self.gone = Some((servers.to_vec(), since));
         let left = lag.max(CONFIRMATION).saturating_sub(since.elapsed());
         // Moved disks with a leader have their quorum here, so other machines cannot have one.
-        let has_quorum = self.parts.membership.cluster() == Some(head.cluster)
-            && self.parts.raft_view.borrow().leader.is_some();
+        let has_quorum = self.components.membership.cluster() == Some(manifest.cluster)
+            && self.components.raft_view.borrow().leader.is_some();
         if !has_quorum {
-            let listed = [servers, &head.servers].concat();
-            let known = answering(self.parts, &self.evidence);
-            let found = Leftovers::find(self.parts, self.stores, head, &listed, known);
+            let listed = [servers, &manifest.servers].concat();
+            let known = answering(self.components, &self.evidence);
+            let found = Leftovers::find(self.components, self.stores, manifest, &listed, known);
             let found = Box::pin(found).await;
             if let Some(why) = found.map_or_else(Some, |found| found.obstacle()) {
                 return CloudReport::OtherMachines(why);
@@ -101,14 +105,14 @@ impl<'a> Witness<'a> {
 
 /// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
 async fn ask_cloud(
-    parts: &Parts,
+    components: &Components,
     stores: &Stores,
     servers: &[Server],
 ) -> Result<(Duration, Vec<String>), String> {
     if servers.is_empty() {
         return Ok((Duration::ZERO, Vec::new()));
     }
-    let config = &parts.config.cloud;
+    let config = &components.config.cloud;
     if !config.enabled {
         return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
     }
@@ -120,7 +124,7 @@ async fn ask_cloud(
             provider's list may be filtered"
             .to_owned(),
     })?;
-    let own = parts.machine.id();
+    let own = components.machine.id();
     if own.id.is_empty() {
         return Err("this server has not learnt its own machine yet".to_owned());
     }
@@ -132,7 +136,7 @@ async fn ask_cloud(
         let (scope, id) = (it.scope, it.id);
         machines.push(MachineId { scope, id });
     }
-    parts.machine.take_turn().await;
+    components.machine.take_turn().await;
     let answers = cloud.states(&own, &machines).await;
     let answers = answers.map_err(unasked)?;
     let split = answers

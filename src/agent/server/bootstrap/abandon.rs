@@ -1,7 +1,7 @@
 //! `quorate operator bootstrap abandon`: lets an operator abort a bootstrap that cannot finish, for
 //! example because servers that accepted the proposal are permanently lost.
 
-use quorate_autojoin::bootstrap::{self, Decision, Ledger, Raft, Seat, Waiting};
+use quorate_autojoin::bootstrap::{self, Decision, Ledger, LedgerState, Raft, Waiting};
 use quorate_base::log::warn;
 use quorate_base::types::{Reason, chain};
 use quorate_http::{Abandoned, NodeError};
@@ -29,7 +29,7 @@ impl BootstrapDriver {
             .collect();
         warn!(target: "agent.server", cluster_id = %proposal.cluster, reason = "operator",
             "bootstrap abandoned");
-        let wipes_raft = matches!(next.seat(), Seat::Wiping(_));
+        let wipes_raft = matches!(next.seat(), LedgerState::Wiping(_));
         let written = self.write(&mut ledger_store, next).await;
         written.map_err(|error| NodeError::Failed(chain(&error)))?;
         Ok(Abandoned {
@@ -46,16 +46,17 @@ impl BootstrapDriver {
     /// new verdict yet. The proposal then counts as stuck if the last published status said so.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {
         match ledger.seat() {
-            Seat::Member(cluster) => {
+            LedgerState::Member(cluster) => {
                 return Err(refusal(&format!(
                     "cluster {cluster} exists, and this server is a member of it"
                 )));
             }
-            Seat::Blank => {
+            LedgerState::Blank => {
                 return Err(refusal("no bootstrap is in progress on this server"));
             }
-            Seat::Wiping(_) => return Err(refusal("the bootstrap was already aborted")),
-            Seat::Preparing(_) | Seat::Promised { .. } | Seat::Founding(_) => {}
+            LedgerState::Wiping(_) => return Err(refusal("the bootstrap was already aborted")),
+            LedgerState::Preparing(_) | LedgerState::Promised { .. } | LedgerState::Founding(_) => {
+            }
         }
         if self.raft_state() == Raft::Committed {
             return Err(refusal("the new cluster already exists"));

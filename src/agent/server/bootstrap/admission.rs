@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_autojoin::bootstrap::{self, Admission, Seat, Speech};
+use quorate_autojoin::bootstrap::{self, Admission, LedgerState, SenderCluster};
 use quorate_base::types::chain;
 
 use super::BootstrapDriver;
@@ -19,14 +19,14 @@ impl BootstrapDriver {
     /// through gossip, so gossip has also told this server about the leader's cluster.
     pub(crate) async fn admit(
         self: &Arc<Self>,
-        speech: Speech,
+        sender: SenderCluster,
         message: &[u8],
     ) -> Result<(), String> {
         // A message that tells nothing new must not wait for a write of the ledger.
-        let is_known = |own: Speech| {
-            own.cluster == speech.cluster && (own.has_committed || !speech.has_committed)
+        let is_known = |own: SenderCluster| {
+            own.cluster == sender.cluster && (own.has_committed || !sender.has_committed)
         };
-        if self.speech.borrow().is_some_and(is_known) {
+        if self.sender.borrow().is_some_and(is_known) {
             return Ok(());
         }
         self.deps
@@ -34,7 +34,7 @@ impl BootstrapDriver {
             .inspect(message)
             .map_err(|error| error.to_string())?;
         let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
-        let has_no_cluster = *ledger_store.ledger().seat() == Seat::Blank;
+        let has_no_cluster = *ledger_store.ledger().seat() == LedgerState::Blank;
         if has_no_cluster && let Some(why) = self.obstacle() {
             return Err(why);
         }
@@ -42,15 +42,15 @@ impl BootstrapDriver {
             && !self
                 .view(&ledger_store)
                 .clusters()
-                .contains_key(&speech.cluster)
+                .contains_key(&sender.cluster)
         {
             return Err(format!(
                 "no member of cluster {} is known here",
-                speech.cluster
+                sender.cluster
             ));
         }
         let own = self.settings.server.raft_id;
-        match bootstrap::admit(ledger_store.ledger(), own, self.raft_state(), speech) {
+        match bootstrap::admit(ledger_store.ledger(), own, self.raft_state(), sender) {
             Admission::Open => Ok(()),
             Admission::Adopt(next) => self
                 .write_for_peer(ledger_store, next)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_autojoin::backup::{Machine, Name, Server, SuccessorRecord};
-use quorate_autojoin::bootstrap::{self, Expectation, Ledger, Peer, Proposal, Seat, Tally};
+use quorate_autojoin::bootstrap::{self, Expectation, Ledger, LedgerState, Peer, Proposal, Tally};
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_server::bucket::Bucket;
 use quorate_server::protocol::call;
@@ -102,7 +102,7 @@ impl BootstrapDriver {
     pub(crate) async fn blank_servers(&self) -> Option<BTreeSet<RaftId>> {
         let view = self.view(&*self.ledger_store.lock().await);
         let all = view.blank().map(|it| &it.server).chain([&view.own.server]);
-        (*view.ledger.seat() == Seat::Blank).then(|| all.map(|it| it.raft_id).collect())
+        (*view.ledger.seat() == LedgerState::Blank).then(|| all.map(|it| it.raft_id).collect())
     }
 
     /// Why this server and these others could not bootstrap a cluster, even if all were blank.
@@ -133,8 +133,8 @@ impl BootstrapDriver {
             .claim(*old, &claim)
             .await
             .map_err(|error| error.to_string())?;
-        let head = bucket.head().await.map_err(|error| error.to_string())?;
-        if head.is_some_and(|head| head.admits(proposal.cluster)) {
+        let manifest = bucket.manifest().await.map_err(|error| error.to_string())?;
+        if manifest.is_some_and(|manifest| manifest.admits(proposal.cluster)) {
             return Ok(());
         }
         Err(format!(

@@ -1,7 +1,7 @@
 //! Persists the [`Ledger`]: this server's record of the bootstrap proposals that it has made or
 //! accepted.
 
-use quorate_autojoin::bootstrap::{Ledger, Seat, Speech};
+use quorate_autojoin::bootstrap::{Ledger, LedgerState, SenderCluster};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::SyncTimes;
 use quorate_base::types::chain;
@@ -25,7 +25,7 @@ pub(crate) struct LedgerStore {
     /// The time at which this server proposed or accepted the current bootstrap attempt. After a
     /// restart, this is the start time of the process.
     bound_since: Instant,
-    speech: watch::Sender<Option<Speech>>,
+    sender: watch::Sender<Option<SenderCluster>>,
     /// A copy of `ledger` that can be read during a write.
     written: watch::Sender<Ledger>,
     failure: watch::Sender<WriteFailure>,
@@ -42,13 +42,13 @@ impl LedgerStore {
     /// If the record is damaged, or cannot be written.
     pub(crate) async fn open(dir: DataDir) -> Result<Self, DataDirError> {
         let ledger: Ledger = dir.load(RECORD)?.unwrap_or_default();
-        let speech = watch::Sender::new(speech(&ledger));
+        let sender = watch::Sender::new(sender(&ledger));
         let mut ledger_store = Self {
             dir,
             written: watch::Sender::new(ledger.clone()),
             ledger,
             bound_since: Instant::now(),
-            speech,
+            sender,
             failure: watch::Sender::new(None),
         };
         if let Some(next) = ledger_store.ledger.restarted() {
@@ -73,14 +73,14 @@ impl LedgerStore {
 
     /// Subscribes to the id of the cluster with which this server exchanges raft messages. The
     /// value also says whether that cluster has committed an entry.
-    pub(crate) fn speech(&self) -> watch::Receiver<Option<Speech>> {
-        self.speech.subscribe()
+    pub(crate) fn sender(&self) -> watch::Receiver<Option<SenderCluster>> {
+        self.sender.subscribe()
     }
 
     /// Whether an aborted bootstrap attempt left raft state behind. That state must be deleted
     /// before raft starts.
     pub(crate) const fn is_wiping(&self) -> bool {
-        matches!(self.ledger.seat(), Seat::Wiping(_))
+        matches!(self.ledger.seat(), LedgerState::Wiping(_))
     }
 
     /// How long ago this server proposed or accepted the current bootstrap attempt. A restart
@@ -148,14 +148,14 @@ impl LedgerStore {
         }
         self.written.send_replace(next.clone());
         self.ledger = next;
-        self.speech.send_replace(speech(&self.ledger));
+        self.sender.send_replace(sender(&self.ledger));
         Ok(())
     }
 }
 
-fn speech(ledger: &Ledger) -> Option<Speech> {
+fn sender(ledger: &Ledger) -> Option<SenderCluster> {
     let cluster = ledger.raft_cluster()?;
-    Some(Speech {
+    Some(SenderCluster {
         cluster,
         has_committed: ledger.cluster().is_some(),
     })

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use quorate_autojoin::autopilot::QuorumLost;
 use quorate_autojoin::bootstrap::{Aborted, Waiting};
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::types::{ClusterId, Member, MemberStatus, Reason, short_list};
 
 /// Builds the status message that tells an operator what the bootstrap is waiting for. `starting`
 /// has the machines that are still starting, each with what its provider says about it.
-pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) -> Said {
+pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) -> Readiness {
     let mut missing = waiting.missing();
     let machines = short_list(starting.iter().map(|(name, why)| format!("{name} {why}")));
     let machines =
@@ -24,7 +24,7 @@ pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) ->
     if matches!(waiting, Waiting::Servers { .. }) {
         missing.extend(starting.keys().cloned());
     }
-    Said {
+    Readiness {
         reason: waiting.reason(),
         line,
         missing,
@@ -32,7 +32,7 @@ pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) ->
 }
 
 /// Builds the status message for the time between an aborted proposal and the next one.
-pub(super) fn aborted(why: &Aborted) -> Said {
+pub(super) fn aborted(why: &Aborted) -> Readiness {
     let reason = match why {
         Aborted::TooFew { .. } => Reason::WaitingUnknownPeers,
         _ => Reason::FoundingInProgress,
@@ -41,8 +41,8 @@ pub(super) fn aborted(why: &Aborted) -> Said {
 }
 
 /// Like [`aborted`], for any cause.
-pub(super) fn repeated(reason: Reason, why: &dyn std::fmt::Display) -> Said {
-    Said {
+pub(super) fn repeated(reason: Reason, why: &dyn std::fmt::Display) -> Readiness {
+    Readiness {
         reason,
         line: format!("the last bootstrap attempt was aborted, and will be repeated: {why}"),
         missing: Vec::new(),
@@ -50,16 +50,16 @@ pub(super) fn repeated(reason: Reason, why: &dyn std::fmt::Display) -> Said {
 }
 
 /// Builds the status message of a proposer whose gate is closed.
-pub(super) fn looking_for_backup() -> Said {
-    Said {
+pub(super) fn looking_for_backup() -> Readiness {
+    Readiness {
         line: "looking for a backup to restore".to_owned(),
-        ..Said::plain(Reason::FoundingInProgress)
+        ..Readiness::plain(Reason::FoundingInProgress)
     }
 }
 
 /// Builds the status message saying that this server belongs to `cluster`.
-pub(super) fn formed(cluster: ClusterId) -> Said {
-    Said {
+pub(super) fn formed(cluster: ClusterId) -> Readiness {
+    Readiness {
         reason: Reason::Formed,
         line: format!("in cluster {cluster}"),
         missing: Vec::new(),
@@ -71,7 +71,7 @@ pub(super) fn formed(cluster: ClusterId) -> Said {
 /// The message lists the cluster's failed servers, since they may be causing the wait. If gossip
 /// knows no live or failed server of the cluster, the cluster may no longer exist. The message then
 /// says that the cluster is known only from the data directory.
-pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
+pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Readiness {
     let with = |status: MemberStatus| {
         let servers = members
             .iter()
@@ -93,7 +93,7 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
         line.push_str("; unresponsive servers: ");
         line.push_str(&missing.join(", "));
     }
-    Said {
+    Readiness {
         reason: Reason::Joining,
         line,
         missing,
@@ -101,8 +101,8 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
 }
 
 /// Builds the status message for a cluster that has enough live voters but no leader.
-pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
-    Said {
+pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Readiness {
+    Readiness {
         reason: Reason::NoLeader,
         line: format!(
             "in cluster {cluster}, which has had no leader for at least {} s; its voters are \
@@ -114,8 +114,8 @@ pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
 }
 
 /// Builds the status message for a cluster whose remaining voters are too few to elect a leader.
-pub(super) fn quorum_lost(lost: &QuorumLost) -> Said {
-    Said {
+pub(super) fn quorum_lost(lost: &QuorumLost) -> Readiness {
+    Readiness {
         reason: Reason::QuorumLost,
         line: lost.to_string(),
         missing: lost

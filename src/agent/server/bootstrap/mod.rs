@@ -22,10 +22,11 @@ use std::time::Duration;
 
 use quorate_autojoin::bootstrap::machines::Claims;
 use quorate_autojoin::bootstrap::{
-    self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Says, Seat, Speech,
+    self, Answer, Change, Decision, Ledger, LedgerState, Message, Proposal, Question, Says,
+    SenderCluster,
 };
 use quorate_autojoin::peers::{self, Probe};
-use quorate_autojoin::why::{self, Said};
+use quorate_autojoin::why::{self, Readiness};
 use quorate_base::host::{SyncTimes, propagate_panic};
 use quorate_base::log::{debug, info, warn};
 use quorate_base::types::{ClusterId, NodeId, Reason, chain};
@@ -37,7 +38,7 @@ use crate::membership::conflicts;
 use crate::tasks::publish;
 
 use events::Events;
-use facts::Fates;
+use facts::ProposalStatuses;
 pub(crate) use facts::expectation;
 pub(crate) use gate::Plan;
 pub(crate) use gate::{Gate, Partners};
@@ -64,16 +65,16 @@ pub(crate) struct BootstrapDriver {
     ledger_store: Arc<Mutex<LedgerStore>>,
     written: watch::Receiver<Ledger>,
     sync_times: SyncTimes,
-    speech: watch::Receiver<Option<Speech>>,
+    sender: watch::Receiver<Option<SenderCluster>>,
     write_failure: watch::Receiver<ledger::WriteFailure>,
-    fates: std::sync::Mutex<Fates>,
+    fates: std::sync::Mutex<ProposalStatuses>,
     claims: std::sync::Mutex<Claims>,
     /// Whether the first round of join attempts has finished or timed out.
     sources_tried: watch::Sender<bool>,
-    said: watch::Sender<Said>,
+    said: watch::Sender<Readiness>,
     /// Publishes how many servers the bootstrap needs and which are present. The value is `None`
     /// once a cluster exists.
-    progress: watch::Sender<Option<why::Founding>>,
+    progress: watch::Sender<Option<why::BootstrapProgress>>,
     changed: Notify,
 }
 
@@ -86,7 +87,7 @@ impl BootstrapDriver {
         Self {
             settings,
             deps,
-            speech: ledger_store.speech(),
+            sender: ledger_store.sender(),
             write_failure: ledger_store.failure(),
             written: ledger_store.written(),
             sync_times: ledger_store.sync_times(),
@@ -94,25 +95,25 @@ impl BootstrapDriver {
             fates: std::sync::Mutex::default(),
             claims: std::sync::Mutex::default(),
             sources_tried: watch::Sender::new(false),
-            said: watch::Sender::new(Said::plain(Reason::Starting)),
+            said: watch::Sender::new(Readiness::plain(Reason::Starting)),
             progress: watch::Sender::new(None),
             changed: Notify::new(),
         }
     }
 
     /// The current status message of the bootstrap.
-    pub(crate) fn said(&self) -> Said {
+    pub(crate) fn said(&self) -> Readiness {
         self.said.borrow().clone()
     }
 
     /// Subscribes to the status message of the bootstrap.
-    pub(crate) fn watch(&self) -> watch::Receiver<Said> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Readiness> {
         self.said.subscribe()
     }
 
     /// Subscribes to the bootstrap's progress: how many servers it needs and which are present. The
     /// value is `None` once a cluster exists.
-    pub(crate) fn progress(&self) -> watch::Receiver<Option<why::Founding>> {
+    pub(crate) fn progress(&self) -> watch::Receiver<Option<why::BootstrapProgress>> {
         self.progress.subscribe()
     }
 
@@ -382,7 +383,7 @@ impl BootstrapDriver {
 
     /// Publishes the status message of the bootstrap. The message is one input to the agent's
     /// overall readiness status.
-    fn publish_status(&self, said: Said) {
+    fn publish_status(&self, said: Readiness) {
         self.said.send_if_modified(|now| {
             if *now == said {
                 return false;
@@ -404,7 +405,7 @@ impl BootstrapDriver {
     /// Publishes `said`, the reason why the bootstrap cannot proceed, then sleeps until it is worth
     /// trying again. Returns immediately if an input has changed since `Events::mark` was last
     /// called.
-    async fn wait(&self, said: Said, events: &mut Events) {
+    async fn wait(&self, said: Readiness, events: &mut Events) {
         self.publish_status(said);
         tokio::select! {
             () = self.changed.notified() => {}
@@ -416,7 +417,7 @@ impl BootstrapDriver {
     /// Logs Consul's "Attempting bootstrap" message when this server accepts a proposal. As in
     /// Consul, every member of the new cluster logs it.
     fn log_acceptance(&self, from: NodeId, next: &Ledger) {
-        let Seat::Promised {
+        let LedgerState::Promised {
             proposal,
             refused: false,
         } = next.seat()

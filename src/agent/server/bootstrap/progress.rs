@@ -2,14 +2,14 @@
 //! and which are missing.
 
 use quorate_autojoin::bootstrap::{Decision, Expectation, View, Waiting};
-use quorate_autojoin::why::Founding;
+use quorate_autojoin::why::BootstrapProgress;
 
 /// Summarises the bootstrap's progress for the status report. Returns `None` if a cluster already
 /// exists.
 ///
 /// The summary always lists the servers that are present. Some decisions add details, such as the
 /// proposer or the servers that do not respond.
-pub(super) fn describe(view: &View, decision: &Decision) -> Option<Founding> {
+pub(super) fn describe(view: &View, decision: &Decision) -> Option<BootstrapProgress> {
     let expect = match view.own.expectation {
         Expectation::Nothing => None,
         Expectation::Servers(count) => Some(count),
@@ -24,14 +24,14 @@ pub(super) fn describe(view: &View, decision: &Decision) -> Option<Founding> {
         .collect();
     here.push(own.clone());
     here.sort();
-    let progress = Founding {
+    let progress = BootstrapProgress {
         expect,
         here,
-        ..Founding::default()
+        ..BootstrapProgress::default()
     };
     match decision {
         Decision::Serve(_) | Decision::Join(_) => None,
-        Decision::Propose(_) => Some(Founding {
+        Decision::Propose(_) => Some(BootstrapProgress {
             proposer: Some(own),
             ..progress
         }),
@@ -42,22 +42,22 @@ pub(super) fn describe(view: &View, decision: &Decision) -> Option<Founding> {
     }
 }
 
-fn with_wait(progress: Founding, waiting: &Waiting) -> Founding {
+fn with_wait(progress: BootstrapProgress, waiting: &Waiting) -> BootstrapProgress {
     match waiting {
-        Waiting::UnknownPeers { .. } => Founding {
+        Waiting::UnknownPeers { .. } => BootstrapProgress {
             silent: waiting.missing(),
             ..progress
         },
-        Waiting::Blocked { cluster, .. } => Founding {
+        Waiting::Blocked { cluster, .. } => BootstrapProgress {
             silent: waiting.missing(),
             cluster: Some(*cluster),
             ..progress
         },
-        Waiting::StandBy { proposer } => Founding {
+        Waiting::StandBy { proposer } => BootstrapProgress {
             proposer: Some(proposer.to_string()),
             ..progress
         },
-        Waiting::InProgress { cluster, proposer } => Founding {
+        Waiting::InProgress { cluster, proposer } => BootstrapProgress {
             cluster: Some(*cluster),
             proposer: proposer.as_ref().map(ToString::to_string),
             ..progress

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use quorate_autojoin::autopilot::quorum_lost;
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::types::ClusterId;
 use quorate_raft::Status;
 use quorate_raft::view::until;
@@ -46,7 +46,7 @@ impl BootstrapDriver {
         }
     }
 
-    fn why_leaderless(&self, cluster: ClusterId, status: &Status) -> Said {
+    fn why_leaderless(&self, cluster: ClusterId, status: &Status) -> Readiness {
         let members = self.deps.gossip.servers();
         let silent = self.deps.peers.table(|table, now| table.silent(now));
         match quorum_lost(&peers(status), &servers(&members), &silent) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use quorate_autojoin::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
-use quorate_autojoin::why::Said;
+use quorate_autojoin::why::Readiness;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, RaftId, Reason, join_with};
 use quorate_raft::Peer;
@@ -36,13 +36,13 @@ pub(super) struct Failures {
     /// The servers that the failed proposals have asked.
     asked: BTreeSet<RaftId>,
     /// When the backoff ends, and the status to report until then.
-    backoff: Option<(Instant, Said)>,
+    backoff: Option<(Instant, Readiness)>,
 }
 
 impl Failures {
     /// The backoff that `draft` has to wait for. A server that was never asked ends the backoff,
     /// because it may be the one that was missing.
-    pub(super) fn backoff(&mut self, draft: &Draft) -> Option<(Instant, Said)> {
+    pub(super) fn backoff(&mut self, draft: &Draft) -> Option<(Instant, Readiness)> {
         let known = self.asked.len();
         self.asked.extend(draft.ask.iter().map(|it| it.raft_id));
         if self.asked.len() > known {

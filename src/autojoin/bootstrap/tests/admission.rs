@@ -8,14 +8,16 @@ use super::super::*;
 /// Server 2's decision on a raft message from cluster `speaks`.
 fn admission_for(ledger: &Ledger, speaks: u128, has_committed: bool) -> Admission {
     let raft = match ledger.seat() {
-        Seat::Founding(_) | Seat::Wiping(_) | Seat::Member(_) => Raft::Started,
-        Seat::Blank | Seat::Preparing(_) | Seat::Promised { .. } => Raft::Pristine,
+        LedgerState::Founding(_) | LedgerState::Wiping(_) | LedgerState::Member(_) => Raft::Started,
+        LedgerState::Blank | LedgerState::Preparing(_) | LedgerState::Promised { .. } => {
+            Raft::Pristine
+        }
     };
-    let speech = Speech {
+    let sender = SenderCluster {
         cluster: cluster(speaks),
         has_committed,
     };
-    admit(ledger, RaftId::new(2), raft, speech)
+    admit(ledger, RaftId::new(2), raft, sender)
 }
 
 const fn shut(why: Shut) -> Admission {
@@ -122,11 +124,11 @@ fn preparing_or_wiping_server_admits_nothing() {
 fn raft_data_without_ledger_admits_nothing() {
     let promise = proposal(1, &[1, 2, 3]);
     for ledger in [Ledger::default(), Ledger::default().with_promise(&promise)] {
-        let speech = Speech {
+        let sender = SenderCluster {
             cluster: cluster(100),
             has_committed: true,
         };
-        let admission = admit(&ledger, RaftId::new(2), Raft::Started, speech);
+        let admission = admit(&ledger, RaftId::new(2), Raft::Started, sender);
         assert_eq!(admission, shut(Shut::LedgerLost));
     }
 }

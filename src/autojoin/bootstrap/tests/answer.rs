@@ -22,7 +22,7 @@ fn promised() -> View {
     view
 }
 
-fn fate_of(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
+fn fate_of(view: &View, proposal: &Proposal) -> (Option<Ledger>, ProposalStatus) {
     let step = answer(view, &Message::AskAbout(proposal.clone()));
     match step.answer.says {
         Says::Fate(fate) => (step.write, fate),
@@ -39,7 +39,7 @@ fn blank_server_stores_promise_and_accepts() {
     assert_eq!(ledger, view.ledger.with_promise(&wanted));
     let answer = Answer {
         from: RaftId::new(2),
-        standing: Standing::Promised(cluster(100)),
+        standing: BootstrapState::Promised(cluster(100)),
         says: Says::Yes {
             cluster: cluster(100),
             electorate: 4,
@@ -113,7 +113,7 @@ fn prepare_is_rejected_for_each_reason() {
     assert_eq!(no(&member, &good), No::InCluster(cluster(7)));
 
     let mut told = view(2, &[3]);
-    told.peer_mut(3).last_said = Some(Standing::InCluster(cluster(7)));
+    told.peer_mut(3).last_said = Some(BootstrapState::InCluster(cluster(7)));
     assert_eq!(no(&told, &good), No::Heard(cluster(7)));
 
     let mut refused = promised();
@@ -151,7 +151,7 @@ fn told_of(strangers: u128) -> View {
     for n in 1000..1000 + strangers {
         let (ledger, fate) = fate_of(&view, &made_up(n));
         view.ledger = ledger.unwrap_or(view.ledger);
-        assert_eq!(fate, Fate::Dead);
+        assert_eq!(fate, ProposalStatus::Dead);
     }
     view
 }
@@ -172,9 +172,12 @@ fn made_up(proposer: u128) -> Proposal {
 #[test]
 fn forged_proposers_cause_bounded_writes() {
     let view = told_of(64);
-    assert_eq!(fate_of(&view, &made_up(5000)), (None, Fate::Unbound));
+    assert_eq!(
+        fate_of(&view, &made_up(5000)),
+        (None, ProposalStatus::Unbound)
+    );
     let (ledger, fate) = fate_of(&view, &proposal(1, &[1, 2, 3]));
-    assert_eq!((ledger.is_some(), fate), (true, Fate::Dead));
+    assert_eq!((ledger.is_some(), fate), (true, ProposalStatus::Dead));
     let step = answer(&view, &Message::Prepare(proposal(1, &[1, 2, 3])));
     assert!(matches!(step.answer.says, Says::Yes { .. }));
 }
@@ -184,8 +187,11 @@ fn cluster_member_reports_other_proposal_dead_without_write() {
     let mut view = view(2, &[1, 3]);
     view.ledger = view.ledger.with_cluster(cluster(7));
     let asked = proposal(1, &[1, 2, 3]);
-    assert_eq!(fate_of(&view, &asked), (None, Fate::Dead));
-    assert_eq!(fate_of(&view, &proposal(1, &[1, 3])), (None, Fate::Unbound));
+    assert_eq!(fate_of(&view, &asked), (None, ProposalStatus::Dead));
+    assert_eq!(
+        fate_of(&view, &proposal(1, &[1, 3])),
+        (None, ProposalStatus::Unbound)
+    );
 }
 
 #[test]
@@ -195,7 +201,7 @@ fn status_request_does_not_end_committed_bootstrap() {
     view.own.raft = Raft::Committed;
     let mut later = proposal(1, &[1, 2, 3]);
     later.ballot.round = 2;
-    assert_eq!(fate_of(&view, &later), (None, Fate::Unbound));
+    assert_eq!(fate_of(&view, &later), (None, ProposalStatus::Unbound));
 }
 
 #[test]
@@ -221,43 +227,49 @@ fn unbound_member_ends_proposal_durably() {
     let view = view(2, &[1, 3]);
     let asked = proposal(1, &[1, 2, 3]);
     let (ledger, fate) = fate_of(&view, &asked);
-    assert_eq!(fate, Fate::Dead);
+    assert_eq!(fate, ProposalStatus::Dead);
     let mut after = view;
     after.ledger = ledger.unwrap();
     assert_eq!(no(&after, &asked), No::Over);
-    assert_eq!(fate_of(&after, &asked), (None, Fate::Dead));
+    assert_eq!(fate_of(&after, &asked), (None, ProposalStatus::Dead));
 }
 
 #[test]
 fn non_member_cannot_end_proposal() {
     let asked = proposal(1, &[1, 2, 3]);
     // A witness.
-    assert_eq!(fate_of(&view(4, &[1, 2, 3]), &asked), (None, Fate::Unbound));
+    assert_eq!(
+        fate_of(&view(4, &[1, 2, 3]), &asked),
+        (None, ProposalStatus::Unbound)
+    );
     // A proposer that lost its ledger.
-    assert_eq!(fate_of(&view(1, &[]), &asked), (None, Fate::Unbound));
+    assert_eq!(
+        fate_of(&view(1, &[]), &asked),
+        (None, ProposalStatus::Unbound)
+    );
     // A member that lost its ledger and kept its raft data.
     let mut lost = view(2, &[1, 3]);
     lost.own.raft = Raft::Started;
-    assert_eq!(fate_of(&lost, &asked), (None, Fate::Unbound));
+    assert_eq!(fate_of(&lost, &asked), (None, ProposalStatus::Unbound));
     // A member that was wiped and has a new raft id.
     let mut wiped = view(2, &[1, 3]);
     wiped.own.server.raft_id = RaftId::new(22);
-    assert_eq!(fate_of(&wiped, &asked), (None, Fate::Unbound));
+    assert_eq!(fate_of(&wiped, &asked), (None, ProposalStatus::Unbound));
 }
 
 #[test]
 fn bound_server_reports_its_progress() {
     let asked = proposal(1, &[1, 2, 3]);
     let mut view = promised();
-    assert_eq!(fate_of(&view, &asked), (None, Fate::Pending));
+    assert_eq!(fate_of(&view, &asked), (None, ProposalStatus::Pending));
     view.ledger = view.ledger.with_refusal(true);
-    assert_eq!(fate_of(&view, &asked), (None, Fate::Refused));
+    assert_eq!(fate_of(&view, &asked), (None, ProposalStatus::Refused));
     view.ledger = view.ledger.with_founding(&asked);
-    assert_eq!(fate_of(&view, &asked), (None, Fate::Founding));
+    assert_eq!(fate_of(&view, &asked), (None, ProposalStatus::Founding));
     view.own.raft = Raft::Committed;
-    assert_eq!(fate_of(&view, &asked), (None, Fate::Committed));
+    assert_eq!(fate_of(&view, &asked), (None, ProposalStatus::Committed));
     view.ledger = view.ledger.with_cluster(cluster(100));
-    assert_eq!(fate_of(&view, &asked), (None, Fate::Committed));
+    assert_eq!(fate_of(&view, &asked), (None, ProposalStatus::Committed));
 }
 
 #[test]
@@ -267,9 +279,9 @@ fn aborted_proposer_reports_dead() {
         view.ledger
             .with_proposal(RaftId::new(1), cluster(100), vec![server(1), server(2)]);
     let begun = view.ledger.bound().unwrap().clone();
-    assert_eq!(fate_of(&view, &begun), (None, Fate::Pending));
+    assert_eq!(fate_of(&view, &begun), (None, ProposalStatus::Pending));
     view.ledger = view.ledger.restarted().unwrap();
-    assert_eq!(fate_of(&view, &begun), (None, Fate::Dead));
+    assert_eq!(fate_of(&view, &begun), (None, ProposalStatus::Dead));
 }
 
 #[test]
@@ -278,7 +290,7 @@ fn over_message_releases_only_uncommitted_promise() {
     let mut view = promised();
     let ledger = answer(&view, &Message::Over(ballot)).write.unwrap();
     assert_eq!(ledger, view.ledger.with_over(ballot));
-    assert_eq!(ledger.seat(), &Seat::Blank);
+    assert_eq!(ledger.seat(), &LedgerState::Blank);
 
     let earlier = Ballot { round: 0, ..ballot };
     assert_eq!(answer(&view, &Message::Over(earlier)).write, None);
@@ -291,7 +303,7 @@ fn over_message_releases_only_uncommitted_promise() {
     view.ledger = view.ledger.with_founding(&proposal(1, &[1, 2, 3]));
     view.own.raft = Raft::Started;
     let ledger = answer(&view, &Message::Over(ballot)).write.unwrap();
-    assert!(matches!(ledger.seat(), Seat::Wiping(_)));
+    assert!(matches!(ledger.seat(), LedgerState::Wiping(_)));
     view.own.raft = Raft::Committed;
     assert_eq!(answer(&view, &Message::Over(ballot)).write, None);
 }
@@ -301,7 +313,7 @@ fn state_request_writes_nothing() {
     let view = promised();
     let step = answer(&view, &Message::Ask);
     assert_eq!(step.write, None);
-    assert_eq!(step.answer.standing, Standing::Promised(cluster(100)));
+    assert_eq!(step.answer.standing, BootstrapState::Promised(cluster(100)));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::super::testing::{cluster, proposal, server, view};
 use super::super::*;
 
 /// Server 2, which promised server 1's proposal of servers 1 to 3. The proposal is overdue.
-fn promised(fates: &[(u128, Option<Fate>)]) -> View {
+fn promised(fates: &[(u128, Option<ProposalStatus>)]) -> View {
     let mut view = view(2, &[1, 3]);
     view.ledger = view.ledger.with_promise(&proposal(1, &[1, 2, 3]));
     view.is_overdue = true;
@@ -17,14 +17,14 @@ fn promised(fates: &[(u128, Option<Fate>)]) -> View {
 }
 
 /// The same, after it refused.
-fn refused(fates: &[(u128, Option<Fate>)]) -> View {
+fn refused(fates: &[(u128, Option<ProposalStatus>)]) -> View {
     let mut view = promised(fates);
     view.ledger = view.ledger.with_refusal(true);
     view
 }
 
 /// Server 1, the proposer, after initialising raft. The proposal is overdue.
-fn founder(fates: &[(u128, Option<Fate>)]) -> View {
+fn founder(fates: &[(u128, Option<ProposalStatus>)]) -> View {
     let mut view = view(1, &[2, 3]);
     view.ledger = view.ledger.with_founding(&proposal(1, &[1, 2, 3]));
     view.own.raft = Raft::Started;
@@ -33,7 +33,7 @@ fn founder(fates: &[(u128, Option<Fate>)]) -> View {
     view
 }
 
-fn tell(view: &mut View, fates: &[(u128, Option<Fate>)]) {
+fn tell(view: &mut View, fates: &[(u128, Option<ProposalStatus>)]) {
     let fates = fates.iter().map(|(n, fate)| (RaftId::new(*n), *fate));
     view.fates = fates.collect();
 }
@@ -115,8 +115,8 @@ fn proposer_that_prepares_waits_for_its_tally() {
 
 #[test]
 fn member_refuses_silent_or_unbound_proposer() {
-    for proposer in [None, Some(Fate::Unbound)] {
-        let view = promised(&[(1, proposer), (3, Some(Fate::Pending))]);
+    for proposer in [None, Some(ProposalStatus::Unbound)] {
+        let view = promised(&[(1, proposer), (3, Some(ProposalStatus::Pending))]);
         let ledger = view.ledger.with_refusal(true);
         assert_eq!(decide(&view), write(ledger, Change::Refused));
     }
@@ -124,7 +124,7 @@ fn member_refuses_silent_or_unbound_proposer() {
 
 #[test]
 fn member_with_started_raft_does_not_refuse() {
-    let mut view = promised(&[(1, None), (3, Some(Fate::Pending))]);
+    let mut view = promised(&[(1, None), (3, Some(ProposalStatus::Pending))]);
     view.ledger = view.ledger.with_founding(&proposal(1, &[1, 2, 3]));
     view.own.raft = Raft::Started;
     assert_eq!(decide(&view), blocked(&["s1"]));
@@ -132,15 +132,15 @@ fn member_with_started_raft_does_not_refuse() {
 
 #[test]
 fn responsive_proposer_is_not_refused() {
-    for proposer in [Fate::Pending, Fate::Founding] {
-        let view = promised(&[(1, Some(proposer)), (3, Some(Fate::Pending))]);
+    for proposer in [ProposalStatus::Pending, ProposalStatus::Founding] {
+        let view = promised(&[(1, Some(proposer)), (3, Some(ProposalStatus::Pending))]);
         assert_eq!(decide(&view), in_progress());
     }
 }
 
 #[test]
 fn silent_proposer_is_not_refused_while_member_bootstraps() {
-    let view = promised(&[(1, None), (3, Some(Fate::Founding))]);
+    let view = promised(&[(1, None), (3, Some(ProposalStatus::Founding))]);
     assert_eq!(decide(&view), blocked(&["s1"]));
 }
 
@@ -149,23 +149,26 @@ fn witness_never_refuses() {
     let mut view = view(4, &[1, 2, 3]);
     view.ledger = view.ledger.with_promise(&proposal(1, &[1, 2, 3]));
     view.is_overdue = true;
-    let pending = Some(Fate::Pending);
+    let pending = Some(ProposalStatus::Pending);
     tell(&mut view, &[(1, None), (2, pending), (3, pending)]);
     assert_eq!(decide(&view), blocked(&["s1"]));
-    let refused = Some(Fate::Refused);
+    let refused = Some(ProposalStatus::Refused);
     tell(&mut view, &[(1, None), (2, refused), (3, refused)]);
     assert_eq!(decide(&view), released(&view));
 }
 
 #[test]
 fn blocking_refusals_release_promise() {
-    let one = refused(&[(1, None), (3, Some(Fate::Pending))]);
+    let one = refused(&[(1, None), (3, Some(ProposalStatus::Pending))]);
     assert_eq!(decide(&one), blocked(&["s1"]));
-    let two = refused(&[(1, None), (3, Some(Fate::Refused))]);
+    let two = refused(&[(1, None), (3, Some(ProposalStatus::Refused))]);
     assert_eq!(decide(&two), released(&two));
-    let back = founder(&[(2, Some(Fate::Refused)), (3, Some(Fate::Refused))]);
+    let back = founder(&[
+        (2, Some(ProposalStatus::Refused)),
+        (3, Some(ProposalStatus::Refused)),
+    ]);
     assert_eq!(decide(&back), released(&back));
-    let early = founder(&[(2, Some(Fate::Refused)), (3, None)]);
+    let early = founder(&[(2, Some(ProposalStatus::Refused)), (3, None)]);
     assert_eq!(decide(&early), blocked(&["s3"]));
 }
 
@@ -173,37 +176,40 @@ fn blocking_refusals_release_promise() {
 fn refusals_of_non_members_are_ignored() {
     let view = refused(&[
         (1, None),
-        (3, Some(Fate::Pending)),
-        (4, Some(Fate::Refused)),
+        (3, Some(ProposalStatus::Pending)),
+        (4, Some(ProposalStatus::Refused)),
     ]);
     assert_eq!(decide(&view), blocked(&["s1"]));
 }
 
 #[test]
 fn dead_status_releases_promise() {
-    let view = promised(&[(1, None), (3, Some(Fate::Dead))]);
+    let view = promised(&[(1, None), (3, Some(ProposalStatus::Dead))]);
     assert_eq!(decide(&view), released(&view));
 }
 
 #[test]
 fn refusal_is_lifted_once_quorum_started_raft() {
-    let view = refused(&[(1, None), (3, Some(Fate::Founding))]);
+    let view = refused(&[(1, None), (3, Some(ProposalStatus::Founding))]);
     let ledger = view.ledger.with_refusal(false);
     assert_eq!(decide(&view), write(ledger, Change::Lifted));
-    let founder_alone = refused(&[(1, Some(Fate::Founding)), (3, Some(Fate::Pending))]);
+    let founder_alone = refused(&[
+        (1, Some(ProposalStatus::Founding)),
+        (3, Some(ProposalStatus::Pending)),
+    ]);
     assert_eq!(decide(&founder_alone), in_progress());
 }
 
 #[test]
 fn refusal_is_lifted_by_committed_status() {
-    let told = refused(&[(1, None), (3, Some(Fate::Committed))]);
+    let told = refused(&[(1, None), (3, Some(ProposalStatus::Committed))]);
     let ledger = told.ledger.with_refusal(false);
     assert_eq!(decide(&told), write(ledger, Change::Lifted));
 }
 
 #[test]
 fn proposal_committed_elsewhere_is_joined() {
-    let told = promised(&[(1, None), (3, Some(Fate::Committed))]);
+    let told = promised(&[(1, None), (3, Some(ProposalStatus::Committed))]);
     assert_eq!(decide(&told), Decision::Join(cluster(100)));
     let mut seen = promised(&[]);
     seen.ledger = seen.ledger.with_heard(cluster(100)).unwrap();
@@ -220,7 +226,7 @@ fn bound_server_does_not_join_other_cluster() {
 
 #[test]
 fn committed_bootstrap_is_never_abandoned() {
-    let refused = Some(Fate::Refused);
+    let refused = Some(ProposalStatus::Refused);
     let mut view = founder(&[(2, refused), (3, refused)]);
     view.own.raft = Raft::Committed;
     let ledger = view.ledger.with_cluster(cluster(100));

@@ -55,10 +55,10 @@ fn failed_blank_servers_leave_electorate() {
     }
     assert_eq!(view.electorate(), 3);
     view.peer_mut(4).last_said = None;
-    view.peer_mut(5).last_said = Some(Standing::Promised(cluster(100)));
+    view.peer_mut(5).last_said = Some(BootstrapState::Promised(cluster(100)));
     view.peer_mut(6).status = MemberStatus::Left;
     assert_eq!(view.electorate(), 5);
-    view.peer_mut(6).last_said = Some(Standing::Promised(cluster(100)));
+    view.peer_mut(6).last_said = Some(BootstrapState::Promised(cluster(100)));
     assert_eq!(view.electorate(), 6);
     assert_eq!(code(&view), "waiting-unknown-peers");
 }
@@ -103,7 +103,7 @@ fn replaced_failed_servers_do_not_block_bootstrap() {
     view.own.server = server(3);
     view.peers.remove(&NodeId::new(3));
     view.peers.insert(NodeId::new(4), peer(4));
-    for last_said in [Some(Standing::Blank), None] {
+    for last_said in [Some(BootstrapState::Blank), None] {
         view.peer_mut(1).last_said = last_said;
         view.peer_mut(2).last_said = last_said;
         assert_eq!(decide(&view), propose(&[3, 4, 5], &[4, 5]));

@@ -42,7 +42,7 @@ fn no_bootstrap_with_raft_data_but_no_ledger() {
     let mut view = view(1, &[2, 3]);
     view.own.raft = Raft::Started;
     assert_eq!(code(&view), "ledger-lost");
-    assert_eq!(view.standing(), Standing::Lost);
+    assert_eq!(view.standing(), BootstrapState::Lost);
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn announced_cluster_is_stored_and_joined() {
     view.peers.clear();
     view.ledger = ledger;
     assert_eq!(decide(&view), Decision::Join(cluster(7)));
-    assert_eq!(view.ledger.standing(), Standing::Heard(cluster(7)));
+    assert_eq!(view.ledger.standing(), BootstrapState::Heard(cluster(7)));
 }
 
 #[test]
@@ -62,14 +62,14 @@ fn failed_member_still_counts_for_its_cluster() {
     let mut view = view(1, &[2, 3, 4]);
     let peer = view.peer_mut(4);
     peer.status = MemberStatus::Failed;
-    peer.last_said = Some(Standing::InCluster(cluster(7)));
+    peer.last_said = Some(BootstrapState::InCluster(cluster(7)));
     assert_eq!(written(&view).1, Change::Heard(cluster(7)));
 }
 
 #[test]
 fn hearsay_cluster_blocks_bootstrap_without_being_stored() {
     let mut view = view(1, &[2, 3, 4]);
-    view.peer_mut(4).last_said = Some(Standing::Heard(cluster(7)));
+    view.peer_mut(4).last_said = Some(BootstrapState::Heard(cluster(7)));
     assert_eq!(decide(&view), Decision::Join(cluster(7)));
     view.peers.remove(&NodeId::new(4));
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
@@ -81,13 +81,13 @@ fn calling_cluster_blocks_bootstrap_without_being_stored() {
     let wanted = proposal(2, &[1, 2, 3]);
     view.called.insert(cluster(7));
     assert_eq!(decide(&view), Decision::Join(cluster(7)));
-    assert_eq!(view.standing(), Standing::Heard(cluster(7)));
+    assert_eq!(view.standing(), BootstrapState::Heard(cluster(7)));
     let step = answer(&view, &Message::Prepare(wanted.clone()));
     assert_eq!(step.write, None);
     assert!(matches!(step.answer.says, Says::No { why: No::Heard(it), .. } if it == cluster(7)));
     // After declaring the proposal dead, the server must still report the cluster it heard of.
     let step = answer(&view, &Message::AskAbout(wanted));
-    assert_eq!(step.answer.standing, Standing::Heard(cluster(7)));
+    assert_eq!(step.answer.standing, BootstrapState::Heard(cluster(7)));
     view.called.clear();
     assert_eq!(propose(&[1, 2, 3], &[2, 3]), decide(&view));
 }
@@ -188,13 +188,17 @@ fn silent_alive_server_is_not_blank() {
     view.peer_mut(4).contact = Contact::Silent;
     assert_eq!(code(&view), "waiting-unknown-peers");
     view.peer_mut(4).contact = Contact::Answered;
-    view.peer_mut(4).last_said = Some(Standing::Lost);
+    view.peer_mut(4).last_said = Some(BootstrapState::Lost);
     assert_eq!(code(&view), "waiting-unknown-peers");
 }
 
 #[test]
 fn majority_waits_for_attempt_of_live_server() {
-    for standing in [Standing::Proposing, Standing::Promised, Standing::Founding] {
+    for standing in [
+        BootstrapState::Proposing,
+        BootstrapState::Promised,
+        BootstrapState::Founding,
+    ] {
         let mut view = view(1, &[2, 3, 4]);
         view.peer_mut(4).last_said = Some(standing(cluster(100)));
         assert_eq!(code(&view), "founding-in-progress");
@@ -206,8 +210,8 @@ fn majority_waits_for_attempt_of_live_server() {
 #[test]
 fn waiting_server_names_proposer_of_attempt() {
     let mut view = view(1, &[2, 3, 4]);
-    view.peer_mut(2).last_said = Some(Standing::Promised(cluster(100)));
-    view.peer_mut(4).last_said = Some(Standing::Proposing(cluster(100)));
+    view.peer_mut(2).last_said = Some(BootstrapState::Promised(cluster(100)));
+    view.peer_mut(4).last_said = Some(BootstrapState::Proposing(cluster(100)));
     let waiting = Waiting::InProgress {
         cluster: cluster(100),
         proposer: Some("s4".parse().unwrap()),

@@ -30,12 +30,12 @@ fn member() -> Ledger {
 fn ended_proposal_releases_promise_and_wipes_raft() {
     let ballot = proposal(1, &[]).ballot;
     for ledger in [preparing(), promised(), promised().with_refusal(true)] {
-        assert_eq!(ledger.with_over(ballot).seat(), &Seat::Blank);
+        assert_eq!(ledger.with_over(ballot).seat(), &LedgerState::Blank);
     }
     let wiping = founding().with_over(ballot);
-    assert_eq!(wiping.seat(), &Seat::Wiping(proposal(1, &[1, 2])));
+    assert_eq!(wiping.seat(), &LedgerState::Wiping(proposal(1, &[1, 2])));
     assert_eq!(wiping.with_over(ballot), wiping);
-    assert_eq!(wiping.wiped().seat(), &Seat::Blank);
+    assert_eq!(wiping.wiped().seat(), &LedgerState::Blank);
     assert!(wiping.wiped().is_over(ballot));
     assert_eq!(member().with_over(ballot).seat(), member().seat());
 }
@@ -72,7 +72,7 @@ fn proposer_never_uses_a_round_twice() {
 
 #[test]
 fn restart_aborts_only_preparing_proposal() {
-    assert_eq!(preparing().restarted().unwrap().seat(), &Seat::Blank);
+    assert_eq!(preparing().restarted().unwrap().seat(), &LedgerState::Blank);
     let kept = [blank(), promised(), founding(), member()];
     for ledger in kept {
         assert_eq!(ledger.restarted(), None);
@@ -81,10 +81,10 @@ fn restart_aborts_only_preparing_proposal() {
 
 #[test]
 fn abandon_releases_only_bound_states() {
-    assert_eq!(promised().abandoned().unwrap().seat(), &Seat::Blank);
-    assert_eq!(preparing().abandoned().unwrap().seat(), &Seat::Blank);
+    assert_eq!(promised().abandoned().unwrap().seat(), &LedgerState::Blank);
+    assert_eq!(preparing().abandoned().unwrap().seat(), &LedgerState::Blank);
     let wiping = founding().abandoned().unwrap();
-    assert!(matches!(wiping.seat(), Seat::Wiping(_)));
+    assert!(matches!(wiping.seat(), LedgerState::Wiping(_)));
     for ledger in [blank(), member(), wiping] {
         assert_eq!(ledger.abandoned(), None);
     }
@@ -132,18 +132,18 @@ fn cluster_is_announced_only_when_it_has_committed() {
 fn ledger_state_maps_to_standing() {
     let ballot = proposal(1, &[]).ballot;
     let rows = [
-        (blank(), Standing::Blank),
-        (preparing(), Standing::Proposing(cluster(100))),
-        (promised(), Standing::Promised(cluster(100))),
-        (founding(), Standing::Founding(cluster(100))),
+        (blank(), BootstrapState::Blank),
+        (preparing(), BootstrapState::Proposing(cluster(100))),
+        (promised(), BootstrapState::Promised(cluster(100))),
+        (founding(), BootstrapState::Founding(cluster(100))),
         (
             founding().with_over(ballot),
-            Standing::Promised(cluster(100)),
+            BootstrapState::Promised(cluster(100)),
         ),
-        (member(), Standing::InCluster(cluster(7))),
+        (member(), BootstrapState::InCluster(cluster(7))),
         (
             blank().with_heard(cluster(8)).unwrap(),
-            Standing::Heard(cluster(8)),
+            BootstrapState::Heard(cluster(8)),
         ),
     ];
     for (ledger, standing) in rows {

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use quorate_base::types::{ClusterId, RaftId};
 
 use crate::bootstrap::{
-    Admission, Follower, Ledger, Offer, Predecessors, Raft, Speech, Succession, admit, consider,
+    Admission, Follower, Ledger, Offer, Predecessors, Raft, ReplacementDecision, SenderCluster,
+    admit, consider,
 };
 
 const OLD: ClusterId = ClusterId::new(1);
@@ -19,7 +20,7 @@ const NAMED: usize = 1;
 const BLANK: usize = 3;
 const CLIENT: usize = 4;
 
-type Rule = fn(&Follower, &Offer) -> Succession;
+type Rule = fn(&Follower, &Offer) -> ReplacementDecision;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct World {
@@ -59,12 +60,18 @@ impl World {
                 predecessors,
             },
         ) {
-            Succession::Record(more) => Ok(self.with(|it| it.record(at, &more))),
-            Succession::Follow(_) if agent.is_server => Err("a server changed its cluster"),
-            Succession::Follow(next) if next != NEW => Err("followed a cluster that nobody named"),
-            Succession::Follow(_) if !self.is_released => Err("followed while held"),
-            Succession::Follow(_) if self.led.contains(&OLD) => Err("left a cluster with a leader"),
-            Succession::Follow(next) => Ok(self.with(|it| it.agents[at].0 = Some(next))),
+            ReplacementDecision::Record(more) => Ok(self.with(|it| it.record(at, &more))),
+            ReplacementDecision::Follow(_) if agent.is_server => {
+                Err("a server changed its cluster")
+            }
+            ReplacementDecision::Follow(next) if next != NEW => {
+                Err("followed a cluster that nobody named")
+            }
+            ReplacementDecision::Follow(_) if !self.is_released => Err("followed while held"),
+            ReplacementDecision::Follow(_) if self.led.contains(&OLD) => {
+                Err("left a cluster with a leader")
+            }
+            ReplacementDecision::Follow(next) => Ok(self.with(|it| it.agents[at].0 = Some(next))),
         }
     }
 
@@ -78,11 +85,11 @@ impl World {
                 let ledger = own
                     .map(|own| Ledger::default().with_cluster(own))
                     .unwrap_or_default();
-                let speech = Speech {
+                let sender = SenderCluster {
                     cluster,
                     has_committed: true,
                 };
-                match admit(&ledger, RaftId::new(1), Raft::Pristine, speech) {
+                match admit(&ledger, RaftId::new(1), Raft::Pristine, sender) {
                     Admission::Shut(_) => {}
                     _ if own.is_some_and(|own| own != cluster) => {
                         return Err("two clusters merged");
@@ -164,7 +171,7 @@ fn model_detects_each_broken_rule() {
         ),
         (
             |agent, offer| match agent.cluster {
-                None => Succession::Record(offer.predecessors.clone()),
+                None => ReplacementDecision::Record(offer.predecessors.clone()),
                 Some(_) => consider(agent, offer),
             },
             "followed a cluster that nobody named",

@@ -23,7 +23,7 @@ fn begun(silent: u16) -> (View, Tally) {
 fn said(from: u128, says: Says) -> Answer {
     Answer {
         from: RaftId::new(from),
-        standing: Standing::Blank,
+        standing: BootstrapState::Blank,
         says,
     }
 }
@@ -63,7 +63,7 @@ fn why(verdict: Verdict) -> Aborted {
 fn proposal_is_stored_and_sent_to_members_and_witnesses() {
     let (view, tally) = begun(0);
     assert_eq!(view.ledger.bound(), Some(tally.proposal()));
-    assert!(matches!(view.ledger.seat(), Seat::Preparing(_)));
+    assert!(matches!(view.ledger.seat(), LedgerState::Preparing(_)));
     assert!(tally.proposal().is_sound());
     let members = [server(1), server(2), server(3)];
     assert_eq!(tally.proposal().members, members);
@@ -203,7 +203,7 @@ fn unrelated_responses_are_ignored() {
         yes(33, 4),
         said(3, late),
         said(3, Says::Noted),
-        said(3, Says::Fate(Fate::Pending)),
+        said(3, Says::Fate(ProposalStatus::Pending)),
     ];
     assert_eq!(heard(&tally, &strays).verdict(&view), Verdict::Pending);
 }

@@ -9,8 +9,8 @@ mod round;
 use super::budget::Budget;
 use super::evidence::Contacts;
 use super::{
-    Actions, Activity, Cost, Event, Evidence, Manner, Outcome, Policy, Reason, Source, SourceId,
-    Token, Waker, backoff,
+    Actions, Activity, Cost, Event, Evidence, Outcome, Policy, Reason, Source, SourceId,
+    SourceOptions, Token, Waker, backoff,
 };
 
 /// The retry-join state machine. See the [module documentation](crate::join) for how to drive it.
@@ -57,7 +57,10 @@ pub enum Phase {
 impl Engine {
     /// Creates an engine in [`Phase::New`]. A source's index in `sources` is its [`SourceId`].
     /// Sources beyond 65,536 are ignored; the configuration's limit is far lower.
-    pub fn new(policy: Policy, sources: impl IntoIterator<Item = impl Into<Manner>>) -> Self {
+    pub fn new(
+        policy: Policy,
+        sources: impl IntoIterator<Item = impl Into<SourceOptions>>,
+    ) -> Self {
         let numbered = (0..=u16::MAX).zip(sources);
         let fast_retries_left = if policy.founds {
             backoff::FAST_RETRIES_MAX
@@ -68,7 +71,7 @@ impl Engine {
             policy,
             phase: Phase::New,
             sources: numbered
-                .map(|(id, manner)| Source::new(SourceId(id), manner.into(), fast_retries_left))
+                .map(|(id, options)| Source::new(SourceId(id), options.into(), fast_retries_left))
                 .collect(),
             contacts: Contacts::default(),
             is_joined: false,

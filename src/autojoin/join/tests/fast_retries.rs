@@ -159,14 +159,14 @@ fn counted_attempts_get_no_fast_retries() {
 
 #[test]
 fn agent_without_cluster_polls_cheap_sources_only() {
-    use crate::join::{Cost, Manner};
+    use crate::join::{Cost, SourceOptions};
     let longest = |cost, retry_max, end| {
         let policy = Policy::configured(Duration::from_secs(30), NonZeroU32::new(retry_max));
-        let manner = Manner {
+        let options = SourceOptions {
             kind: Kind::Retry,
             cost,
         };
-        pauses_of(Engine::new(policy, [manner]).polling(true), [end; 10])
+        pauses_of(Engine::new(policy, [options]).polling(true), [end; 10])
             .into_iter()
             .max()
     };

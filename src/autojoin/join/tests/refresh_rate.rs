@@ -47,12 +47,12 @@ struct Simulation {
 
 impl Simulation {
     fn new(fake: &[FakeSource], seed: u64) -> Self {
-        let manner = |said: &FakeSource| Manner {
+        let options = |said: &FakeSource| SourceOptions {
             kind: Kind::Retry,
             cost: said.cost,
         };
         Self {
-            engine: Engine::new(Policy::default(), fake.iter().map(manner)),
+            engine: Engine::new(Policy::default(), fake.iter().map(options)),
             fake: fake.to_vec(),
             now: START,
             asleep: BTreeMap::new(),

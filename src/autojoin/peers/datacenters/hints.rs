@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use quorate_base::types::{ClusterId, Datacenter, ExponentialBackoff};
 
-use super::{Claim, Contact, Link, Met, SERVERS_MAX, Server, Table, Trouble, TroubleKind};
+use super::{
+    Claim, Contact, ExchangeFailure, ExchangeFailureKind, Link, Met, SERVERS_MAX, Server, Table,
+};
 
 /// Maximum number of addresses that are tried of one source, of callers, and of reports.
 const HINTS_MAX: usize = 256;
@@ -33,7 +35,7 @@ struct Attempts {
     /// `None` while one runs.
     next_at: Option<Duration>,
     backoff: ExponentialBackoff,
-    trouble: Option<Trouble>,
+    trouble: Option<ExchangeFailure>,
 }
 
 /// Where an address came from, and the datacenter that is expected there.
@@ -75,7 +77,7 @@ impl Hints {
     pub(super) fn record(
         &mut self,
         addr: SocketAddr,
-        outcome: &Result<Met, Trouble>,
+        outcome: &Result<Met, ExchangeFailure>,
         now: Duration,
     ) {
         for name in self.listed.values_mut().filter_map(|it| it.get_mut(&addr)) {
@@ -89,13 +91,13 @@ impl Hints {
 
     /// The failures worth a warning. A spoke need not reach another spoke, and a source may list
     /// machines that are no servers.
-    pub(super) fn troubles(&self, is_alone: bool) -> impl Iterator<Item = &Trouble> {
+    pub(super) fn troubles(&self, is_alone: bool) -> impl Iterator<Item = &ExchangeFailure> {
         self.attempts.values().filter_map(move |attempts| {
             let trouble = attempts.trouble.as_ref()?;
             let is_shown = match attempts.origin {
                 Origin::Caller => true,
-                Origin::Source => is_alone || trouble.kind >= TroubleKind::Refused,
-                Origin::Report => trouble.kind == TroubleKind::Conflict,
+                Origin::Source => is_alone || trouble.kind >= ExchangeFailureKind::Refused,
+                Origin::Report => trouble.kind == ExchangeFailureKind::Conflict,
             };
             is_shown.then_some(trouble)
         })

@@ -50,7 +50,7 @@ pub struct Met {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum TroubleKind {
+pub enum ExchangeFailureKind {
     Unreachable,
     /// The server answers, but is in no cluster yet.
     Waiting,
@@ -62,15 +62,15 @@ pub enum TroubleKind {
 
 /// A failed exchange.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
-    pub kind: TroubleKind,
+pub struct ExchangeFailure {
+    pub kind: ExchangeFailureKind,
     pub name: Option<Datacenter>,
     pub addr: SocketAddr,
     /// What was observed.
     pub cause: String,
 }
 
-impl std::fmt::Display for Trouble {
+impl std::fmt::Display for ExchangeFailure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.name {
             Some(name) => write!(f, "datacenter {name} at {}: {}", self.addr, self.cause),
@@ -85,7 +85,7 @@ struct Server {
     /// Its gossip address is the address of its server port for other datacenters.
     member: Member,
     /// The round-trip time, or why the last exchange failed. `None` before the first.
-    outcome: Option<Result<Duration, Trouble>>,
+    outcome: Option<Result<Duration, ExchangeFailure>>,
     digest: u64,
     is_probed: bool,
     /// Whether a request went to it since the last round of probes.
@@ -114,7 +114,7 @@ impl Server {
         self.outcome.as_ref()?.as_ref().ok().copied()
     }
 
-    fn trouble(&self) -> Option<&Trouble> {
+    fn trouble(&self) -> Option<&ExchangeFailure> {
         self.outcome.as_ref()?.as_ref().err()
     }
 
@@ -523,7 +523,7 @@ impl Table {
     }
 
     /// Records how an exchange or a request has ended.
-    pub fn record(&mut self, to: &Contact, outcome: Result<Met, Trouble>, now: Duration) {
+    pub fn record(&mut self, to: &Contact, outcome: Result<Met, ExchangeFailure>, now: Duration) {
         self.hints.record(to.addr, &outcome, now);
         let name = outcome.as_ref().map(|met| &met.name).ok();
         let row = name
@@ -608,11 +608,11 @@ impl Table {
     }
 
     /// What the operator should know: one entry for each datacenter or hinted address.
-    pub fn troubles(&self) -> Vec<&Trouble> {
+    pub fn troubles(&self) -> Vec<&ExchangeFailure> {
         let of_rows = self.rows.values().filter_map(|row| {
             let troubles = row.servers.iter().filter_map(Server::trouble);
             let worst = troubles.max_by_key(|it| it.kind);
-            worst.filter(|it| row.is_silent() || it.kind >= TroubleKind::Refused)
+            worst.filter(|it| row.is_silent() || it.kind >= ExchangeFailureKind::Refused)
         });
         let of_hints = self.hints.troubles(self.rows.is_empty());
         // An address of a silent row may be a hint too.

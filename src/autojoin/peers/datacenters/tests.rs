@@ -87,8 +87,8 @@ fn round(table: &mut Table, now: Duration, answers: fn(SocketAddr) -> bool) -> V
             digest: 7,
             took: Duration::from_millis(20),
         });
-        let trouble = Trouble {
-            kind: TroubleKind::Unreachable,
+        let trouble = ExchangeFailure {
+            kind: ExchangeFailureKind::Unreachable,
             name: to.name.clone(),
             addr: to.addr,
             cause: "connection refused".to_owned(),
@@ -316,8 +316,8 @@ fn address_that_is_both_a_server_and_a_hint_is_reported_once() {
     table.set_listed(0, &[addr(2, 3)]);
     for now in 1..4 {
         for to in table.next_round(at(now)) {
-            let trouble = Trouble {
-                kind: TroubleKind::Conflict,
+            let trouble = ExchangeFailure {
+                kind: ExchangeFailureKind::Conflict,
                 name: Some(dc(2)),
                 addr: to.addr,
                 cause: String::new(),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use quorate_base::types::{Reason, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Readiness, WarningCode, words};
 
 /// The servers have met, but must restore a backup first, and cannot.
 pub(in crate::why) fn backup(facts: &Facts, observed: &Observations) -> Outcome {
@@ -26,7 +26,7 @@ pub(in crate::why) fn backup(facts: &Facts, observed: &Observations) -> Outcome 
 /// Says what the bootstrap waits for. It never passes, because the server has no cluster.
 pub(in crate::why) fn progress(facts: &Facts, observed: &Observations) -> Outcome {
     let Some(state) = facts.founding.clone() else {
-        return Outcome::Unknown(Said::plain(Reason::Looking));
+        return Outcome::Unknown(Readiness::plain(Reason::Looking));
     };
     Outcome::Failed(match state.reason {
         Reason::WaitingForServers => too_few_servers(state, facts, observed),
@@ -39,7 +39,7 @@ pub(in crate::why) fn progress(facts: &Facts, observed: &Observations) -> Outcom
     })
 }
 
-fn too_few_servers(state: Said, facts: &Facts, observed: &Observations) -> Problem {
+fn too_few_servers(state: Readiness, facts: &Facts, observed: &Observations) -> Problem {
     if facts.sources.is_empty() && facts.is_alone {
         let said = state.and("no join address is set");
         return Problem::with_remedy(said, Reason::NoSources.advice());
@@ -65,7 +65,7 @@ fn too_few_servers(state: Said, facts: &Facts, observed: &Observations) -> Probl
 }
 
 /// What to do if the bootstrap waits for a machine that is still starting; `None` if it does not.
-pub(super) fn remedy_for_starting(state: &Said, observed: &Observations) -> Option<String> {
+pub(super) fn remedy_for_starting(state: &Readiness, observed: &Observations) -> Option<String> {
     let mut machines = observed.lookups.values().flat_map(|notes| &notes.starting);
     let (name, command) = machines.find(|(name, _)| state.missing.contains(name))?;
     let mut remedy =
@@ -88,7 +88,7 @@ pub(super) fn remedy_for_starting(state: &Said, observed: &Observations) -> Opti
     ))
 }
 
-fn silent_peers(state: Said, observed: &Observations) -> Problem {
+fn silent_peers(state: Readiness, observed: &Observations) -> Problem {
     let known = |name: &String| observed.servers.get_key_value(name);
     let servers: Vec<_> = state.missing.iter().filter_map(known).collect();
     if let Some((first, server)) = servers.first() {
@@ -142,7 +142,7 @@ fn silent_peers(state: Said, observed: &Observations) -> Problem {
     Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
 }
 
-fn not_added(mut state: Said, observed: &Observations) -> Problem {
+fn not_added(mut state: Readiness, observed: &Observations) -> Problem {
     let Some(lost) = &observed.lost_cluster else {
         return Problem::new(state);
     };

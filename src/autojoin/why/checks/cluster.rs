@@ -4,7 +4,7 @@ use quorate_base::types::{ClusterId, Reason, Stage, short_list};
 
 use super::replication::slow_disks;
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Said, Told, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Readiness, ServerReport, WarningCode, words};
 
 /// A new cluster serves nobody, and refuses the lost cluster's clients, until it has its backup.
 pub(in crate::why) fn restore(facts: &Facts, observed: &Observations) -> Outcome {
@@ -25,7 +25,7 @@ pub(in crate::why) fn new_servers(facts: &Facts, observed: &Observations) -> Out
     let Some(cluster) = facts.cluster.filter(|_| is_turned_away) else {
         return Outcome::Passed;
     };
-    let said = Said {
+    let said = Readiness {
         reason: Reason::NoLeader,
         line: format!(
             "no server of cluster {cluster} is alive, and the new ones are in no cluster yet: {}",
@@ -63,10 +63,10 @@ pub(in crate::why) fn quorum(facts: &Facts, observed: &Observations) -> Outcome 
     facts.cluster.map(problem).into()
 }
 
-fn lost_quorum(cluster: ClusterId, lost: &Said, observed: &Observations) -> Problem {
+fn lost_quorum(cluster: ClusterId, lost: &Readiness, observed: &Observations) -> Problem {
     let code = WarningCode::RestoreWaiting;
     if let Some(warning) = observed.warnings.get(&code) {
-        let said = Said::new(Reason::QuorumLost, "most voters are missing").and(&warning.line);
+        let said = Readiness::new(Reason::QuorumLost, "most voters are missing").and(&warning.line);
         return Problem::caused_by(said, code, &warning.advice).missing(&lost.missing);
     }
     if !observed.has_left {
@@ -82,7 +82,7 @@ fn lost_quorum(cluster: ClusterId, lost: &Said, observed: &Observations) -> Prob
          recover` here only if all current servers are lost for good, and no backup is newer."
     );
     Problem::caused_by(
-        Said::new(Reason::Joining, line),
+        Readiness::new(Reason::Joining, line),
         WarningCode::ServerLeft,
         remedy,
     )
@@ -95,16 +95,21 @@ pub(in crate::why) fn servers(facts: &Facts, observed: &Observations) -> Outcome
         return Outcome::Failed(Problem::new(said));
     }
     Outcome::Failed(match &facts.told {
-        None => return Outcome::Unknown(Said::new(Reason::Looking, "no server has answered yet")),
+        None => {
+            return Outcome::Unknown(Readiness::new(
+                Reason::Looking,
+                "no server has answered yet",
+            ));
+        }
         Some(Err(error)) => Problem::new(words::servers_silent(&facts.servers, error)),
         Some(Ok(told)) if !facts.has_leader() => relayed(told),
-        Some(Ok(_)) if facts.cluster.is_none() => Problem::new(Said::plain(Reason::Joining)),
+        Some(Ok(_)) if facts.cluster.is_none() => Problem::new(Readiness::plain(Reason::Joining)),
         Some(Ok(_)) => return Outcome::Passed,
     })
 }
 
 /// The advice for the server's code would make the operator change this client.
-fn relayed(told: &Told) -> Problem {
+fn relayed(told: &ServerReport) -> Problem {
     let said = words::told(told);
     if said.reason.stage() == Stage::Well {
         return Problem::new(said);

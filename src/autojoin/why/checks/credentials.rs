@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use quorate_base::types::{Reason, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{CHECK_CLOCKS, Facts, Observations, Problem, Said, WarningCode, words};
+use crate::why::{CHECK_CLOCKS, Facts, Observations, Problem, Readiness, WarningCode, words};
 
 /// Servers turn away a client without credentials in several ways, and only its enrolment tells why.
 /// A failed renewal is only a warning while the old credentials work.
@@ -118,7 +118,7 @@ pub(in crate::why) fn join(facts: &Facts, observed: &Observations) -> Outcome {
         Some(words::refused(refusal))
     } else if facts.is_alone && facts.is_called_with_another_key {
         let line = "agents with another gossip key, or with none, are contacting this agent";
-        Some(Said::new(Reason::KeyMismatch, line))
+        Some(Readiness::new(Reason::KeyMismatch, line))
     } else {
         let would_suffice = facts.waiting_bootstrap().is_some()
             && (1..=facts.strangers.len()).contains(&facts.lacking);
@@ -142,7 +142,7 @@ pub(in crate::why) fn other_agents(facts: &Facts, _: &Observations) -> Outcome {
 }
 
 /// The remedy for a mismatch of keys or certificates depends on where this agent's own come from.
-fn refusal_problem(said: Said, facts: &Facts, observed: &Observations) -> Problem {
+fn refusal_problem(said: Readiness, facts: &Facts, observed: &Observations) -> Problem {
     let is_mismatch = matches!(said.reason, Reason::TlsMismatch | Reason::KeyMismatch);
     if is_mismatch && observed.lacks_credentials {
         Problem::with_remedy(said, add_credentials(facts, &observed.name))
@@ -169,7 +169,7 @@ fn add_credentials(facts: &Facts, name: &str) -> String {
     )
 }
 
-fn compare_secret_files(said: &Said, facts: &Facts, name: &str) -> String {
+fn compare_secret_files(said: &Readiness, facts: &Facts, name: &str) -> String {
     let mut others: BTreeSet<&String> = facts.refusals().map(|refusal| &refusal.address).collect();
     if others.is_empty() {
         others.extend(&said.missing);

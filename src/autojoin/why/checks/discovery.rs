@@ -6,7 +6,7 @@ use quorate_base::types::Reason;
 
 use super::bootstrap::remedy_for_starting;
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Said, Source, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Readiness, Source, WarningCode, words};
 
 /// How a lookup can fail, starting with what an operator can repair most easily.
 const LOOKUP_FAILURES: [Reason; 7] = [
@@ -80,7 +80,7 @@ pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
         return Outcome::Passed;
     }
     let said = if facts.sources.is_empty() {
-        Some(Said::plain(Reason::NoSources))
+        Some(Readiness::plain(Reason::NoSources))
     } else {
         worst_failure(facts, observed, &JOIN_FAILURES)
     };
@@ -91,7 +91,7 @@ pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
     let awaits_start = facts
         .waiting_bootstrap()
         .is_some_and(|state| remedy_for_starting(state, observed).is_some());
-    let has_other_code = |said: &Said| match said.reason {
+    let has_other_code = |said: &Readiness| match said.reason {
         Reason::PeersUnreachable | Reason::NoSources => bootstraps,
         Reason::OnlySelf => awaits_start,
         _ => false,
@@ -111,7 +111,7 @@ fn depends_on_entries(facts: &Facts) -> bool {
 }
 
 /// Describes the entries that have the first of `failures` that occurs.
-fn worst_failure(facts: &Facts, observed: &Observations, failures: &[Reason]) -> Option<Said> {
+fn worst_failure(facts: &Facts, observed: &Observations, failures: &[Reason]) -> Option<Readiness> {
     let said = failures.iter().find_map(|&reason| {
         let sources = facts.sources.iter();
         let failed: Vec<&Source> = sources

@@ -5,7 +5,7 @@ use std::slice;
 use quorate_base::types::{Reason, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Readiness, WarningCode, words};
 
 /// A removed server is also leaving, and the removal says more.
 pub(in crate::why) fn running(facts: &Facts, _: &Observations) -> Outcome {
@@ -26,7 +26,7 @@ pub(in crate::why) fn own_address(_: &Facts, observed: &Observations) -> Outcome
 
 /// A server that cannot write names itself as missing, and the others repeat its status.
 pub(in crate::why) fn disk(facts: &Facts, observed: &Observations) -> Outcome {
-    let own = observed.disk_error.as_ref().map(|error| Said {
+    let own = observed.disk_error.as_ref().map(|error| Readiness {
         reason: Reason::FoundingBlocked,
         line: format!("{} cannot write to its disk: {error}", observed.name),
         missing: vec![observed.name.clone()],

@@ -6,7 +6,7 @@ use std::slice;
 use quorate_base::types::{Reason, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Said, WarningCode, words};
+use crate::why::{Facts, Observations, Problem, Readiness, WarningCode, words};
 
 /// An agent whose advertised address is wrong sees the others as the ones at fault.
 pub(in crate::why) fn advertised_address(facts: &Facts, observed: &Observations) -> Outcome {
@@ -20,7 +20,7 @@ pub(in crate::why) fn advertised_address(facts: &Facts, observed: &Observations)
             .or_else(|| lack_of_peers(facts))
             .or_else(|| silence.map(|error| words::servers_silent(&facts.servers, error)));
         if let Some(symptom) = symptom {
-            let said = Said::new(
+            let said = Readiness::new(
                 symptom.reason,
                 format!("{}; {}", warning.line, symptom.line),
             );
@@ -92,7 +92,7 @@ pub(in crate::why) fn server_port(facts: &Facts, observed: &Observations) -> Out
 }
 
 /// Describes the calls between servers that are due, but do not arrive.
-fn blocked_calls(facts: &Facts) -> Option<Said> {
+fn blocked_calls(facts: &Facts) -> Option<Readiness> {
     if facts.is_led {
         return facts.leader_unreached.clone();
     }
@@ -103,7 +103,7 @@ fn blocked_calls(facts: &Facts) -> Option<Said> {
 }
 
 /// Describes whom a client or a new server is missing.
-fn lack_of_peers(facts: &Facts) -> Option<Said> {
+fn lack_of_peers(facts: &Facts) -> Option<Readiness> {
     const WAITING: [Reason; 3] = [
         Reason::WaitingForServers,
         Reason::WaitingUnknownPeers,
@@ -115,7 +115,7 @@ fn lack_of_peers(facts: &Facts) -> Option<Said> {
     } else if let Some(state) = facts.bootstrap_in(&WAITING) {
         Some(state.clone())
     } else if facts.is_alone && failures.any(|failure| failure == Reason::PeersUnreachable) {
-        Some(Said::plain(Reason::PeersUnreachable))
+        Some(Readiness::plain(Reason::PeersUnreachable))
     } else {
         (!facts.is_server && facts.servers.is_empty()).then(|| words::no_servers(&facts.gone))
     }

@@ -3,7 +3,7 @@
 use quorate_base::types::{Reason, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Awaited, Facts, Observations, Problem, Said, Warning, WarningCode, words};
+use crate::why::{Awaited, Facts, Observations, Problem, Readiness, Warning, WarningCode, words};
 
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
     the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
@@ -46,7 +46,7 @@ pub(in crate::why) fn large_packets(facts: &Facts, observed: &Observations) -> O
         return Outcome::Passed;
     };
     let line = format!("writes keep timing out: {}", warning.line);
-    let said = Said::new(Reason::PortUnreached, line);
+    let said = Readiness::new(Reason::PortUnreached, line);
     Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
 }
 
@@ -56,7 +56,7 @@ pub(in crate::why) fn node_name(facts: &Facts, observed: &Observations) -> Outco
     let Some(warning) = observed.warnings.get(&code).filter(|_| !facts.is_current) else {
         return Outcome::Passed;
     };
-    let said = Said::new(Reason::Formed, warning.line.clone());
+    let said = Readiness::new(Reason::Formed, warning.line.clone());
     Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
 }
 
@@ -76,7 +76,7 @@ pub(in crate::why) fn catch_up(facts: &Facts, observed: &Observations) -> Outcom
 /// Names the slow disks as the cause of `effect`.
 pub(super) fn slow_disks(effect: &str, observed: &Observations) -> Problem {
     let names = short_list(&observed.slow_disks);
-    let said = Said {
+    let said = Readiness {
         reason: Reason::NoLeader,
         line: format!("{effect}; an fsync takes more than 1 s on the disk of {names}"),
         missing: observed.slow_disks.clone(),
@@ -89,7 +89,7 @@ pub(super) fn slow_disks(effect: &str, observed: &Observations) -> Problem {
 }
 
 fn stalled(line: String) -> Problem {
-    let said = Said::new(Reason::PortUnreached, line);
+    let said = Readiness::new(Reason::PortUnreached, line);
     Problem::caused_by(said, WarningCode::ReplicationStalled, STALL_ADVICE)
 }
 

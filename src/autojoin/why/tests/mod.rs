@@ -46,10 +46,10 @@ fn client() -> Facts {
     }
 }
 
-fn said(reason: Reason, missing: &[&str]) -> Said {
-    Said {
+fn said(reason: Reason, missing: &[&str]) -> Readiness {
+    Readiness {
         missing: missing.iter().map(|name| (*name).to_owned()).collect(),
-        ..Said::plain(reason)
+        ..Readiness::plain(reason)
     }
 }
 
@@ -131,7 +131,7 @@ fn told(facts: Facts, reason: Reason) -> Facts {
     Facts {
         servers: vec!["s1".to_owned()],
         is_alone: false,
-        told: Some(Ok(Told {
+        told: Some(Ok(ServerReport {
             by: "192.0.2.1:8300".to_owned(),
             said: said(reason, &["s2"]),
         })),

@@ -229,7 +229,7 @@ fn forced_leave_of_a_living_member_has_no_lasting_effect() {
         machine
             .detector
             .swim
-            .broadcast(&machine.table, &News::Intent(intent));
+            .broadcast(&machine.table, &Broadcast::Intent(intent));
         machine.with_table(now, |table| table.apply_intent(intent));
     });
     world.pass(Duration::from_secs(5));

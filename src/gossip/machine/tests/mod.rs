@@ -19,7 +19,7 @@ use super::*;
 use crate::ConflictKind;
 use crate::call::Partner;
 use crate::testing::says;
-use crate::wire::{Message, News};
+use crate::wire::{Broadcast, Message};
 
 /// A handler for the answer to a push/pull.
 type Take = fn(PushPull<'_>, SocketAddr, Message) -> Result<Partner, GossipError>;

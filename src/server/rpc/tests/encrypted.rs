@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_base::tls::make::{Ca, Wish};
+use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::tls::{Settings, Tls};
 use tempfile::TempDir;
 
@@ -35,13 +35,15 @@ impl Pki {
 
     /// Creates a certificate for a name, and returns settings that use it with full verification.
     fn strict(&self, name: &str) -> Settings {
-        let wish = Wish {
+        let parameters = CertificateParameters {
             name: name.to_owned(),
             days: 1,
             dns_names: Vec::new(),
             addresses: Vec::new(),
         };
-        let made = wish.make(&self.path("ca"), &self.path("ca-key")).unwrap();
+        let made = parameters
+            .make(&self.path("ca"), &self.path("ca-key"))
+            .unwrap();
         self.write(name, &made.certificate, &made.key);
         Settings {
             ca_file: Some(self.path("ca")),

@@ -600,7 +600,7 @@ impl Replica {
         self.objects(pull).await
     }
 
-    /// Completes `pull`, and stores its result unless that is held. Returns the granted scope.
+    /// Completes `pull`, and stores its result unless `hold_back` withholds it. Returns the granted scope.
     async fn copy(
         &self,
         pull: &mut Pull,

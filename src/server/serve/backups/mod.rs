@@ -75,7 +75,7 @@ impl Stores {
         Bucket::open_datacenter(location, &self.datacenter, &self.io, &self.queries).await
     }
 
-    /// This datacenter's part of the first place, which has the head record.
+    /// This datacenter's part of the first place, which has the manifest.
     pub async fn first(&self) -> Result<Bucket, BucketError> {
         let none = || BucketError::store("backup.url is not set");
         self.open(self.config.locations().next().ok_or_else(none)?)

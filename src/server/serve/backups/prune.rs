@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::backup::{Fork, Head, Name};
+use quorate_autojoin::backup::{Fork, Manifest, Name};
 use quorate_autojoin::why::{Warning, WarningCode};
 
 use super::Stores;
@@ -24,20 +24,21 @@ pub(super) struct Pruner {
 
 impl Pruner {
     /// Deletes failed uploads, and the backups beyond `retain` that are older than `verified`. Those that
-    /// the cluster's `head` has inherited go first.
+    /// the cluster's `manifest` has inherited go first.
     pub(super) async fn prune(
         &mut self,
         bucket: &Bucket,
-        head: Option<&Head>,
+        manifest: Option<&Manifest>,
         mut older: Vec<Name>,
         verified: Name,
         stores: &Stores,
     ) -> Result<(), BucketError> {
-        if head.is_some_and(|head| head.is_disputed() || head.is_lost()) {
+        if manifest.is_some_and(|manifest| manifest.is_disputed() || manifest.is_lost()) {
             return Ok(());
         }
-        let is_undone =
-            |name: &Name| head.is_some_and(|head| head.fork == Some(Fork::Reverted(*name)));
+        let is_undone = |name: &Name| {
+            manifest.is_some_and(|manifest| manifest.fork == Some(Fork::Reverted(*name)))
+        };
         older.retain(|name| *name != verified);
         self.unverified.retain(|name| older.contains(name));
         older.retain(|name| {
@@ -54,18 +55,19 @@ impl Pruner {
         self.delete(bucket, &older).await?;
 
         // Until the cluster has moved on, a successor would begin from an inherited backup.
-        let Some(head) =
-            head.filter(|head| verified.index > head.index && head.inherited.len() > room)
+        let Some(manifest) = manifest
+            .filter(|manifest| verified.index > manifest.index && manifest.inherited.len() > room)
         else {
             return Ok(());
         };
-        let (expired, _) = head.inherited.split_at(head.inherited.len() - room);
+        let (expired, _) = manifest.inherited.split_at(manifest.inherited.len() - room);
         let mut readable = expired.to_vec();
         self.leave_out_unreadable(bucket, &mut readable, stores)
             .await;
         self.delete(bucket, &readable).await?;
-        let forget = |head: &mut Head| head.inherited.retain(|name| !expired.contains(name));
-        bucket.change_head(head.cluster, forget).await
+        let forget =
+            |manifest: &mut Manifest| manifest.inherited.retain(|name| !expired.contains(name));
+        bucket.change_manifest(manifest.cluster, forget).await
     }
 
     async fn delete(&mut self, bucket: &Bucket, backups: &[Name]) -> Result<(), BucketError> {

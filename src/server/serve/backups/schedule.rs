@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_api::backups::Verified;
-use quorate_autojoin::backup::{Backup, Fork, Head, Location, Name, Position};
+use quorate_autojoin::backup::{Backup, Fork, Location, Manifest, Name, Position};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, ExponentialBackoff, RaftId};
@@ -128,9 +128,9 @@ impl Schedule<'_> {
             let has_writes = state.keys_and_acls_index() > self.saved_index;
             // A leader that has found no successor may lose its machine without a signal.
             let is_at_risk = self.is_young && has_writes || is_ending(&self.backups.raft);
-            let fork = lock(&self.backups.status.head)
+            let fork = lock(&self.backups.status.manifest)
                 .as_ref()
-                .and_then(|head| head.fork);
+                .and_then(|manifest| manifest.fork);
             if state.restore_index() > self.saved_index
                 || !draining_servers(&self.backups.raft).is_subset(&self.draining)
                 || (is_at_risk || fork == Some(Fork::Confirmed)) && began.elapsed() >= SHORT_PAUSE
@@ -144,8 +144,8 @@ impl Schedule<'_> {
     async fn has_vanished(&self, saved: Option<Saved>) -> Option<()> {
         let name = saved?.name;
         loop {
-            let head_created = self.backups.status.head_created.notified();
-            let _created_or_due = timeout(PRESENCE_INTERVAL, head_created).await;
+            let manifest_created = self.backups.status.manifest_created.notified();
+            let _created_or_due = timeout(PRESENCE_INTERVAL, manifest_created).await;
             if let Ok(bucket) = self.backups.stores.open(self.location).await
                 && bucket.has(name).await == Ok(false)
             {
@@ -181,9 +181,9 @@ impl Schedule<'_> {
         }
         let upload = Upload::new(raft.state(), raft, clock.now_ms(), &stores.keys).await?;
 
-        let is_confirmed = lock(&status.head)
+        let is_confirmed = lock(&status.manifest)
             .as_ref()
-            .is_some_and(|head| head.fork == Some(Fork::Confirmed));
+            .is_some_and(|manifest| manifest.fork == Some(Fork::Confirmed));
         let is_reverted = self.note_revert(&bucket, newest, upload.position).await?;
         let usable = backups.last().copied().filter(|_| !is_reverted);
         let kept = self
@@ -224,9 +224,9 @@ impl Schedule<'_> {
         self.is_young = count < YOUNG_BELOW && (retain == 0 || count < retain);
 
         let pruned = async {
-            let head = self.own_head(&bucket, cluster, is_confirmed).await?;
+            let manifest = self.own_manifest(&bucket, cluster, is_confirmed).await?;
             self.pruner
-                .prune(&bucket, head.as_ref(), backups, name, stores)
+                .prune(&bucket, manifest.as_ref(), backups, name, stores)
                 .await
         };
         let pruned = pruned.await;
@@ -234,7 +234,7 @@ impl Schedule<'_> {
         Ok(Some(Saved { name, bytes, age }))
     }
 
-    /// Returns whether the cluster's data has gone back behind `newest`. The head says so before an
+    /// Returns whether the cluster's data has gone back behind `newest`. The manifest says so before an
     /// upload displaces that backup.
     async fn note_revert(
         &self,
@@ -250,35 +250,40 @@ impl Schedule<'_> {
         note_revert(bucket, name, self.at == 0).await.map(|()| true)
     }
 
-    /// The head, if this destination has one that names `cluster`. A fork that an operator had confirmed
+    /// The manifest, if this destination has one that names `cluster`. A fork that an operator had confirmed
     /// before the backup ends here.
-    async fn own_head(
+    async fn own_manifest(
         &self,
         bucket: &Bucket,
         cluster: ClusterId,
         is_confirmed: bool,
-    ) -> Result<Option<Head>, BucketError> {
+    ) -> Result<Option<Manifest>, BucketError> {
         if self.at > 0 {
             return Ok(None);
         }
         if is_confirmed {
-            let end_fork = |head: &mut Head| {
-                head.fork
-                    .take_if(|fork| *fork == Fork::Confirmed && head.cluster == cluster);
+            let end_fork = |manifest: &mut Manifest| {
+                manifest
+                    .fork
+                    .take_if(|fork| *fork == Fork::Confirmed && manifest.cluster == cluster);
             };
-            bucket.change_head(cluster, end_fork).await?;
+            bucket.change_manifest(cluster, end_fork).await?;
         }
-        let Some(head) = bucket.head().await?.filter(|head| head.cluster == cluster) else {
+        let Some(manifest) = bucket
+            .manifest()
+            .await?
+            .filter(|manifest| manifest.cluster == cluster)
+        else {
             return Ok(None);
         };
         // New servers would notice this conflict too, and then wait.
-        let newest = bucket.newest_of_predecessor(&head).await?;
-        let mut next = head.clone();
+        let newest = bucket.newest_of_predecessor(&manifest).await?;
+        let mut next = manifest.clone();
         next.note_backup_of_predecessor(newest);
-        if next != head {
-            bucket.propose_head(Some(&head), next).await?;
+        if next != manifest {
+            bucket.propose_manifest(Some(&manifest), next).await?;
         }
-        Ok(Some(head))
+        Ok(Some(manifest))
     }
 
     /// Verifies the newest backup, unless a new one is needed. A new leader and a retry keep one that

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::backup::{Head, Machine, Name};
+use quorate_autojoin::backup::{Machine, Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::lock;
@@ -28,14 +28,14 @@ pub struct BackupStatus {
     has_moved: AtomicBool,
     /// Whether the store has shown that this server's cluster was replaced.
     is_fenced: AtomicBool,
-    /// The head as this member has last read it.
-    pub head: Mutex<Option<Head>>,
-    /// The errors by destination. That of the head has none.
+    /// The manifest as this member has last read it.
+    pub manifest: Mutex<Option<Manifest>>,
+    /// The errors by destination. That of the manifest has none.
     errors: Mutex<BTreeMap<Option<usize>, Warning>>,
     /// The old cluster's machines that still existed when the cloud was last asked.
     pub existing_machines: Mutex<Vec<String>>,
-    /// Tells that the store had no head, and so may have lost its backups too.
-    pub head_created: Notify,
+    /// Tells that the store had no manifest, and so may have lost its backups too.
+    pub manifest_created: Notify,
     /// What would block a restore, according to the cloud's last answers to this leader.
     pub forecast: Mutex<Option<Warning>>,
     /// This server's machine, once its cloud has named it.
@@ -65,10 +65,10 @@ impl BackupStatus {
             is_successor: AtomicBool::new(false),
             has_moved: AtomicBool::new(false),
             is_fenced: AtomicBool::new(false),
-            head: Mutex::default(),
+            manifest: Mutex::default(),
             errors: Mutex::default(),
             existing_machines: Mutex::default(),
-            head_created: Notify::new(),
+            manifest_created: Notify::new(),
             forecast: Mutex::default(),
             machine: Mutex::default(),
             finding: Mutex::default(),
@@ -152,7 +152,7 @@ impl BackupStatus {
         }
     }
 
-    /// Notes the leader's outcome at a destination, or with `None` that of the head.
+    /// Notes the leader's outcome at a destination, or with `None` that of the manifest.
     pub fn note(
         &self,
         warnings: &Warnings,
@@ -164,14 +164,14 @@ impl BackupStatus {
             Some(error) => errors.insert(destination, failure(error)),
             None => errors.remove(&destination),
         };
-        // Followers read the head too, and raise the same warning for reasons of their own.
+        // Followers read the manifest too, and raise the same warning for reasons of their own.
         if destination.is_none() && error.is_none() && before.is_none() {
             return;
         }
-        // The head is stored at the first destination.
+        // The manifest is stored at the first destination.
         let at = destination.unwrap_or(0);
-        let of_head = errors.get(&None).filter(|_| at == 0);
-        let shown = errors.get(&Some(at)).or(of_head);
+        let of_manifest = errors.get(&None).filter(|_| at == 0);
+        let shown = errors.get(&Some(at)).or(of_manifest);
         if let Some(Tracked { destination, .. }) = lock(&self.destinations).get_mut(at) {
             destination.error = shown.map(|warning| warning.line.clone());
         }

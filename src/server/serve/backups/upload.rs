@@ -73,14 +73,14 @@ impl<'a> Upload<'a> {
         bucket: &Bucket,
         cluster: ClusterId,
         led_until_ms: Option<u64>,
-        has_head: bool,
+        has_manifest: bool,
     ) -> Result<Position, BucketError> {
         let newest = bucket.describe_last(&bucket.backups(cluster).await?).await;
         if let Some(newest) = newest {
             match self.compare(bucket, newest, led_until_ms).await {
                 Ok(LastBackup::Covered) => return Ok(newest.position),
                 Ok(LastBackup::StoreAfterRevert) => {
-                    note_revert(bucket, newest.name, has_head).await?;
+                    note_revert(bucket, newest.name, has_manifest).await?;
                 }
                 // This server's key may be the wrong one, and would then make the newest backup useless.
                 Err(error @ BucketError::OtherKey(_)) => return Err(error),
@@ -113,20 +113,20 @@ impl<'a> Upload<'a> {
 }
 
 /// Reports that the cluster's data went back behind `undone`. Call this before an upload displaces that
-/// backup. Only the first destination has a head.
+/// backup. Only the first destination has a manifest.
 pub(super) async fn note_revert(
     bucket: &Bucket,
     undone: Name,
-    has_head: bool,
+    has_manifest: bool,
 ) -> Result<(), BucketError> {
     let url = bucket.location.below(&undone.to_string()).to_string();
     warn!(target: "agent.backup", url, "the newest backup has writes that this cluster lacks; taking another");
-    if !has_head {
+    if !has_manifest {
         return Ok(());
     }
     let cluster = undone.cluster;
     bucket
-        .change_head(cluster, |head| head.note_revert(cluster, undone))
+        .change_manifest(cluster, |manifest| manifest.note_revert(cluster, undone))
         .await
 }
 

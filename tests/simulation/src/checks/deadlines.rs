@@ -14,7 +14,7 @@ use crate::workload::{History, Renewals};
 
 /// How soon a leader must find a dead node amid other faults, in milliseconds. A node that the leader
 /// has never met is removed after 15 s, and agents with faults of their own probe more slowly. The
-/// manual's times for a single failure are checked in `season/endings.rs`.
+/// manual's times for a single failure are checked in `fault run/endings.rs`.
 const DEAD_MS: u64 = 20_000;
 /// How long a leader may take to notice a session and commit its end, in milliseconds.
 const EXPIRY_MS: u64 = 2_000;

@@ -11,7 +11,7 @@ use crate::computer::Computer;
 use crate::story;
 
 /// The least time that a learner must have been watched, in milliseconds: a little less than the
-/// `server_stabilization_time` of a season.
+/// `server_stabilization_time` of a fault run.
 const STABLE_MS: u64 = 1_500;
 /// How long after its fault has ended a server may still be taken for dead, in milliseconds.
 const LINGER_MS: u64 = 10_000;

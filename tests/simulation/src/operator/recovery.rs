@@ -17,7 +17,7 @@ const SYNC_MS: u64 = 130_000;
 /// How far a healthy follower may be behind its leader, in milliseconds.
 const LAG_MS: u64 = 1_000;
 /// How long clients that are not held need to follow a successor, in milliseconds: a little more than
-/// the `retry_interval` of a season.
+/// the `retry_interval` of a fault run.
 const FOLLOW_MS: u64 = 12_000;
 /// A key that is written after the backup.
 const LATER: &str = "/v1/kv/app/after-the-backup";

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_autojoin::bootstrap::{
-    Answer, Expectation, Fate, Ledger, Own, Peer, Raft, Says, Server, Standing, Unseen, View,
-    is_ignored_by_restore,
+    Answer, BootstrapState, Expectation, Ledger, Own, Peer, ProposalStatus, Raft, Says, Server,
+    Unseen, View, is_ignored_by_restore,
 };
 use quorate_autojoin::peers::FRESH;
 use quorate_base::host::{SyncTimes, lock};
@@ -24,7 +24,7 @@ const OVERDUE: Duration = Duration::from_secs(4);
 
 /// Each server's latest answer to the question of how a bootstrap attempt ended, with the time at
 /// which the answer was recorded. The answer is `None` if the server did not respond.
-pub(super) type Fates = BTreeMap<RaftId, (Option<Fate>, Instant)>;
+pub(super) type ProposalStatuses = BTreeMap<RaftId, (Option<ProposalStatus>, Instant)>;
 
 /// How long a failed write is reported. A proposer tries again within 7 s.
 const WRITE_FAILURE_TTL: Duration = Duration::from_secs(15);
@@ -148,8 +148,8 @@ impl BootstrapDriver {
         let (contact, last_said) = peers.table(|table, now| table.standing(role.raft_id, now));
         // A server that still waits for a replaced cluster is about to learn of that. Ask it again.
         let lost = self.deps.membership.predecessors();
-        let last_said =
-            last_said.filter(|said| !matches!(said, Standing::Heard(it) if lost.contains(*it)));
+        let last_said = last_said
+            .filter(|said| !matches!(said, BootstrapState::Heard(it) if lost.contains(*it)));
         Some(Peer {
             server: Server {
                 node_id: member.says.node_id,

@@ -3,7 +3,7 @@
 use rand::RngExt as _;
 
 use super::kinds::Kind;
-use super::{FAMILY, Later, Season};
+use super::{FAMILY, FaultRun, Later};
 use crate::clock::{DAY_MS, HOUR_MS};
 use crate::coverage::Event;
 use crate::net::{TICK_MS, Weather, What};
@@ -29,7 +29,7 @@ const WRITES: [&str; 5] = [
 /// How many clients a `ScaleOut` adds.
 const SCALE_OUT: usize = 8;
 
-impl Season {
+impl FaultRun {
     pub(super) fn in_ms(&mut self, least: u64, most: u64) -> u64 {
         self.world.now + self.world.rng.random_range(least..=most)
     }
@@ -184,7 +184,7 @@ impl Season {
         }
     }
 
-    /// Schedules the end of a fault, and makes the season last that long.
+    /// Schedules the end of a fault, and makes the fault run last that long.
     fn last_until(&mut self, until: u64, end: Later) {
         self.until = self.until.max(until + 1_000);
         self.later.push((until, end));

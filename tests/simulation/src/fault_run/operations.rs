@@ -1,7 +1,7 @@
 //! What happens to the servers of a healthy cluster, step by step, while faults go on among the
 //! clients. Each step says what the cluster must still do.
 
-use super::{FAMILY, Season};
+use super::{FAMILY, FaultRun};
 use crate::checks::Check;
 use crate::computer::Computer;
 use crate::coverage::counted;
@@ -89,7 +89,7 @@ impl Operation {
     }
 }
 
-impl Season {
+impl FaultRun {
     /// Runs an operation. It ends early if the run fails.
     pub(super) fn operate(&mut self, operation: Operation) -> Option<()> {
         self.world.tell(&format!("{operation:?}"));

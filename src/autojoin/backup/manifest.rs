@@ -1,7 +1,7 @@
-//! The head record: which cluster a store belongs to, and on which machines that cluster runs (ADR 62).
+//! The manifest: which cluster a store belongs to, and on which machines that cluster runs (ADR 62).
 //!
 //! A change creates the record with the next number, and only if that number is free. So of two
-//! servers that have read the same head, only one changes it.
+//! servers that have read the same manifest, only one changes it.
 
 use std::collections::BTreeSet;
 
@@ -26,9 +26,9 @@ const INHERITED_MAX: usize = 1_000;
 /// Stands for sources that the store has lost, and matches those of no server.
 pub const UNKNOWN_SOURCE: &str = "unknown";
 
-/// One version of the head record.
+/// One version of the manifest.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Head {
+pub struct Manifest {
     /// The number in the record's name, or 0 if the store has no record yet.
     #[serde(skip)]
     pub number: u64,
@@ -71,14 +71,14 @@ pub struct Head {
     pub complete_backup: Option<Name>,
 }
 
-/// Where the head's cluster is in its life.
+/// Where the manifest's cluster is in its life.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
     /// Its bootstrap may still fail. It has never served.
     Proposed,
     Serving,
-    /// It may not serve, and waits for a successor. The head lists only its survivors.
+    /// It may not serve, and waits for a successor. The manifest lists only its survivors.
     Lost {
         declared_by: Server,
         /// The position of its last backup at that time.
@@ -99,10 +99,10 @@ pub struct Challenge {
 pub struct Order {
     /// The order counts only for servers that reach this one.
     pub given_to: Server,
-    /// The head's cluster, or one of its rivals.
+    /// The manifest's cluster, or one of its rivals.
     #[serde(with = "as_text")]
     pub cluster: ClusterId,
-    /// The backup to restore, if that is not the head's newest.
+    /// The backup to restore, if that is not the manifest's newest.
     pub backup: Option<Backup>,
 }
 
@@ -118,7 +118,7 @@ pub enum Fork {
     Confirmed,
 }
 
-/// A cluster that the head has named earlier.
+/// A cluster that the manifest has named earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Predecessor {
     #[serde(with = "as_text")]
@@ -131,7 +131,7 @@ pub struct Predecessor {
     pub(crate) last_index: Option<u64>,
 }
 
-impl Head {
+impl Manifest {
     pub const fn new(cluster: ClusterId) -> Self {
         Self {
             number: 0,
@@ -168,7 +168,7 @@ impl Head {
         self.challenge.as_ref()?.order.as_ref()
     }
 
-    /// The head's cluster and its predecessors. Clients may belong to any of them.
+    /// The manifest's cluster and its predecessors. Clients may belong to any of them.
     pub fn lineage(&self) -> BTreeSet<ClusterId> {
         let earlier = self.predecessors.iter().map(|old| old.cluster);
         earlier.chain([self.cluster]).collect()
@@ -215,7 +215,7 @@ impl Head {
         newest.filter(displaces).or(self.backup)
     }
 
-    /// Makes [`Self::source`] the head's backup, so that a late upload of older data cannot hide it.
+    /// Makes [`Self::source`] the manifest's backup, so that a late upload of older data cannot hide it.
     pub(crate) fn with_newest(&self, newest: Option<Backup>) -> Self {
         Self {
             backup: self.source(newest),
@@ -305,7 +305,7 @@ impl Head {
         self.index.saturating_add(INDEX_GAP)
     }
 
-    /// The head once its cluster has this successor.
+    /// The manifest once its cluster has this successor.
     pub fn succeeded_by(mut self, claim: SuccessorRecord) -> Self {
         let old = Predecessor {
             cluster: self.cluster,
@@ -344,7 +344,7 @@ impl Head {
         next
     }
 
-    /// Adds the list that a leader before 0.7 keeps instead of the head.
+    /// Adds the list that a leader before 0.7 keeps instead of the manifest.
     pub fn add_servers(&mut self, listed: Vec<Server>) {
         for server in listed {
             if let Some(known) = self.servers.iter_mut().find(|known| known.is(&server)) {

@@ -26,13 +26,13 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::advice::unusable;
-use super::blank::Blank;
 use super::cloud::Forecast;
 use super::hold;
 use super::member::Watcher;
 use super::observe::{Observer, check_empty_store};
 use super::role::Roles;
-use crate::components::Parts;
+use super::uninitialised::UninitialisedServer;
+use crate::components::Components;
 use crate::membership::conflicts;
 use crate::membership::evidence::Evidence;
 use crate::server::bootstrap::Gate;
@@ -48,24 +48,36 @@ const CHUNK_BYTES: usize = 512 << 10;
 
 /// Runs until the agent stops.
 pub(crate) async fn run(
-    parts: Arc<Parts>,
+    components: Arc<Components>,
     gate: watch::Sender<Gate>,
     evidence: watch::Receiver<Evidence>,
 ) {
-    let Some((raft, stores)) = parts.raft_and_stores() else {
-        return parts.backups.set_successor(false);
+    let Some((raft, stores)) = components.raft_and_stores() else {
+        return components.backups.set_successor(false);
     };
-    let observer = |roles| Observer::new(&parts, stores, raft.status().id, roles, evidence.clone());
+    let observer = |roles| {
+        Observer::new(
+            &components,
+            stores,
+            raft.status().id,
+            roles,
+            evidence.clone(),
+        )
+    };
     let blank = async {
-        let has_handed_over = parts.dir.work(HandedOver::take).await.unwrap_or_default();
+        let has_handed_over = components
+            .dir
+            .work(HandedOver::take)
+            .await
+            .unwrap_or_default();
         // This server has restarted itself, which may have followed a call to the cloud.
-        if has_handed_over || parts.membership.predecessors().held().is_some() {
-            parts.machine.take_turn().await;
+        if has_handed_over || components.membership.predecessors().held().is_some() {
+            components.machine.take_turn().await;
         }
         conflicts::sources_tried(evidence.clone()).await;
-        Blank::new(observer(None)).run(&gate).await;
+        UninitialisedServer::new(observer(None)).run(&gate).await;
     };
-    let mut cluster = parts.membership.watch();
+    let mut cluster = components.membership.watch();
     let cluster = tokio::select! {
         biased;
         Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
@@ -74,43 +86,47 @@ pub(crate) async fn run(
     };
     let Some(cluster) = cluster else { return };
     let restore = async {
-        if !parts.backups.is_successor() {
+        if !components.backups.is_successor() {
             return;
         }
-        if holds_clients(&parts).await {
+        if holds_clients(&components).await {
             let successor = Successor {
-                parts: &parts,
+                components: &components,
                 stores,
                 raft,
                 cluster,
             };
             successor.run().await;
         }
-        parts.backups.set_successor(false);
-        hold::show(&parts, cluster);
-        parts.services.look_again();
+        components.backups.set_successor(false);
+        hold::show(&components, cluster);
+        components.services.look_again();
     };
     let watch = async {
-        hold::await_machine(&parts, cluster).await;
-        let roles = Roles::new(&parts, raft, cluster);
+        hold::await_machine(&components, cluster).await;
+        let roles = Roles::new(&components, raft, cluster);
         Watcher::new(observer(Some(roles)), raft, cluster)
             .run()
             .await;
     };
     tokio::join!(
         Box::pin(restore),
-        Box::pin(hold::run(&parts, raft, cluster)),
+        Box::pin(hold::run(&components, raft, cluster)),
         Box::pin(watch),
-        Box::pin(Forecast::new(&parts, stores, raft, evidence.clone()).run())
+        Box::pin(Forecast::new(&components, stores, raft, evidence.clone()).run())
     );
 }
 
 /// Whether the cluster that this server has just entered holds the clients of another. A server that
 /// joins during the restore learns that only from a member.
-async fn holds_clients(parts: &Parts) -> bool {
-    let is_held = || parts.membership.predecessors().held().is_some();
-    while !is_held() && !parts.raft_view.borrow().is_leader {
-        if parts.ask_own_servers().await.is_ok_and(|answered| answered) {
+async fn holds_clients(components: &Components) -> bool {
+    let is_held = || components.membership.predecessors().held().is_some();
+    while !is_held() && !components.raft_view.borrow().is_leader {
+        if components
+            .ask_own_servers()
+            .await
+            .is_ok_and(|answered| answered)
+        {
             break;
         }
         sleep(POLL_INTERVAL).await;
@@ -120,7 +136,7 @@ async fn holds_clients(parts: &Parts) -> bool {
 
 /// A server of a cluster whose clients are held.
 struct Successor<'a> {
-    parts: &'a Parts,
+    components: &'a Components,
     stores: &'a Stores,
     raft: &'a Raft,
     cluster: ClusterId,
@@ -128,12 +144,12 @@ struct Successor<'a> {
 
 impl Successor<'_> {
     async fn run(&self) {
-        let (warnings, mut is_claimed) = (&self.parts.why.warnings, false);
+        let (warnings, mut is_claimed) = (&self.components.why.warnings, false);
         // When the last step has failed, and when the present series of failures began.
         let (mut failed_at, mut sound_at) = (None::<Instant>, Instant::now());
         loop {
             // The hold has its own warning.
-            while self.parts.backups.may_be_replaced() {
+            while self.components.backups.may_be_replaced() {
                 sleep(POLL_INTERVAL).await;
             }
             match self.step(&mut is_claimed).await {
@@ -151,7 +167,7 @@ impl Successor<'_> {
                     sound_at = Instant::now();
                 }
                 Err(error) => {
-                    let old = self.parts.membership.predecessors().held();
+                    let old = self.components.membership.predecessors().held();
                     let warning = unusable(&error, old.unwrap_or(self.cluster));
                     warnings.set(WarningCode::RestoreWaiting, Some(warning));
                     failed_at = Some(Instant::now());
@@ -177,33 +193,33 @@ impl Successor<'_> {
     /// Returns whether nothing is left to do.
     async fn step(&self, is_claimed: &mut bool) -> Result<bool, BucketError> {
         // A follower that cannot reach the store learns from the others that the restore is done.
-        let is_held = self.parts.membership.predecessors().held().is_some();
-        if !is_held && !self.parts.backups.awaits_restore(self.raft) {
+        let is_held = self.components.membership.predecessors().held().is_some();
+        if !is_held && !self.components.backups.awaits_restore(self.raft) {
             return Ok(true);
         }
         if !*is_claimed {
-            let Some(head) = self.stores.first().await?.head().await? else {
+            let Some(manifest) = self.stores.first().await?.manifest().await? else {
                 let checked =
-                    check_empty_store(self.parts, self.stores, self.raft.status().id).await;
+                    check_empty_store(self.components, self.stores, self.raft.status().id).await;
                 return checked
                     .map(|()| true)
                     .map_err(|missed| BucketError::store(missed.line));
             };
             // Without a claim, an operator holds the clients in order to restore by hand.
-            *is_claimed = head.backup.is_some() && head.lineage().contains(&self.cluster);
+            *is_claimed = manifest.backup.is_some() && manifest.lineage().contains(&self.cluster);
             if *is_claimed {
-                *lock(&self.parts.backups.finding) = BackupAvailability::Backup;
+                *lock(&self.components.backups.finding) = BackupAvailability::Backup;
             }
             return Ok(!*is_claimed);
         }
-        if !self.parts.backups.awaits_restore(self.raft) {
-            let held = self.parts.membership.predecessors().clusters();
-            let released = self.parts.record(all(held, true)).await;
+        if !self.components.backups.awaits_restore(self.raft) {
+            let held = self.components.membership.predecessors().clusters();
+            let released = self.components.record(all(held, true)).await;
             return released
                 .map(|()| true)
                 .map_err(|it| BucketError::store(chain(&it)));
         }
-        if self.parts.raft_view.borrow().is_leader {
+        if self.components.raft_view.borrow().is_leader {
             self.restore().await?;
         }
         Ok(false)
@@ -211,20 +227,20 @@ impl Successor<'_> {
 
     async fn restore(&self) -> Result<(), BucketError> {
         let bucket = self.stores.first().await?;
-        let head = bucket
-            .head()
+        let manifest = bucket
+            .manifest()
             .await?
-            .filter(|head| head.cluster == self.cluster);
+            .filter(|manifest| manifest.cluster == self.cluster);
         let missing =
             || BucketError::store(format!("{} has lost this cluster's claim", bucket.location));
-        let head = head.ok_or_else(missing)?;
-        if !head.is_led_by(self.cluster) {
-            let mut destinations = self.parts.backups.report().destinations.into_iter();
+        let manifest = manifest.ok_or_else(missing)?;
+        if !manifest.is_led_by(self.cluster) {
+            let mut destinations = self.components.backups.report().destinations.into_iter();
             let error = destinations.next().and_then(|it| it.error);
             return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
         }
-        let name = head.backup.ok_or_else(missing)?.name;
-        let (index, is_complete) = (head.index, head.complete_backup == Some(name));
+        let name = manifest.backup.ok_or_else(missing)?.name;
+        let (index, is_complete) = (manifest.index, manifest.complete_backup == Some(name));
         let (name, mut told) = (name.to_string(), Instant::now());
         let url = bucket.location.below(&name).to_string();
         info!(target: "agent.backup", url, "restoring the backup");
@@ -251,7 +267,7 @@ impl Successor<'_> {
         let (header, ..) = bucket.header(&name).await?;
         let restored = Restored {
             backup_taken_ms: header.taken_ms,
-            at_ms: self.parts.clock.now_ms(),
+            at_ms: self.components.clock.now_ms(),
             sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
         };
         if !is_complete {
@@ -281,12 +297,13 @@ impl Successor<'_> {
         };
         // Another leader may have restored during the download. From here on, only one upload can end.
         write(RestoreStep::Begin).await?;
-        let local = self.parts.router.local();
-        let Some(local) = local.filter(|_| self.parts.backups.awaits_restore(self.raft)) else {
+        let local = self.components.router.local();
+        let Some(local) = local.filter(|_| self.components.backups.awaits_restore(self.raft))
+        else {
             return write(RestoreStep::Abort).await;
         };
         // A leader without the setting may have added an older server.
-        if cluster_version(self.raft, &self.parts.gossip) < upgrade::V0_5 {
+        if cluster_version(self.raft, &self.components.gossip) < upgrade::V0_5 {
             return Err(
                 "not all servers are known to run 0.5; upgrade or remove the others".into(),
             );
@@ -309,7 +326,7 @@ fn all(clusters: impl IntoIterator<Item = ClusterId>, clients_follow: bool) -> P
     each.fold(Predecessors::default(), |all, it| all.merged(&it))
 }
 
-impl Parts {
+impl Components {
     /// Makes this blank server's cluster the successor of `lost`, which serves only after its restore.
     pub(super) async fn hold_clients_of(
         &self,

@@ -3,7 +3,7 @@
 use crate::coverage::counted;
 
 counted! {
-    /// A kind of fault. Each season uses a subset.
+    /// A kind of fault. Each fault run uses a subset.
     pub enum Kind {
         /// Two groups cannot reach each other.
         Partition,

@@ -4,14 +4,14 @@ use std::net::IpAddr;
 
 use rand::RngExt as _;
 
-use super::{FAMILY, Later, Season};
+use super::{FAMILY, FaultRun, Later};
 use crate::workload::Load;
 
 /// How many servers, and how many clients, run all programs. Every agent has a service and a session.
 const BUSY_SERVERS: usize = 3;
 const BUSY_CLIENTS: usize = 2;
 
-impl Season {
+impl FaultRun {
     /// Makes the image: a disk on which an agent has run without peers. As is usual, `node-id` is
     /// deleted afterwards.
     pub(super) fn make_image(&mut self, expect: Option<u32>) -> usize {

@@ -5,7 +5,7 @@ use quorate::raft::ServerState;
 use rand::RngExt as _;
 
 use super::kinds::Kind;
-use super::{FAMILY, Season};
+use super::{FAMILY, FaultRun};
 use crate::coverage::counted;
 use crate::net::TICK_MS;
 use crate::story;
@@ -38,7 +38,7 @@ counted! {
     }
 }
 
-impl Season {
+impl FaultRun {
     /// Hits the leader, and half of the time also the election that follows.
     pub(super) fn ambush(&mut self) -> Option<()> {
         let old = self.world.leader(FAMILY)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{FAMILY, Season};
+use super::{FAMILY, FaultRun};
 use crate::checks::Check;
 use crate::operator::Run as _;
 use crate::process::{Response, Running};
@@ -30,7 +30,7 @@ const LIMITS: &str = "/v1/operator/limits";
 /// How often the program got each status. It ends when this is dropped.
 type Counts = Mutex<BTreeMap<u16, u64>>;
 
-impl Season {
+impl FaultRun {
     /// Lets the program fill the state under two leaders, then slows it down and deletes its keys.
     pub(super) fn run_away(&mut self) -> Option<()> {
         let set = format!("PUT {LIMITS}");

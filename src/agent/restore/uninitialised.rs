@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use super::advice::{Advice, unreadable, unusable};
 use super::observe::Observer;
 use super::partners::{left_out, missed_backup, partners};
-use crate::components::Parts;
+use crate::components::Components;
 use crate::server::bootstrap::{Gate, Plan};
 
 /// The pause between two rounds. Each reads the store.
@@ -46,17 +46,17 @@ impl From<Warning> for Wait {
 }
 
 /// A server that has no cluster yet.
-pub(super) struct Blank<'a> {
-    parts: &'a Parts,
+pub(super) struct UninitialisedServer<'a> {
+    components: &'a Components,
     stores: &'a Stores,
     observer: Observer<'a>,
     verdict: Option<(Name, Verdict, Instant)>,
 }
 
-impl<'a> Blank<'a> {
+impl<'a> UninitialisedServer<'a> {
     pub(super) const fn new(observer: Observer<'a>) -> Self {
         Self {
-            parts: observer.parts,
+            components: observer.components,
             stores: observer.stores,
             observer,
             verdict: None,
@@ -66,16 +66,22 @@ impl<'a> Blank<'a> {
     /// Keeps the gate up to date. The caller drops this once the server is in a cluster.
     #[expect(clippy::infinite_loop, reason = "the caller ends it")]
     pub(super) async fn run(mut self, gate: &watch::Sender<Gate>) {
-        let (parts, mut predecessors) = (self.parts, self.parts.membership.watch_predecessors());
+        let (components, mut predecessors) = (
+            self.components,
+            self.components.membership.watch_predecessors(),
+        );
         loop {
-            let servers = parts.gossip.servers();
+            let servers = components.gossip.servers();
             let is_joining = alive_servers(&servers).any(|(it, _)| it.says.cluster.is_some());
-            let blank = match parts.bootstrap() {
+            let blank = match components.bootstrap() {
                 Some(bootstrap) if !is_joining => bootstrap.blank_servers().await,
                 _ => None,
             };
             let Some(blank) = blank else {
-                parts.why.warnings.set(WarningCode::RestoreWaiting, None);
+                components
+                    .why
+                    .warnings
+                    .set(WarningCode::RestoreWaiting, None);
                 tokio::time::sleep(PAUSE / 10).await;
                 continue;
             };
@@ -83,10 +89,10 @@ impl<'a> Blank<'a> {
             let examined = if let Ok(examined) = timeout(PAUSE * 2, &mut examining).await {
                 examined
             } else {
-                publish(parts, gate, Err(slow(parts).into())).await;
+                publish(components, gate, Err(slow(components).into())).await;
                 examining.await
             };
-            publish(parts, gate, examined).await;
+            publish(components, gate, examined).await;
             // Another server may not have looked into the store yet.
             let is_settled = matches!(*gate.borrow(), Gate::Closed)
                 || gate.borrow().accepts(blank.iter().copied());
@@ -97,7 +103,7 @@ impl<'a> Blank<'a> {
 
     /// Returns the open gate, or why it stays closed.
     async fn examine(&mut self) -> Result<Gate, Wait> {
-        let parts = self.parts;
+        let components = self.components;
         let (stage, observed, bucket) = self.observer.advance().await.map_err(unreadable)?;
         let is_exclusive = self
             .observer
@@ -109,12 +115,12 @@ impl<'a> Blank<'a> {
             warning,
             finding: Some(BackupAvailability::Backup),
         };
-        let (backup, index, head) = match (stage, &observed.head) {
+        let (backup, index, manifest) = match (stage, &observed.manifest) {
             (Stage::Idle, _) => return Ok(Gate::Open),
-            (Stage::Restore { backup, index }, Some(head)) => (backup, index, head),
+            (Stage::Restore { backup, index }, Some(manifest)) => (backup, index, manifest),
             (Stage::Blocked(Cause::EmptyStore), _) => {
                 return Err(Wait {
-                    warning: missed_backup(parts).await,
+                    warning: missed_backup(components).await,
                     finding: Some(BackupAvailability::OutOfReach),
                 });
             }
@@ -125,9 +131,9 @@ impl<'a> Blank<'a> {
             _ => return Ok(Gate::Closed),
         };
         let verified = self.verify(&bucket, backup).await;
-        verified.map_err(|error| with_backup(unusable(&error, head.cluster)))?;
-        parts
-            .hold_clients_of(head.lineage())
+        verified.map_err(|error| with_backup(unusable(&error, manifest.cluster)))?;
+        components
+            .hold_clients_of(manifest.lineage())
             .await
             .map_err(|error| {
                 with_backup(Warning::new(
@@ -136,9 +142,9 @@ impl<'a> Blank<'a> {
                 ))
             })?;
         Ok(Gate::Restores(Arc::new(Plan {
-            partners: partners(parts).await,
+            partners: partners(components).await,
             own_machine: observed.own.machine.clone(),
-            old: head.cluster,
+            old: manifest.cluster,
             bucket,
             backup,
             index,
@@ -162,31 +168,38 @@ impl<'a> Blank<'a> {
 }
 
 /// Sets the gate, the warning and the finding together, so that they never disagree.
-async fn publish(parts: &Parts, sender: &watch::Sender<Gate>, examined: Result<Gate, Wait>) {
+async fn publish(
+    components: &Components,
+    sender: &watch::Sender<Gate>,
+    examined: Result<Gate, Wait>,
+) {
     let warning = match &examined {
-        Ok(gate) => left_out(parts, gate),
+        Ok(gate) => left_out(components, gate),
         Err(wait) => Some(wait.warning.clone()),
     };
     let (gate, finding) = match examined {
         Ok(Gate::Open) => (Gate::Open, Some(BackupAvailability::Empty)),
         Ok(gate) => (gate, Some(BackupAvailability::Backup)),
         // The others have found that the old cluster is lost, and this server's fault must not hold them up.
-        Err(_) if parts.membership.predecessors().held().is_some() => (
-            Gate::Agrees(partners(parts).await),
+        Err(_) if components.membership.predecessors().held().is_some() => (
+            Gate::Agrees(partners(components).await),
             Some(BackupAvailability::OutOfReach),
         ),
         Err(wait) => (Gate::Closed, wait.finding),
     };
     if let Some(finding) = finding {
-        *lock(&parts.backups.finding) = finding;
+        *lock(&components.backups.finding) = finding;
     }
-    parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
+    components
+        .why
+        .warnings
+        .set(WarningCode::RestoreWaiting, warning);
     sender.send_replace(gate);
 }
 
 /// The warning for a round that lasts, which the store's own time limit ends only after minutes.
-fn slow(parts: &Parts) -> Warning {
-    let url = parts.backups.first_url().unwrap_or_default();
+fn slow(components: &Components) -> Warning {
+    let url = components.backups.first_url().unwrap_or_default();
     Warning::new(
         format!(
             "reading {url}, or asking the cloud, has not finished within {} s",

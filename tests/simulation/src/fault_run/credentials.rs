@@ -3,7 +3,7 @@
 use rand::RngExt as _;
 
 use super::endings::health;
-use super::{FAMILY, Later, Season};
+use super::{FAMILY, FaultRun, Later};
 use crate::checks::Check;
 use crate::operator::Run as _;
 use crate::oracle::alive;
@@ -16,7 +16,7 @@ const WATCH_MS: u64 = 4_000;
 /// How soon a changed rule reaches the enrolled nodes, in milliseconds.
 const RULE_MS: u64 = 3_000;
 
-impl Season {
+impl FaultRun {
     /// Restarts a client under another name, or under its first one again.
     pub(super) fn rename(&mut self, at: usize) {
         let computer = &mut self.world.computers[at];

@@ -18,12 +18,12 @@ const MEMORY_DIVISOR: usize = 16;
 
 /// The bytes that an agent's services and checks take, and may take.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Room {
+pub(super) struct Capacity {
     pub(super) taken: usize,
     pub(super) max: usize,
 }
 
-impl Default for Room {
+impl Default for Capacity {
     fn default() -> Self {
         let max = share_of(Real.memory());
         Self { taken: 0, max }
@@ -60,7 +60,7 @@ impl Table {
             new += check_bytes(check, service.or(stored));
             old += self.checks.get(&check.id).map_or(0, |row| row.bytes);
         }
-        let Room { taken, max } = self.room;
+        let Capacity { taken, max } = self.capacity;
         let more = new.saturating_sub(old);
         let share = max / 4 * 3;
         let fits_share = || taken + more <= share || self.bytes_of(caller) + more <= share;

@@ -4,7 +4,7 @@
 use quorate::types::Health;
 use serde_json::json;
 
-use super::{FAMILY, FORGOTTEN_AFTER, Season};
+use super::{FAMILY, FORGOTTEN_AFTER, FaultRun};
 use crate::checks::{Check, agent_nodes};
 use crate::operator::Run as _;
 use crate::security::APPLICATION;
@@ -18,7 +18,7 @@ const LEFT_MS: u64 = 5_000;
 /// The least lifetime of a token, and of a critical service, in milliseconds.
 const MINUTE_MS: u64 = 60_000;
 
-impl Season {
+impl FaultRun {
     /// Ends up to three clients and a follower one after the other, each in another way.
     pub(super) fn lose_nodes(&mut self) -> Option<()> {
         self.next = u64::MAX;

@@ -1,14 +1,14 @@
 //! Servers that return: after an orderly stop, with an empty disk, or with a reverted one.
 
 use super::operations::WRITE_MS;
-use super::{FAMILY, Season};
+use super::{FAMILY, FaultRun};
 use crate::checks::Check;
 use crate::operator::{Run as _, VOTERS_MS};
 
 /// How long a stop may take, in milliseconds.
 const STOP_MS: u64 = 15_000;
 
-impl Season {
+impl FaultRun {
     /// Restarts each server with a `bootstrap_expect` below their number, and then one more under that
     /// setting. As soon as that one is ready, the cluster must survive the loss of a minority.
     pub(super) fn restart_servers(&mut self, servers: &[usize]) -> Option<()> {

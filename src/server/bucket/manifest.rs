@@ -1,10 +1,10 @@
-//! Reads and changes the head record, and the two records that servers before 0.7 rely on.
+//! Reads and changes the manifest, and the two records that servers before 0.7 rely on.
 
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 use quorate_autojoin::backup::{
-    Head, History, Name, Phase, Server, SuccessorRecord, UNKNOWN_SOURCE,
+    History, Manifest, Name, Phase, Server, SuccessorRecord, UNKNOWN_SOURCE,
 };
 use quorate_base::log::debug;
 use quorate_base::types::ClusterId;
@@ -23,14 +23,14 @@ const KEPT: u64 = 10;
 /// How often a change is tried while other writers get ahead of it.
 const ATTEMPTS: usize = 5;
 
-/// The stored form of a head.
+/// The stored form of a manifest.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "format")]
 enum Record {
     #[serde(rename = "1")]
     First {
         #[serde(flatten)]
-        head: Head,
+        manifest: Manifest,
         /// The place for which the record was written. Version 0.7 records none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         place: Option<String>,
@@ -42,51 +42,54 @@ fn name(number: u64) -> String {
 }
 
 impl Bucket {
-    /// The head of the datacenter at this place, or `None` if that is empty. Once a head is stored,
+    /// The manifest of the datacenter at this place, or `None` if that is empty. Once a manifest is stored,
     /// this reads no object of an earlier cluster.
-    pub async fn head(&self) -> Result<Option<Head>, BucketError> {
-        let found = match self.stored_head().await? {
-            Some(head) => Some(head),
-            None => self.import_head().await?,
+    pub async fn manifest(&self) -> Result<Option<Manifest>, BucketError> {
+        let found = match self.stored_manifest().await? {
+            Some(manifest) => Some(manifest),
+            None => self.import_manifest().await?,
         };
-        let Some(mut head) = found else {
+        let Some(mut manifest) = found else {
             return Ok(None);
         };
-        // Servers of all versions claim a succession in the same way, and the head follows the claim.
+        // Servers of all versions claim a succession in the same way, and the manifest follows the claim.
         let mut seen = BTreeSet::new();
-        while seen.insert(head.cluster)
-            && let Some(claim) = self.successor(head.cluster).await?
+        while seen.insert(manifest.cluster)
+            && let Some(claim) = self.successor(manifest.cluster).await?
         {
-            head = head.succeeded_by(claim);
+            manifest = manifest.succeeded_by(claim);
         }
-        // A leader before 0.7 keeps this list instead of the head.
-        if head.leader.is_none() && !head.is_lost() {
-            match self.read(&format!("{}/{SERVERS}", head.cluster)).await {
+        // A leader before 0.7 keeps this list instead of the manifest.
+        if manifest.leader.is_none() && !manifest.is_lost() {
+            match self.read(&format!("{}/{SERVERS}", manifest.cluster)).await {
                 Ok(Some(listed)) => {
-                    head.phase = Phase::Serving;
-                    head.servers.clear();
-                    head.add_servers(listed);
+                    manifest.phase = Phase::Serving;
+                    manifest.servers.clear();
+                    manifest.add_servers(listed);
                 }
                 Ok(None) => {}
                 // Such a leader does not renew the list, so it may have been archived. New servers
                 // then wait for an operator.
-                Err(_) if head.phase == Phase::Serving => head.servers.clear(),
-                Err(BucketError::Damaged(_)) => head.servers.clear(),
+                Err(_) if manifest.phase == Phase::Serving => manifest.servers.clear(),
+                Err(BucketError::Damaged(_)) => manifest.servers.clear(),
                 Err(error) => return Err(error),
             }
         }
-        Ok(Some(head))
+        Ok(Some(manifest))
     }
 
-    /// The newest backup of the cluster that the head's has replaced.
-    pub async fn newest_of_predecessor(&self, head: &Head) -> Result<Option<Name>, BucketError> {
-        match head.predecessors.first() {
+    /// The newest backup of the cluster that the manifest's has replaced.
+    pub async fn newest_of_predecessor(
+        &self,
+        manifest: &Manifest,
+    ) -> Result<Option<Name>, BucketError> {
+        match manifest.predecessors.first() {
             Some(old) => Ok(self.backups(old.cluster).await?.pop()),
             None => Ok(None),
         }
     }
 
-    async fn stored_head(&self) -> Result<Option<Head>, BucketError> {
+    async fn stored_manifest(&self) -> Result<Option<Manifest>, BucketError> {
         let objects = self.below(HEAD).objects_within(RECORD_TIMEOUT).await?;
         let number = |object: &Object| object.path.strip_suffix(".json")?.parse::<u64>().ok();
         let Some(number) = objects.iter().filter_map(number).max() else {
@@ -104,30 +107,33 @@ impl Bucket {
             }
             error => error,
         });
-        let Record::First { mut head, place } = read?.ok_or_else(unlisted)?;
-        head.number = number;
+        let Record::First {
+            mut manifest,
+            place,
+        } = read?.ok_or_else(unlisted)?;
+        manifest.number = number;
         if place.is_some_and(|place| place != self.location.place()) {
-            head.forget_verdicts();
+            manifest.forget_verdicts();
         }
-        Ok(Some(head))
+        Ok(Some(manifest))
     }
 
-    async fn import_head(&self) -> Result<Option<Head>, BucketError> {
+    async fn import_manifest(&self) -> Result<Option<Manifest>, BucketError> {
         let history = self.history().await?;
-        let Some(mut head) = history.head() else {
+        let Some(mut manifest) = history.manifest() else {
             return Ok(None);
         };
-        // Since 0.7, whose backups have a term, only the lost head had the sources.
-        let source = history.source(head.cluster);
+        // Since 0.7, whose backups have a term, only the lost manifest had the sources.
+        let source = history.source(manifest.cluster);
         let newest = self.describe_last(source.as_slice()).await;
-        let had_head = newest.is_some_and(|newest| newest.position.term.is_some());
-        let sources = self.read(&format!("{}/{SOURCES}", head.cluster)).await;
-        head.sources = match sources {
+        let had_manifest = newest.is_some_and(|newest| newest.position.term.is_some());
+        let sources = self.read(&format!("{}/{SOURCES}", manifest.cluster)).await;
+        manifest.sources = match sources {
             Ok(Some(sources)) => sources,
-            Ok(None) if !had_head => Vec::new(),
+            Ok(None) if !had_manifest => Vec::new(),
             Ok(None) | Err(_) => vec![UNKNOWN_SOURCE.to_owned()],
         };
-        Ok(Some(head))
+        Ok(Some(manifest))
     }
 
     /// Lists all folders of the datacenter at this place, and reads the latest claims.
@@ -163,14 +169,18 @@ impl Bucket {
         Ok(history)
     }
 
-    /// Whether the head with this number has been followed by another. This is cheaper than a list.
-    pub async fn has_head_after(&self, number: u64) -> Result<bool, BucketError> {
+    /// Whether the manifest with this number has been followed by another. This is cheaper than a list.
+    pub async fn has_manifest_after(&self, number: u64) -> Result<bool, BucketError> {
         Ok(self.read::<Record>(&name(number + 1)).await?.is_some())
     }
 
-    /// Tries to make `next` the head in place of `old`. Only the next read tells whether that worked:
+    /// Tries to make `next` the manifest in place of `old`. Only the next read tells whether that worked:
     /// a create that was retried can meet its own object.
-    pub async fn propose_head(&self, old: Option<&Head>, next: Head) -> Result<(), BucketError> {
+    pub async fn propose_manifest(
+        &self,
+        old: Option<&Manifest>,
+        next: Manifest,
+    ) -> Result<(), BucketError> {
         // An operator has chosen a cluster that may have been replaced before.
         if old.is_some_and(|old| old.cluster != next.cluster) {
             self.delete_claim(next.cluster).await?;
@@ -182,7 +192,7 @@ impl Bucket {
             .then(|| (next.cluster, next.servers.clone()));
         let number = next.number + 1;
         let record = Record::First {
-            head: next,
+            manifest: next,
             place: Some(self.location.place()),
         };
         if !self.create(&name(number), &record).await? {
@@ -198,20 +208,23 @@ impl Bucket {
         Ok(())
     }
 
-    /// Applies `change` until the head shows it. An empty store begins with a head of `cluster`.
-    pub async fn change_head(
+    /// Applies `change` until the manifest shows it. An empty store begins with a manifest of `cluster`.
+    pub async fn change_manifest(
         &self,
         cluster: ClusterId,
-        change: impl Fn(&mut Head),
+        change: impl Fn(&mut Manifest),
     ) -> Result<(), BucketError> {
         for _ in 0..ATTEMPTS {
-            let head = self.head().await?.unwrap_or_else(|| Head::new(cluster));
-            let mut next = head.clone();
+            let manifest = self
+                .manifest()
+                .await?
+                .unwrap_or_else(|| Manifest::new(cluster));
+            let mut next = manifest.clone();
             change(&mut next);
-            if next == head {
+            if next == manifest {
                 return Ok(());
             }
-            self.propose_head(Some(&head), next).await?;
+            self.propose_manifest(Some(&manifest), next).await?;
         }
         Err(self.contended())
     }
@@ -234,7 +247,7 @@ impl Bucket {
         self.read(&format!("{cluster}/{SUCCESSOR}")).await
     }
 
-    /// Stores the claim unless `old` has a successor already. Only the head tells who has won.
+    /// Stores the claim unless `old` has a successor already. Only the manifest tells who has won.
     pub async fn claim(&self, old: ClusterId, claim: &SuccessorRecord) -> Result<(), BucketError> {
         // A store that ignores the condition should at least not overwrite an earlier claim.
         if self.successor(old).await?.is_none() {
@@ -254,7 +267,7 @@ impl Bucket {
         self.claim(old, claim).await
     }
 
-    /// Lets a replaced cluster become the head's again.
+    /// Lets a replaced cluster become the manifest's again.
     async fn delete_claim(&self, cluster: ClusterId) -> Result<(), BucketError> {
         if self.successor(cluster).await == Ok(None) {
             return Ok(());

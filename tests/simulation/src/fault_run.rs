@@ -1,4 +1,4 @@
-//! A season: one run whose agents and faults are all derived from the seed.
+//! A fault run: one run whose agents and faults are all derived from the seed.
 
 mod ambush;
 mod credentials;
@@ -28,15 +28,15 @@ use operations::Operation;
 
 /// The family that has clients, scaling groups and secrets. The other one only has three servers.
 const FAMILY: char = 'x';
-/// How many kinds of fault a season has.
+/// How many kinds of fault a fault run has.
 const KINDS_EACH: usize = 7;
-/// Each season picks one of these as the highest number of clients.
+/// Each fault run picks one of these as the highest number of clients.
 const CLIENTS_MAX: [u32; 8] = [1, 2, 2, 3, 5, 8, 16, 30];
-/// One season in this many has over 64 members instead, from where on gossip has a mode of its own.
+/// One fault run in this many has over 64 members instead, from where on gossip has a mode of its own.
 const LARGE_EVERY: u64 = 29;
-/// These faults need a quiet cluster, so chance alone brings each only a few times in 300 seasons.
+/// These faults need a quiet cluster, so chance alone brings each only a few times in 300 fault runs.
 const RARE_KINDS: [Kind; 3] = [Kind::LongCut, Kind::Wipe, Kind::Copy];
-/// In a cycle of this many seeds, each of the `RARE_KINDS` is forced on one season.
+/// In a cycle of this many seeds, each of the `RARE_KINDS` is forced on one fault run.
 const RARE_CYCLE: u64 = 31;
 /// The operations take turns in a cycle of this many seeds; the rest of them have none. Like
 /// `LARGE_EVERY` it is a prime, so that each operation meets each number of servers.
@@ -49,7 +49,7 @@ const SEASON_MS: u64 = 40_000;
 /// How long the programs are watched at the end, when all is quiet, in milliseconds.
 const QUIET_MS: u64 = 4_000;
 
-/// Each season picks one of these as its disks' maximum sync time, in milliseconds.
+/// Each fault run picks one of these as its disks' maximum sync time, in milliseconds.
 const SLOWEST_MS: [u64; 4] = [4, 4, 60, 300];
 /// The agents' arguments: short timeouts and short logs, so that more happens in less time.
 const WORDS: [&str; 4] = [
@@ -58,7 +58,7 @@ const WORDS: [&str; 4] = [
     "--hcl=raft_trailing_logs = 30",
     "--hcl=autopilot { server_stabilization_time = \"2s\" }",
 ];
-/// How long failed members are kept in seasons that wait for them to be forgotten.
+/// How long failed members are kept in fault runs that wait for them to be forgotten.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(10);
 
 /// A scheduled event, usually the end of a fault.
@@ -89,9 +89,9 @@ enum Sight {
     All,
 }
 
-/// A season under way.
+/// A fault run under way.
 #[derive(Debug)]
-pub struct Season {
+pub struct FaultRun {
     seed: u64,
     world: World,
     later: Vec<(u64, Later)>,
@@ -119,7 +119,7 @@ pub struct Season {
     is_operating: bool,
 }
 
-impl Season {
+impl FaultRun {
     /// Creates the scenario for a seed.
     pub fn new(seed: u64) -> Self {
         let mut world = World::new();
@@ -145,7 +145,7 @@ impl Season {
             _ => Security::new,
         };
         let has_cloud = kinds.contains(&Kind::Throttle) || world.rng.random_bool(0.2);
-        let mut season = Self {
+        let mut fault_run = Self {
             seed,
             later: Vec::new(),
             kinds,
@@ -177,21 +177,21 @@ impl Season {
             3 | 8 => (4, 3),
             _ => (3, 3),
         };
-        let has_image = season.world.rng.random_bool(0.25);
-        season.world.tell(&format!(
+        let has_image = fault_run.world.rng.random_bool(0.25);
+        fault_run.world.tell(&format!(
             "seed {seed}: {servers} servers expect {expect}; {clients} clients; secured: {is_secured}; \
              image: {has_image}; {}; disks up to {} ms; {:?}; {operation:?}",
-            season.source, season.slowest_ms, season.kinds
+            fault_run.source, fault_run.slowest_ms, fault_run.kinds
         ));
         if has_image {
-            season.server_image = Some(season.make_image(Some(expect)));
-            season.client_image = Some(season.make_image(None));
+            fault_run.server_image = Some(fault_run.make_image(Some(expect)));
+            fault_run.client_image = Some(fault_run.make_image(None));
         }
-        season.cast(FAMILY, servers, expect, clients, seed);
-        if seed.is_multiple_of(6) || season.kinds.contains(&Kind::Reuse) {
-            season.cast('y', 3, 3, 0, seed);
+        fault_run.cast(FAMILY, servers, expect, clients, seed);
+        if seed.is_multiple_of(6) || fault_run.kinds.contains(&Kind::Reuse) {
+            fault_run.cast('y', 3, 3, 0, seed);
         }
-        season
+        fault_run
     }
 
     /// The configuration of the next computer.
@@ -365,7 +365,7 @@ impl Season {
     }
 }
 
-impl Run for Season {
+impl Run for FaultRun {
     fn world(&self) -> &World {
         &self.world
     }
@@ -408,7 +408,7 @@ impl Run for Season {
     }
 }
 
-/// The names of all that the seasons must reach.
+/// The names of all that the fault runs must reach.
 pub fn counted() -> impl Iterator<Item = &'static str> {
     Kind::names()
         .chain(Target::names())
