@@ -7,9 +7,18 @@ small := "--no-default-features"
 default:
     @just --list
 
-# Run the unit tests, without the cloud SDKs. For use after every edit; `just lint` follows before a commit: just quick [FILTER]
-quick *ARGS:
-    cargo test --lib --no-fail-fast {{small}} {{ARGS}}
+# The simulation has no library to test. Naming it gives the dependencies the features of the whole agent, so that one build of them serves every crate.
+[doc("Run the unit tests of the crate in a folder, without the cloud SDKs. For use after every edit: just quick autojoin [FILTER]")]
+quick CRATE *ARGS:
+    cargo test --lib {{small}} --package {{ if CRATE == "cli" { "quorate" } else { "quorate-" + CRATE } }} --package quorate-simulation {{ARGS}}
+
+# Measure what an edit of one line costs until its unit tests and the debug agent can start: just edits [ROUNDS]
+edits ROUNDS="3":
+    tests/bench/edits {{ROUNDS}}
+
+# List the changes to the decisions that their unit tests miss; needs `cargo install cargo-mutants`, and edits the files while it runs: just mutants [--file src/autojoin/join/budget.rs]
+mutants *ARGS:
+    cargo mutants --in-place --package quorate-autojoin --exclude testing.rs --cargo-arg=--lib --cargo-arg=--package=quorate-simulation --output "${CARGO_TARGET_DIR:-target}" {{ARGS}}
 
 # Compile everything except the cloud SDKs.
 check:
@@ -28,10 +37,6 @@ fmt:
 test *ARGS:
     cargo test {{ARGS}}
 
-# Run the tests of one package whose names contain the filter: just test-one quorate rpc
-test-one PACKAGE FILTER:
-    cargo test --package {{PACKAGE}} {{small}} {{FILTER}}
-
 # Run the steps of "Getting started" with real processes, by a script that uses only Consul's commands: just walk 20
 walk RUNS="20":
     cargo build --release --bin quorate
@@ -41,7 +46,7 @@ walk RUNS="20":
 upgrade COMMIT="21413b87":
     QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade {{ if COMMIT == "286fcc0e" { "released::acl" } else if COMMIT =~ "9c2223c1|624c95ee|21413b87" { "--skip before_0_5" } else { "" } }}
 
-# Compare the public items of both crates with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
+# Compare the public items of `quorate` and `quorate-providers` with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
 public-api *ARGS:
     tests/released/public-api/check {{small}} {{ARGS}}
 
@@ -98,7 +103,7 @@ browser *ARGS:
 
 # Run gossip between 50 and between 150 agents in simulated time with many seeds, and print the figures of internals/gossip.md.
 crowd:
-    cargo test --release {{small}} -p quorate --lib crowd -- --ignored --nocapture
+    cargo test --release -p quorate-gossip --lib crowd -- --ignored --nocapture
 
 # Run one simulation with random faults, and print it line by line: just simulate 7
 simulate SEED:

@@ -7,7 +7,7 @@
 //!    +--- again when alone -----+                             +--> state <- local <- route <- http
 //! ```
 //!
-//! This module owns the clock, the randomness and the tasks. Most rules live in pure modules;
+//! This crate owns the clock, the randomness and the tasks. Most rules live in pure modules;
 //! `docs/internals/architecture.md` lists those that remain here. To embed an agent,
 //! call [`Agent::start`].
 //!
@@ -45,10 +45,8 @@ pub use error::{AgentError, End};
 pub use lifecycle::Agent;
 #[doc(hidden)]
 pub use lifecycle::internals::Internals;
-pub use lifecycle::run::run;
-pub use lifecycle::run::{await_interfaces, report_failed_start, run_agent};
+pub use lifecycle::run::{await_interfaces, report_failed_start, run, run_agent};
 pub use lifecycle::testing;
 pub use server::recover;
-pub use settings::Reload;
-pub use settings::Reloader;
+pub use settings::{Reload, Reloader};
 pub use tasks::runtime::as_client;

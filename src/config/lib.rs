@@ -6,7 +6,7 @@
 //! not read. An unsupported Consul setting causes a warning, or an error if ignoring it would be
 //! unsafe.
 //!
-//! This module writes no files and opens no ports. It returns warnings instead of logging them.
+//! This crate writes no files and opens no ports. It returns warnings instead of logging them.
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 

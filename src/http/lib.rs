@@ -1,6 +1,6 @@
 //! The Consul-compatible HTTP API: paths, parameters, headers, JSON and error messages.
 //!
-//! This module parses requests, enforces limits and formats responses. It reads through `api`, and
+//! This crate parses requests, enforces limits and formats responses. It reads through `api`, and
 //! asks the agent for everything else through the [`Node`] trait. The CLI's [`Client`] is here too, so that server and client
 //! share the JSON types.
 //!

@@ -1,11 +1,11 @@
-//! Consensus. Wraps openraft so that no other module depends on it.
+//! Consensus. Wraps openraft so that no other crate depends on it.
 //!
-//! This module keeps the log and the vote on disk, applies committed commands to [`State`], makes
+//! This crate keeps the log and the vote on disk, applies committed commands to [`State`], makes
 //! and installs snapshots, and turns openraft's metrics and errors into plain values. It decides
 //! nothing about membership: [`Raft::initialize`] is called only by the bootstrap protocol, and
 //! peers are added, promoted and removed by the leading agent.
 //!
-//! This module does not depend on sockets or gossip. Messages are sent through [`Transport`] and
+//! This crate does not depend on sockets or gossip. Messages are sent through [`Transport`] and
 //! received through [`Raft::handle`]. Each message carries its target's raft id, and any other node
 //! rejects it, so a wiped server cannot respond under its old id. The enclosing RPC frame carries
 //! the cluster id, so the logs of two clusters cannot mix.

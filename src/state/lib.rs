@@ -1,6 +1,6 @@
 //! The replicated state and its queries. The same log produces the same state on every server.
 //!
-//! This module does no I/O or logging, and uses no clock or randomness. Commands have the same
+//! This crate does no I/O or logging, and uses no clock or randomness. Commands have the same
 //! effects as in Consul, and queries report indexes in the same way. Consul clients rely on this
 //! for locks, watches and compare-and-set loops.
 //!

@@ -1,7 +1,7 @@
 //! Generates the README's table of clouds and the example files in `config/clouds` from each
 //! provider's description.
 //!
-//! Run `UPDATE=1 cargo test -p quorate-providers catalog` to update both. If a provider is not
+//! Run `UPDATE=1 cargo test --lib catalog` to update both. If a provider is not
 //! compiled in, its file is left unchanged.
 
 use std::path::{Path, PathBuf};
@@ -292,7 +292,7 @@ fn cloud_example_files_are_up_to_date() {
             continue;
         }
         let actual = std::fs::read_to_string(&path).unwrap_or_default();
-        let hint = "is old: UPDATE=1 cargo test -p quorate-providers catalog";
+        let hint = "is old: UPDATE=1 cargo test --lib catalog";
         assert_eq!(actual, wanted, "{} {hint}", path.display());
     }
 }

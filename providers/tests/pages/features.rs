@@ -1,5 +1,5 @@
 //! Generates the README's table "What each provider gives" from the providers' answers to their
-//! recorded responses. Run `UPDATE=1 cargo test -p quorate-providers pages` to update it.
+//! recorded responses. Run `UPDATE=1 cargo test --lib pages` to update it.
 
 use std::collections::BTreeMap;
 

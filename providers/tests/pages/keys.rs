@@ -1,6 +1,6 @@
 //! Generates `keys.md`, the reference of each provider and its keys.
 //!
-//! Run `UPDATE=1 cargo test -p quorate-providers pages` to update it. If a provider is not
+//! Run `UPDATE=1 cargo test --lib pages` to update it. If a provider is not
 //! compiled in, its section is left unchanged.
 
 use std::collections::BTreeMap;
@@ -127,7 +127,7 @@ fn key_reference_is_up_to_date() {
         assert_eq!(
             known.get(title),
             Some(body),
-            "{title} in keys.md is old: UPDATE=1 cargo test -p quorate-providers pages"
+            "{title} in keys.md is old: UPDATE=1 cargo test --lib pages"
         );
     }
 }

@@ -18,6 +18,6 @@ fn update_readme(begin: &str, end: &str, wanted: &str) {
         std::fs::write(path, format!("{before}{begin}{wanted}{end}{after}")).unwrap();
         return;
     }
-    let hint = "the README's table is old: UPDATE=1 cargo test -p quorate-providers pages";
+    let hint = "the README's table is old: UPDATE=1 cargo test --lib pages";
     assert_eq!(found, wanted, "{hint}");
 }

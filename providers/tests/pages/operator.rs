@@ -202,6 +202,6 @@ async fn operator_page_is_up_to_date() {
     let actual = std::fs::read_to_string(&path).unwrap_or_default();
     assert_eq!(
         actual, page,
-        "operator.md is old: UPDATE=1 cargo test -p quorate-providers operator"
+        "operator.md is old: UPDATE=1 cargo test --lib operator"
     );
 }
