@@ -314,7 +314,7 @@ impl Issuer {
             .former_name
             .as_ref()
             .and_then(|name| state.contact(name.as_str()));
-        former.is_some_and(|former| former.advertised == caller.advertised())
+        former.is_some_and(|former| caller.has_addresses_of(former))
     }
 
     /// The name under which a renamed machine can go on, because its join token is spent. A copy of a

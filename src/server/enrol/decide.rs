@@ -39,7 +39,7 @@ pub(super) struct Candidate<'a> {
     /// The key and the name with which its disk was enrolled before. It has not proved that.
     pub(super) former_key: Option<&'a [u8]>,
     pub(super) former_name: Option<&'a NodeName>,
-    /// Whether it has the address from which that key last called, so that it was renamed and not copied.
+    /// Whether it has the address from which that name last called, so that it was renamed and not copied.
     pub(super) is_renamed: bool,
     pub(super) origin: Origin,
     pub(super) now_ms: u64,
@@ -368,7 +368,10 @@ impl Situation<'_> {
             .into_iter()
             .flat_map(|key| self.enrolment.of_key(key));
         let former = former.filter(|old| {
-            old.method.group().is_some() && old.instance.is_empty() && !is_in_use(&old.name)
+            Some(&old.name) == candidate.former_name
+                && old.method.group().is_some()
+                && old.instance.is_empty()
+                && !is_in_use(&old.name)
         });
         let replaced = replaced.into_iter().chain(former).cloned().collect();
         Ok(Decision {

@@ -21,7 +21,7 @@ use quorate_config::EnrolmentConfig;
 use quorate_gossip::Gossip;
 use quorate_providers::Io;
 use quorate_raft::{Freshness, Raft};
-use quorate_state::enrolment::{Change, GroupMember, Method, NodeCa};
+use quorate_state::enrolment::{Change, Contact, GroupMember, Method, NodeCa};
 use quorate_state::{Applied, Command, EnrolmentCommand};
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
@@ -147,6 +147,12 @@ impl Caller {
         self.advertised
             .unwrap_or_else(|| self.addr.ip())
             .to_canonical()
+    }
+
+    /// Whether it calls from where a node last did. The advertised address tells machines behind one NAT
+    /// apart, but is not enough, because a caller can state any.
+    pub(super) fn has_addresses_of(&self, node: &Contact) -> bool {
+        node.address == self.addr.ip().to_canonical() && node.advertised == self.advertised()
     }
 }
 
@@ -521,4 +527,39 @@ pub(super) fn check_form(
         return Err("a certificate has at most 64 DNS names and addresses");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_state::enrolment::ContactStatus;
+
+    use super::*;
+
+    #[test]
+    fn caller_cannot_take_a_nodes_place_by_advertising_its_address() {
+        let ip = |last: u8| IpAddr::from([10, 0, 0, last]);
+        let node = Contact {
+            address: ip(1),
+            advertised: ip(2),
+            token: None,
+            checked_ms: None,
+            standing: ContactStatus::Checked,
+        };
+        for (source, advertised, is_same) in [(1, 2, true), (3, 2, false), (1, 3, false)] {
+            let caller = Caller {
+                addr: SocketAddr::new(ip(source), 40_000),
+                generation: None,
+                former_key: None,
+                wants_review: false,
+                advertised: Some(ip(advertised)),
+                former_name: None,
+                token_fault: None,
+            };
+            assert_eq!(
+                caller.has_addresses_of(&node),
+                is_same,
+                "{source} {advertised}"
+            );
+        }
+    }
 }

@@ -167,16 +167,18 @@ fn renamed_machine_without_a_list_replaces_its_earlier_record_but_a_copy_does_no
         Lists::new(),
         rule("web", false),
     );
-    for is_renamed in [false, true] {
-        let name = name(1);
+    // In the last row, the caller is at the address of one node, and states the key of another.
+    for (former, is_renamed, replaces) in [(0, false, false), (0, true, true), (1, true, false)] {
+        let (former, name) = (name(former), name(1));
         let candidate = Candidate {
             former_key: Some(b"a"),
+            former_name: Some(&former),
             is_renamed,
             ..candidate(&name, b"b", address(1))
         };
         let decision =
             at_rest(&enrolment, &rule, &lists).admit(&candidate, Evidence::Group("web".to_owned()));
-        assert_eq!(decision.unwrap().replaced == enrolment.0, is_renamed);
+        assert_eq!(decision.unwrap().replaced == enrolment.0, replaces);
     }
 }
 
