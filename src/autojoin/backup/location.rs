@@ -230,6 +230,7 @@ mod tests {
             ("file://var/hush", "use s3://"),
             ("https://hush.example/b", "use s3://"),
             ("s3:///hush", "use s3://"),
+            ("s3://hush!/b", "use s3://"),
             ("s3://id:hush@b", "a password"),
             ("s3://minio:9000/hush", "?endpoint="),
             ("s3://b?secret=hush", "unknown parameter"),

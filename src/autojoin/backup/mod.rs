@@ -16,3 +16,6 @@ pub use import::History;
 pub use location::{Credentials, Location, Service};
 pub use manifest::{Fork, Manifest, Order, Phase, UNKNOWN_SOURCE};
 pub use records::{Backup, Machine, Name, Position, Restored, Server, SuccessorRecord};
+
+#[cfg(test)]
+mod tests;

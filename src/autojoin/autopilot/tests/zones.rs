@@ -152,3 +152,25 @@ fn no_vote_is_free_for_a_spare() {
     assert!(zones.has_free_vote(&voters, 0, Some(5)));
     assert!(Zones::default().has_free_vote(&voters, 0, Some(3)));
 }
+
+#[test]
+fn voter_that_stops_keeps_its_vote_unless_most_of_the_others_are_healthy() {
+    let stopping = RaftId::new(2);
+    for (dead, step) in [(2, Some(Handover::Demote(stopping))), (3, None)] {
+        let mut view = mourning(7, dead, 0);
+        view.expected = Some(3);
+        assert_eq!(view.handover(&[stopping].into(), &Zones::default()), step);
+    }
+}
+
+#[test]
+fn zone_with_a_majority_is_named_from_three_voters_on() {
+    for (placed, named) in [("aab", Some(("a", 2))), ("aabb", None), ("aa", None)] {
+        let ids = (1..).map(RaftId::new);
+        let zones = Zones {
+            of: ids.zip(placed.chars().map(String::from)).collect(),
+        };
+        let voters: Vec<_> = zones.of.keys().copied().collect();
+        assert_eq!(zones.holding_majority(&voters), named, "{placed}");
+    }
+}

@@ -101,6 +101,20 @@ fn two_known_clusters_are_ambiguous() {
 }
 
 #[test]
+fn successor_is_obstructed_by_too_few_servers_but_not_by_their_old_cluster() {
+    let obstacle = |others| {
+        let mut view = view(1, others);
+        view.peer_mut(2).last_said = Some(BootstrapState::InCluster(cluster(7)));
+        obstacle_once_blank(view, &Unseen::default())
+    };
+    assert_eq!(obstacle(&[2, 3]), None);
+    assert!(matches!(
+        obstacle(&[2]),
+        Some(Waiting::Servers { expect: 3, .. })
+    ));
+}
+
+#[test]
 fn stored_step_is_resumed_first() {
     let mut view = view(1, &[2, 3]);
     let begun = proposal(1, &[1, 2, 3]);

@@ -6,6 +6,8 @@ mod bound;
 mod consent;
 mod decide;
 mod ledger;
+mod machines;
 mod succession;
 mod tally;
+mod unseen;
 mod waiting;

@@ -186,3 +186,13 @@ fn model_detects_each_broken_rule() {
 fn bytes_of_the_record_are_pinned() {
     quorate_formats::pin::<Predecessors>("record-predecessors");
 }
+
+#[test]
+fn record_names_its_clusters_and_the_one_whose_clients_are_held() {
+    let record = Predecessors::of(OLD, true).merged(&Predecessors::of(OTHER, false));
+    assert_eq!(record.clusters(), [OLD, OTHER]);
+    let follow = CLUSTERS.map(|cluster| record.clients_follow(cluster));
+    assert_eq!(follow, [Some(true), None, Some(false)]);
+    assert_eq!(record.held(), Some(OTHER));
+    assert_eq!(record.to_string(), format!("{OLD}, {OTHER} (clients held)"));
+}

@@ -210,3 +210,10 @@ fn servers_are_not_slowed() {
     let (_, actions) = server.handle(unresolved(work(A, 2), Retry::Backoff));
     assert_eq!(actions.last(), Some(&sleep(work(A, 2), 0, 250)));
 }
+
+#[test]
+fn delays_are_drawn_anew_only_when_the_share_has_doubled_or_halved() {
+    let mut budget = budget::Budget::default();
+    let is_off = [3, 4, 1000, 1999, 2000, 1000].map(|members| budget.resize(members, 1));
+    assert_eq!(is_off, [false, false, true, false, true, true]);
+}
