@@ -18,8 +18,7 @@ use quorate_server::serve::local::Local;
 use quorate_services::Services;
 use tokio::sync::{mpsc, watch};
 
-use crate::access::Access;
-use crate::access::DeniedLookup;
+use crate::access::{Access, DeniedLookup};
 use crate::error::End;
 use crate::join::lookup::Lookup;
 use crate::join::{enrol_and_join, failures};

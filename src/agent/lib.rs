@@ -42,11 +42,10 @@ mod watches;
 mod why;
 
 pub use error::{AgentError, End};
-pub use lifecycle::Agent;
 #[doc(hidden)]
 pub use lifecycle::internals::Internals;
 pub use lifecycle::run::{await_interfaces, report_failed_start, run, run_agent};
-pub use lifecycle::testing;
+pub use lifecycle::{Agent, testing};
 pub use server::recover;
 pub use settings::{Reload, Reloader};
 pub use tasks::runtime::as_client;

@@ -12,14 +12,13 @@ use quorate_state::{Answer, Query};
 use serde::{Deserialize, Serialize};
 
 use super::audit::AgentChange;
-use super::enrolment;
 use super::fleet::Fleet;
 use super::limits::Report;
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
 use super::{
     AccessControl, ApiCaller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers,
-    filter,
+    enrolment, filter,
 };
 
 /// A read, as a server gets it.

@@ -7,11 +7,10 @@
 use figment::value::{Dict, Value};
 use quorate_base::types::parse_switch;
 
-use super::definition;
-use super::mask;
 use super::place::Place;
 use super::settings::{Kind, Setting};
 use super::syntax::{self, Entry, Tree};
+use super::{definition, mask};
 
 /// A value with the wrong type.
 pub(super) struct ShapeError {

@@ -49,8 +49,7 @@ mod token_rule;
 
 pub use acl::{AclConfig, DownPolicy};
 pub use acl_rules::AclRules;
-pub use agent::AgentConfig;
-pub use agent::{CloudConfig, DnsCache};
+pub use agent::{AgentConfig, CloudConfig, DnsCache};
 pub use backup::BackupConfig;
 pub(crate) use backup::Destinations;
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
@@ -66,8 +65,7 @@ pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYT
 pub use join_source::JoinSource;
 pub use limits::{RateConfig, RateMode};
 pub use machine::host_node_id;
-pub use nearest::nearest;
-pub use nearest::replacing_join;
+pub use nearest::{nearest, replacing_join};
 pub use quorate_base::types::duration::parse_unsigned as parse_duration;
 pub use quorate_base::types::parse_switch;
 pub use rule_forms::{AZURE_AUDIENCE, azure_application};

@@ -55,4 +55,5 @@ macro_rules! words {
     };
 }
 
-pub(super) use {with_unset, words};
+pub(super) use with_unset;
+pub(super) use words;

@@ -3,9 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use base64::Engine as _;
-use base64::alphabet;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
+use base64::{Engine as _, alphabet};
 use quorate_base::tls::ClusterSecret;
 
 /// Where a server finds its secret file.

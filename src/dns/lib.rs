@@ -24,8 +24,7 @@ pub mod tcp;
 mod udp;
 pub mod zone;
 
-pub use catalog::{Backend, ZonePreference};
-pub use catalog::{Catalog, Found};
+pub use catalog::{Backend, Catalog, Found, ZonePreference};
 pub use ports::{DnsError, Ports};
 pub use responder::answer;
 

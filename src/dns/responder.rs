@@ -14,9 +14,8 @@ use super::encode::{self, Limits};
 use super::records::{Question, Records};
 use super::recursors::Recursors;
 use super::request::{self, Fault};
-use super::reverse;
 use super::zone::Zone;
-use super::{Backend, Transport};
+use super::{Backend, Transport, reverse};
 
 /// Answers queries.
 pub struct Responder {

@@ -5,9 +5,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use futures_util::future::join_all;
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::host::{Host, lock};
 use quorate_base::log::debug;

@@ -46,13 +46,11 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use config::{GossipConfig, Tuning};
-pub use config::{Options, Spread};
+pub use config::{GossipConfig, Options, Spread, Tuning};
 pub use conflict::{Conflict, ConflictKind, PeerIdentity, RefusedBy};
 pub use conflict_log::SeenConflict;
 pub use counters::Counters;
-pub use driver::keyring::KeyringReport;
-pub use driver::keyring::MemberKeys;
+pub use driver::keyring::{KeyringReport, MemberKeys};
 pub use error::GossipError;
 pub use handle::{Gossip, JoinReport};
 pub use key::{Fingerprint, Key, KeyError};

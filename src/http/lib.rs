@@ -19,8 +19,9 @@ mod tests;
 mod ui;
 mod v1;
 
-pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
-pub use client::{Seen, noting_acls};
+pub use client::{
+    Access, AccessError, Client, ClientError, Got, Seen, Token, noting_acls, plain_http,
+};
 pub use json::agent::{
     KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,
     SelfConfigJson, SelfJson, VersionJson,
@@ -30,9 +31,9 @@ pub use json::autopilot::{
 };
 pub use json::operator::AbandonedJson;
 pub use json::why::{
-    BootstrapProgressJson, FoundJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
+    BootstrapProgressJson, DetailedWhyJson, FoundJson, GapJson, RefusedJson, ServerWhyJson,
+    SourceJson, WarnedWhyJson, WhyJson,
 };
-pub use json::why::{DetailedWhyJson, WarnedWhyJson};
 pub use metrics::Metrics;
 pub use quorate_api::node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,

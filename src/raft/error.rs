@@ -2,8 +2,10 @@
 
 use std::error::Error;
 
-use openraft::errors::{ChangeMembershipError, RaftError as OpenraftError};
-use openraft::errors::{ClientWriteError, Fatal, LinearizableReadError};
+use openraft::errors::{
+    ChangeMembershipError, ClientWriteError, Fatal, LinearizableReadError,
+    RaftError as OpenraftError,
+};
 use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
 

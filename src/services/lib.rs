@@ -51,8 +51,7 @@ use quorate_base::tls;
 use quorate_base::types::{Health, Service};
 use quorate_state::{CheckEntry, NodeInfo};
 pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
-pub use run::hand_over;
-pub use run::shell;
+pub use run::{hand_over, shell};
 pub use sync::Catalogue;
 
 use sync::Progress;

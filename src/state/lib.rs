@@ -51,8 +51,10 @@ pub use enrolment::EnrolmentCommand;
 pub use events::UserEvent;
 pub use import::{Import, RowIndexes};
 pub use operator_limits::LimitsCommand;
-pub use prepared::{PreparedAnswer, PreparedCommand, PreparedRequest};
-pub use prepared::{PreparedFound, PreparedQuery, PreparedRead, PreparedWrite};
+pub use prepared::{
+    PreparedAnswer, PreparedCommand, PreparedFound, PreparedQuery, PreparedRead, PreparedRequest,
+    PreparedWrite,
+};
 pub use query::{
     Answer, CatalogNode, CheckEntry, ChecksOf, Instance, KvEntry, LockedEntry, NodeEntry,
     NodeItems, Query, ServiceEntry, ServiceSummary, SessionEntry, SessionsOf,

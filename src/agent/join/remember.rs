@@ -55,8 +55,7 @@ fn rank(member: &Member) -> Option<u8> {
 pub(super) mod tests {
     use std::net::SocketAddr;
 
-    use quorate_base::types::Role;
-    use quorate_base::types::testing;
+    use quorate_base::types::{Role, testing};
 
     use super::*;
 

@@ -16,10 +16,9 @@ use quorate_server::enrol::{JoinFailure, Joiner};
 use rand::RngExt as _;
 use tokio_util::sync::CancellationToken;
 
-use super::failures;
 use super::lookup::{Listed, Lookup, Unresolved};
 use super::sources::socket_addr;
-use super::{Detail, Done, Entry};
+use super::{Detail, Done, Entry, failures};
 
 /// Timeout for one lookup, including all pages of a paginated API.
 const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);

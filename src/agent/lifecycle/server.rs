@@ -30,8 +30,9 @@ use crate::membership::cluster_id::Membership;
 use crate::membership::duplicate;
 use crate::membership::evidence::Evidence;
 use crate::peers::datacenters::{self, Datacenters};
-use crate::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
-use crate::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
+use crate::server::bootstrap::{
+    BootstrapDriver, BootstrapSettings, Dependencies, Gate, LedgerStore, expectation,
+};
 use crate::server::identity::Starting;
 use crate::server::{recover, rejoin_age, removed};
 

@@ -10,16 +10,16 @@ use super::enrolled::ca_file;
 use super::replica_link::ReplicaLink;
 use super::server::TaskResources;
 use crate::catalog::AgentCatalog;
-use crate::components::Components;
-use crate::components::ServerComponents;
+use crate::components::{Components, ServerComponents};
 use crate::error::End;
 use crate::join::lookup::wan::WanLookup;
 use crate::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::leader::Reconciler;
 use crate::listeners::server_port::ServerPort;
-use crate::membership::cluster_id;
 use crate::membership::evidence::Evidence;
-use crate::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
+use crate::membership::{
+    adopt, cluster_id, conflicts, duplicate, generation, lost_cluster, member_log,
+};
 use crate::node::coordinate;
 use crate::peers::Prober;
 use crate::peers::datacenters::Datacenters;
@@ -30,10 +30,8 @@ use crate::settings::auto_reload;
 use crate::shutdown::removal;
 use crate::status::Publisher;
 use crate::tasks::Tasks;
-use crate::warnings;
 use crate::warnings::{acl, clocks};
-use crate::why;
-use crate::{catalog, restore};
+use crate::{catalog, restore, warnings, why};
 
 /// Starts the tasks that run on both servers and clients.
 pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {

@@ -30,16 +30,11 @@ use tokio::sync::{mpsc, watch};
 
 use super::enrolled::{CredentialRenewer, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
-use crate::access::Access;
-use crate::access::DeniedLookup;
-use crate::access::tokens::Inherited;
-use crate::access::tokens::Tokens;
-use crate::catalog;
+use crate::access::tokens::{Inherited, Tokens};
+use crate::access::{Access, DeniedLookup};
 use crate::catalog::service_store::{self, DataDirFiles};
-use crate::cloud;
 use crate::components::Components;
-use crate::error::AgentError;
-use crate::error::End;
+use crate::error::{AgentError, End};
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
 use crate::listeners::{dns, http};
@@ -51,8 +46,8 @@ use crate::restore::hold::{fenced_cluster, last_machine};
 use crate::route::Router;
 use crate::settings::Settings;
 use crate::status::Why;
-use crate::tasks::Tasks;
-use crate::tasks::runtime;
+use crate::tasks::{Tasks, runtime};
+use crate::{catalog, cloud};
 
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {

@@ -12,8 +12,7 @@ use quorate_config::Config;
 use quorate_dns::{Backend, DnsError, Ports, ZonePreference};
 
 use crate::components::Components;
-use crate::tasks::Tasks;
-use crate::tasks::runtime;
+use crate::tasks::{Tasks, runtime};
 
 /// Binds the DNS ports. A socket belongs to the runtime that opens it, so this happens on the
 /// threads that will serve it.

@@ -1,13 +1,12 @@
 //! Opens and serves the HTTP API's listeners. They are bound early in startup, before the agent
 //! writes anything to disk.
 
-use std::fs;
-use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 use nix::unistd::{Group, User};
 use quorate_api::Reader;
@@ -25,8 +24,7 @@ use tokio::time::timeout;
 use crate::components::Components;
 use crate::error::AgentError;
 use crate::node::AgentNode;
-use crate::tasks::Tasks;
-use crate::tasks::runtime;
+use crate::tasks::{Tasks, runtime};
 use crate::{statsd, watches};
 
 /// A bound listener of the HTTP API.

@@ -253,8 +253,9 @@ mod tests {
 
     #[test]
     fn only_an_address_without_servers_counts_as_a_client() {
+        use quorate_base::types::MemberStatus::Alive;
+        use quorate_base::types::Role;
         use quorate_base::types::testing::{member, server};
-        use quorate_base::types::{MemberStatus::Alive, Role};
         let members = [member(1, "c", Alive, Role::Client), server(1, "s", Alive)];
         let ip = members[0].says.gossip_addr.ip();
         let counts = [0, 1, 2].map(|count| has_only_clients(ip, members[..count].iter()));

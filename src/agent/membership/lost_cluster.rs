@@ -64,8 +64,7 @@ fn explain(own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
 #[cfg(test)]
 mod tests {
 
-    use quorate_base::types::MemberStatus;
-    use quorate_base::types::testing;
+    use quorate_base::types::{MemberStatus, testing};
     use quorate_gossip::PeerIdentity;
 
     use super::*;

@@ -15,11 +15,10 @@ use futures_util::future::{BoxFuture, join_all};
 use quorate_api::audit::AgentChange;
 use quorate_api::enrolment::Operation;
 use quorate_api::fleet::Fleet;
-use quorate_api::limits;
 use quorate_api::wan::Wan;
 use quorate_api::{
     AccessControl, ApiCaller, ErrorKind, Operations, Outcome, Reading, Select, Selected, Source,
-    Workers, select_by_queries,
+    Workers, limits, select_by_queries,
 };
 use quorate_autojoin::why::{Details, Report, ServerWord};
 use quorate_base::acl::TokenSetting;
@@ -36,10 +35,9 @@ use quorate_server::serve::backups::successions::show_manual_restore;
 use quorate_services::Services;
 use quorate_state::{Applied, Command, SessionEntry};
 
-use crate::catalog;
 use crate::components::Components;
 use crate::peers::Prober;
-use crate::why;
+use crate::{catalog, why};
 
 /// The timeout for asking a server that gossip lists as failed. It allows one lost packet.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -15,8 +15,7 @@ use quorate_raft::Raft;
 use quorate_server::protocol::call;
 use tokio::time::{sleep, timeout};
 
-use super::TIMEOUT;
-use super::advice;
+use super::{TIMEOUT, advice};
 use crate::components::Components;
 
 /// The record of the machine on which this data directory has last served.

@@ -17,8 +17,7 @@ use quorate_server::protocol::{self, Request, Response, upgrade};
 use quorate_server::rpc::RpcError;
 use quorate_server::serve::limits::LinkId;
 use quorate_server::serve::local::Local;
-use quorate_state::Version;
-use quorate_state::{Answer, PreparedQuery, Query};
+use quorate_state::{Answer, PreparedQuery, Query, Version};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Attempt, PAUSE_MAX, Router, after_failure, classify};

@@ -44,9 +44,8 @@ mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
     use quorate_base::host::Storage;
-    use quorate_base::types::MemberStatus;
-    use quorate_base::types::RaftId;
     use quorate_base::types::testing::server;
+    use quorate_base::types::{MemberStatus, RaftId};
     use quorate_raft::{Peer, RaftConfig, Transport, TransportError};
     use tokio::sync::mpsc;
 

@@ -6,9 +6,8 @@ use proptest::prelude::*;
 use quorate_base::types::{Service, ServiceAddress};
 use quorate_state::ServiceEntry;
 
-use super::fields;
 use super::matching::{number, text, text_map, texts};
-use super::*;
+use super::{fields, *};
 use crate::fields;
 
 fields! {

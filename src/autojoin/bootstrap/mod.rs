@@ -120,8 +120,7 @@ mod waiting;
 
 pub use admission::{Admission, SenderCluster, Shut, admit};
 pub use answer::{Step, answer};
-pub use decide::obstacle_once_blank;
-pub use decide::{Change, Decision, Draft, Question, decide};
+pub use decide::{Change, Decision, Draft, Question, decide, obstacle_once_blank};
 pub use ledger::{Ledger, LedgerState};
 pub use message::{Answer, BootstrapState, Message, No, ProposalStatus, Says};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};

@@ -24,10 +24,8 @@ pub use finding::{Finding, Problem};
 pub use loopback::{loopback_warning, unbound_warning};
 pub use observed::{Awaited, LookupNotes, LostCluster, Observations, ProbedServer, Stall};
 pub use report::{Details, Report};
-pub use table::decide;
-pub use table::diagnose;
-pub use warning::WarningCode;
-pub use warning::{ListedWarning, Warning};
+pub use table::{decide, diagnose};
+pub use warning::{ListedWarning, Warning, WarningCode};
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! Explains why binding an address failed, so that the operator can fix it.
 
-use std::fs;
-use std::io;
 use std::net::SocketAddr;
+use std::{fs, io};
 
 use if_addrs::get_if_addrs;
 

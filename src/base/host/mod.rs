@@ -29,10 +29,9 @@ pub mod testing;
 mod timer;
 mod whole_file;
 
-use std::fmt;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -42,8 +41,7 @@ pub use blocking::run_blocking;
 pub use bound::leaving_from;
 pub use clock::{CLOCK_TOLERANCE_MS, Clock};
 pub use closing::{WriteTimeout, drain};
-pub use descriptors::connection_limit;
-pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
+pub use descriptors::{Refused, connection_limit, descriptor_share, raise_descriptor_limit};
 #[doc(hidden)]
 pub use file_system::{FileSystem, OpenFile, Opening};
 pub use location::Location;
@@ -52,12 +50,9 @@ pub use oldest_first::OldestFirst;
 pub use panics::{lock, propagate_panic};
 pub use private::create_private_dir;
 pub use proxy::proxy_for;
-pub use real::Real;
-pub use real::interface_of;
-pub use real::{boot_id, host_name, ipv6_loopback_for};
+pub use real::{Real, boot_id, host_name, interface_of, ipv6_loopback_for};
 pub use regular::open_regular;
-pub use store::Volume;
-pub use store::{Storage, Store};
+pub use store::{Storage, Store, Volume};
 pub use stream::{Counter, Hashed, chunked};
 pub use sync_times::SyncTimes;
 pub use timer::every;

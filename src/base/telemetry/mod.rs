@@ -39,8 +39,7 @@ mod syslog;
 mod time;
 
 pub use audit::{AuditLog, AuditSink};
-pub use file::Rotation;
-pub use file::active_log_file;
+pub use file::{Rotation, active_log_file};
 pub use level::{Level, LevelError};
 pub use line::Format;
 pub use monitor::Monitor;

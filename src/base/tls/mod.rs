@@ -37,8 +37,7 @@ pub use node::{
 };
 pub use secret::{ClusterSecret, Rotation, SECRET_BYTES_MAX, Stage};
 pub use settings::{MinVersion, Settings, server_name};
-pub use stream::Incoming;
-pub use stream::{Accepted, TLS_FIRST_BYTE, alert, is_alert, linger};
+pub use stream::{Accepted, Incoming, TLS_FIRST_BYTE, alert, is_alert, linger};
 
 use std::fmt;
 use std::net::SocketAddr;

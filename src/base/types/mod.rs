@@ -37,10 +37,9 @@ pub use autopilot::AutopilotConfig;
 pub use aws::aws_domain;
 pub use backoff::ExponentialBackoff;
 pub use catalog::{
-    ADDRESS_FAULT, CLOUD_NOTICE, ENDING, META_ON_CONSUL, NODE_MAINTENANCE, NOT_A_MEMBER,
-    SERVICE_MAINTENANCE, STANDBY,
+    ADDRESS_FAULT, CLOUD_NOTICE, Check, ENDING, Health, HealthError, Locality, META_ON_CONSUL,
+    NODE_MAINTENANCE, NOT_A_MEMBER, SERVICE_MAINTENANCE, STANDBY, Service, ServiceAddress, Weights,
 };
-pub use catalog::{Check, Health, HealthError, Locality, Service, ServiceAddress, Weights};
 pub use coordinate::{Coordinate, Real};
 pub use error_chain::chain;
 pub use error_kind::ErrorKind;
@@ -48,14 +47,12 @@ pub use fleet::FleetInterval;
 pub use id::{ClusterId, EventId, IdError, NodeId, RaftId, SessionId};
 pub use join_token::JoinTokenText;
 pub use list::{join_with, short_list};
-pub use loose::{Loose, LooseError};
-pub use loose::{is_blank, is_same as is_same_field};
+pub use loose::{Loose, LooseError, is_blank, is_same as is_same_field};
 pub use member::{Announcement, Member, MemberStatus, Role, ServerRole};
 pub use name::{Datacenter, NameError, NodeName};
 pub use reason::{Reason, ReasonError, Stage};
 pub use remedy::remedy;
 pub use secrets::{hide_secrets, holds_cluster_secret, is_secret};
-pub use session::SESSION_TTL_MAX;
-pub use session::{Session, SessionBehavior};
+pub use session::{SESSION_TTL_MAX, Session, SessionBehavior};
 pub use size::{encode_exact, encoded_len};
 pub use switch::parse_switch;

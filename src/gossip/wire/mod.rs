@@ -15,8 +15,9 @@ pub(crate) mod swim;
 pub(crate) use datagram::{
     DATAGRAM_BYTES_MAX, Dropped, Encryption, PAYLOAD_BYTES_MAX, has_cluster_tag,
 };
-pub(crate) use message::Lineage;
-pub(crate) use message::{KeyringRequest, KeyringResponse, MemberList, Message, RECORDS_MAX};
+pub(crate) use message::{
+    KeyringRequest, KeyringResponse, Lineage, MemberList, Message, RECORDS_MAX,
+};
 pub(crate) use position::Position;
 pub(crate) use record::{
     Broadcast, Intent, IntentKind, Record, check_size, encode_news, is_reachable, parse_news,

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use quorate_api::node::{AutopilotReport, AutopilotServer};
 use quorate_base::telemetry::rfc3339;
-use quorate_base::types::duration;
-use quorate_base::types::{AutopilotConfig, MemberStatus};
+use quorate_base::types::{AutopilotConfig, MemberStatus, duration};
 use quorate_state::AutopilotEntry;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};

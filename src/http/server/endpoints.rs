@@ -13,11 +13,10 @@ use crate::server::permission::Permission::{Acls, Local, Open, Servers};
 use crate::server::reply::HandlerResult;
 use crate::server::request::ApiRequest;
 use crate::v1::{
-    acl, agent, autopilot, catalog, coordinate, enrolment, event, health, host, internal, keyring,
-    kv, limits, mesh, operator, profile, query, session, snapshot, status, telemetry, txn, usage,
-    why,
+    acl, agent, agent_checks, agent_services, autopilot, catalog, coordinate, enrolment, event,
+    health, host, internal, keyring, kv, limits, mesh, operator, profile, query, session, snapshot,
+    status, telemetry, txn, usage, why,
 };
-use crate::v1::{agent_checks, agent_services};
 
 /// An endpoint's handler. Before it runs, the HTTP method, access rules and parameters are
 /// checked.

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use quorate_api::ErrorKind;
-use quorate_api::fields;
 use quorate_api::filter::matching::{number, text, text_map};
 use quorate_api::wan::Wan;
+use quorate_api::{ErrorKind, fields};
 use quorate_base::acl::{Level, Resource};
 use quorate_base::types::{Member, MemberStatus};
 

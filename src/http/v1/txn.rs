@@ -2,8 +2,7 @@
 
 use axum::http::StatusCode;
 use quorate_api::{Options, query};
-use quorate_base::types::ErrorKind;
-use quorate_base::types::{Loose, decode, encoded_len, is_blank};
+use quorate_base::types::{ErrorKind, Loose, decode, encoded_len, is_blank};
 use quorate_state::{Applied, Command, KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 use serde::Serialize;
 use serde_json::Value;

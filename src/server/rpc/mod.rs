@@ -39,8 +39,7 @@ pub use error::{Outcome, RpcError};
 pub use hello::HelloError;
 pub use identity::{Caller, Conflict, Conflicts, Identity, PeerIdentity, Remote};
 pub use limits::Limits;
-pub use listener::Enrolments;
-pub use listener::Listener;
+pub use listener::{Enrolments, Listener};
 pub use pool::Pool;
 
 use std::net::IpAddr;

@@ -28,8 +28,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, sleep_until, timeout};
 
 use super::{CatalogFor, Services};
-pub use handler::hand_over;
-pub use handler::shell;
+pub use handler::{hand_over, shell};
 use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::host::propagate_panic;
 use quorate_base::types::Health;

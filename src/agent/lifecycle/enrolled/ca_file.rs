@@ -11,8 +11,7 @@ use std::time::Duration;
 
 use data_encoding::BASE64;
 use quorate_api::enrolment::Operation;
-use quorate_base::host::LogLimiter;
-use quorate_base::host::replace_file;
+use quorate_base::host::{LogLimiter, replace_file};
 use quorate_base::log::warn;
 use quorate_base::types::FleetInterval;
 use quorate_server::enrol::Backoff;

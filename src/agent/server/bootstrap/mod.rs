@@ -40,8 +40,7 @@ use crate::tasks::publish;
 use events::Events;
 use facts::ProposalStatuses;
 pub(crate) use facts::expectation;
-pub(crate) use gate::Plan;
-pub(crate) use gate::{Gate, Partners};
+pub(crate) use gate::{Gate, Partners, Plan};
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
 pub(crate) use ledger::{EMPTY_LOG_MARKER, LedgerStore, RECORD};
 

@@ -17,9 +17,8 @@ use quorate_base::log::info;
 use quorate_base::telemetry::series;
 use quorate_base::types::{ClusterId, short_list};
 use quorate_raft::{Freshness, Raft, ServerState};
-use quorate_state::Version;
 use quorate_state::acl::{Change, Dispute, Offer, Plan, Pull, Scope};
-use quorate_state::{Applied, Command, RestoreStep, State};
+use quorate_state::{Applied, Command, RestoreStep, State, Version};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
