@@ -168,3 +168,21 @@ fn join_clears_the_reason_of_its_source() {
     let joined = after(failed, events);
     assert_eq!(joined.sources()[0].last_failure(), None);
 }
+
+#[test]
+fn only_a_providers_answer_is_expected_to_list_this_agent() {
+    for (cost, has_own, lists_self) in [
+        (Cost::Call, true, Some(true)),
+        (Cost::Call, false, Some(false)),
+        (Cost::Light, false, None),
+    ] {
+        let kind = Kind::Retry;
+        let engine = Engine::new(Policy::default(), [SourceOptions { kind, cost }]);
+        let events = [
+            Event::Started,
+            answered(work(A, 1), &["10.0.0.2"], has_own, true),
+        ];
+        let engine = after(engine, events);
+        assert_eq!(engine.sources()[0].provider_lists_self(), lists_self);
+    }
+}
