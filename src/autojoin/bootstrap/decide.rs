@@ -81,7 +81,7 @@ pub struct Draft {
     /// The initial voters of the new cluster, including this server, in ascending order of node id.
     pub members: Vec<Server>,
     /// The servers to send `Prepare` to. These are all peers that are [in no cluster or bootstrap
-    /// attempt](Standing::Blank), even peers that are not in `members`.
+    /// attempt](BootstrapState::Blank), even peers that are not in `members`.
     pub ask: Vec<Server>,
 }
 
@@ -190,7 +190,7 @@ fn not_asked(view: &View) -> Option<Decision> {
 }
 
 /// Queries each live server whose bootstrap state is unknown or stale. A server counts as being [in
-/// no cluster or bootstrap attempt](Standing::Blank) only if it reports that state itself.
+/// no cluster or bootstrap attempt](BootstrapState::Blank) only if it reports that state itself.
 fn ask(view: &View) -> Option<Decision> {
     let unasked: Vec<Question> = view
         .alive()
@@ -263,7 +263,7 @@ fn too_few(view: &View) -> Option<Decision> {
 }
 
 /// Waits until a majority of servers report that they are [in no cluster or bootstrap
-/// attempt](Standing::Blank). By default, each unreached `retry_join` address counts towards the
+/// attempt](BootstrapState::Blank). By default, each unreached `retry_join` address counts towards the
 /// total, because it may be a server. [`Safety::Strict`](super::Safety::Strict) requires all
 /// servers instead of a majority. See rule 5 of `docs/internals/one-cluster.md`.
 fn too_few_blank(view: &View) -> Option<Decision> {
@@ -299,7 +299,7 @@ fn stand_by(view: &View) -> Option<Decision> {
 ///
 /// With `bootstrap_expect = N`, the voters are the first `N` servers from `candidates`, so servers
 /// with the same view choose the same voters. Every peer that is [in no cluster or bootstrap
-/// attempt](Standing::Blank) is asked, even if it will not be a voter (rule 6 of
+/// attempt](BootstrapState::Blank) is asked, even if it will not be a voter (rule 6 of
 /// `docs/internals/one-cluster.md`).
 ///
 /// With `-bootstrap`, there is one voter and no peer is asked (rule 10).
@@ -321,7 +321,7 @@ fn propose(view: &View) -> Decision {
 }
 
 /// Returns the servers that could be a new cluster's initial voters: this server, and the peers
-/// that are [in no cluster or bootstrap attempt](Standing::Blank).
+/// that are [in no cluster or bootstrap attempt](BootstrapState::Blank).
 ///
 /// Servers that share this server's `bootstrap_expect` come first. Servers without the setting
 /// follow; Consul accepts them too. Each group is sorted by node id.
@@ -335,7 +335,7 @@ fn candidates(view: &View) -> impl Iterator<Item = &Server> {
 }
 
 /// This server, plus the servers that share its bootstrap setting and are [in no cluster or
-/// bootstrap attempt](Standing::Blank).
+/// bootstrap attempt](BootstrapState::Blank).
 fn with_same_setting(view: &View) -> BTreeSet<&Server> {
     let others = view
         .blank()

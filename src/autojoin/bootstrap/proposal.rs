@@ -40,7 +40,7 @@ pub struct Ballot {
 }
 
 /// One attempt to create a cluster. The proposal is immutable, and is sent to all servers that are
-/// [in no cluster or bootstrap attempt](super::Standing::Blank). See rule 6 of
+/// [in no cluster or bootstrap attempt](super::BootstrapState::Blank). See rule 6 of
 /// `docs/internals/one-cluster.md`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
