@@ -152,6 +152,7 @@ impl Run {
         (0..3 + clients).for_each(|n| self.launch('x', n < 3));
         self.until(Check::ClusterHeals, STAGE_MS, Self::are_ready);
         self.store().set_failures(FAILURES);
+        self.world.note_failing_store('x', true);
         for _ in 0..8 {
             self.send(0, "PUT /v1/kv/kept");
             self.wait(8_000);
@@ -159,6 +160,8 @@ impl Run {
         self.store().set_failures(0.0);
         for _ in 0..RETAIN {
             self.wait(20_000);
+            // The requests that were under way have ended by now.
+            self.world.note_failing_store('x', false);
             self.send(0, "PUT /v1/kv/kept");
         }
         self.wait(30_000);

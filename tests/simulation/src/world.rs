@@ -183,6 +183,11 @@ impl World {
         self.family(family).conditions.has_lost_cluster = true;
     }
 
+    /// Tells the checks whether a family's requests to its store may fail.
+    pub fn note_failing_store(&mut self, family: char, is_failing: bool) {
+        self.family(family).conditions.is_store_failing = is_failing;
+    }
+
     /// Notes that a computer has lost its raft data.
     pub fn wiped(&mut self, at: usize) {
         self.oracle.wiped(at);

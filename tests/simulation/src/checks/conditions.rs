@@ -39,6 +39,8 @@ pub struct Conditions {
     /// Whether blank servers have started after the loss of a cluster that has backups. Their
     /// successor takes in the agents of other families, and its leader may fail to restore.
     pub has_lost_cluster: bool,
+    /// Whether requests to the store fail at random. A leader hands over if two of its probes do.
+    pub is_store_failing: bool,
 }
 
 #[derive(Debug, Default)]
@@ -99,8 +101,8 @@ impl Conditions {
         );
         let old = before.and_then(|(at, _)| view.computer(at));
         let old = old.filter(|it| can_lead(it, view));
-        if let Some(old) = old.filter(|_| now > self.led_since + GRACE_MS && !self.has_lost_cluster)
-        {
+        let has_reason = self.has_lost_cluster || self.is_store_failing;
+        if let Some(old) = old.filter(|_| now > self.led_since + GRACE_MS && !has_reason) {
             Check::HealthyLeaderStays.that(before == view.leader, || {
                 format!("{} lost the leadership without a fault", old.role.name)
             });
