@@ -32,7 +32,7 @@ locals {
       {
         Effect   = "Allow"
         Action   = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
-        Resource = "${aws_s3_bucket.backups.arn}/${local.datacenter}/*"
+        Resource = "${aws_s3_bucket.backups.arn}/${module.agent.datacenter}/*"
       },
     ]
   }

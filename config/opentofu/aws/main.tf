@@ -1,5 +1,5 @@
 # Servers that come back with their data after all of them are lost, and a group of clients.
-# docs/aws.md has the steps.
+# docs/opentofu.md and docs/aws.md have the steps.
 
 terraform {
   required_version = ">= 1.8"
@@ -16,6 +16,16 @@ data "aws_caller_identity" "current" {}
 data "aws_partition" "current" {}
 data "aws_region" "current" {}
 
+# The newest comes first.
+data "aws_ami_ids" "debian" {
+  owners = ["136693071363"] # Debian
+
+  filter {
+    name   = "name"
+    values = ["debian-13-${var.architecture}-*"]
+  }
+}
+
 data "aws_ami" "given" {
   for_each = local.images
 
@@ -27,6 +37,12 @@ data "aws_ami" "given" {
   }
 }
 
+data "aws_ec2_instance_type" "given" {
+  for_each = local.types
+
+  instance_type = each.value
+}
+
 data "aws_subnet" "given" {
   count = length(var.subnet_ids)
   id    = var.subnet_ids[count.index]
@@ -34,85 +50,73 @@ data "aws_subnet" "given" {
 
 locals {
   region = data.aws_region.current.region
-  images = { server = var.image_id, client = coalesce(var.client_image_id, var.image_id) }
+  image  = var.image_id == null ? data.aws_ami_ids.debian.ids[0] : var.image_id
+  images = { server = local.image, client = coalesce(var.client_image_id, local.image) }
 
-  # The agent converts the name too, and stores its backups under the result.
-  datacenter = lower(var.datacenter)
+  is_arm = { for role, image in data.aws_ami.given : role => image.architecture == "arm64" }
+  types = {
+    server = coalesce(var.server_instance_type, local.is_arm.server ? "m7g.large" : "m7i.large")
+    client = coalesce(var.client_instance_type, local.is_arm.client ? "t4g.small" : "t3.small")
+  }
 
-  common_settings = <<-HCL
-    data_dir   = "/opt/consul"
-    datacenter = ${jsonencode(local.datacenter)}
-    retry_join = ["provider=aws region=${local.region} tag_key=quorate-server tag_value=${var.name}"]
-
-    cloud {
-      enabled  = true
-      provider = "aws"
-    }
-  HCL
-
-  server_settings = <<-HCL
-    server           = true
-    bootstrap_expect = 3
-
-    secure_join {
-      secret_command = [
-        "aws", "secretsmanager", "get-secret-value", "--region=${local.region}",
-        "--secret-id=${aws_secretsmanager_secret.cluster.arn}", "--query=SecretString", "--output=text",
-      ]
-
-      rules {
-        platform  = "aws"
-        partition = "${data.aws_partition.current.partition}"
-        account   = "${data.aws_caller_identity.current.account_id}"
-        role      = "${aws_iam_role.agent["client"].name}"
-        name      = "$${instance_name}"
-        services  = ${jsonencode(var.client_services)}
-        dns       = true
-      }
-    }
-
-    backup {
-      url                  = "${local.backup_url}"
-      interval             = ${jsonencode(var.backup_interval)}
-      retain               = ${var.backup_retain}
-      restore_at_bootstrap = true
-    }
-
-    ${var.server_settings}
-  HCL
-
-  client_settings = <<-HCL
-    # After a restart, also try the known members, in case the EC2 API is down.
-    rejoin_after_leave = true
-
-    secure_join {
-      ca_digest = "${var.ca_digest}"
-      platform  = "aws"
-    }
-
-    ${var.client_settings}
-  HCL
-
+  retry_join = "provider=aws region=${local.region} tag_key=quorate-server tag_value=${var.name}"
   backup_url = "s3://${aws_s3_bucket.backups.bucket}?region=${local.region}"
 
   groups = {
     server = {
       size          = var.server_count
       max_size      = null
-      type          = var.server_instance_type
-      settings      = local.server_settings
       tags          = { quorate-server = var.name }
       target_groups = null
     }
     client = {
       size          = var.client_count
       max_size      = var.client_max_count
-      type          = var.client_instance_type
-      settings      = local.client_settings
       tags          = {}
       target_groups = var.client_target_group_arns
     }
   }
+}
+
+module "agent" {
+  source = "./agent"
+
+  cloud      = "aws"
+  retry_join = { server = local.retry_join, client = local.retry_join }
+  backup_url = local.backup_url
+
+  rule = {
+    partition = data.aws_partition.current.partition
+    account   = data.aws_caller_identity.current.account_id
+    role      = aws_iam_role.agent["client"].name
+    name      = "$${instance_name}"
+  }
+
+  secret_program = <<-SH
+    #!/bin/sh
+    exec aws secretsmanager get-secret-value --region=${local.region} \
+        --secret-id=${aws_secretsmanager_secret.cluster.arn} --query=SecretString --output=text
+  SH
+
+  start = {
+    for role in local.roles : role => templatefile("${path.module}/user-data.tftpl", {
+      is_server = role == "server"
+      group     = "${var.name}-${role}"
+      region    = local.region
+    })
+  }
+
+  has_own_image             = var.image_id != null
+  package                   = var.package
+  datacenter                = var.datacenter
+  ca_digest                 = var.ca_digest
+  server_settings           = var.server_settings
+  backup_interval           = var.backup_interval
+  backup_retain             = var.backup_retain
+  client_package            = var.client_package
+  client_services           = var.client_services
+  client_settings           = var.client_settings
+  client_waits_for_services = var.client_waits_for_services
 }
 
 # The operator stores the secret file here, so that it never enters OpenTofu's state. Until then the
@@ -127,17 +131,10 @@ resource "aws_launch_template" "agent" {
 
   name_prefix            = "${var.name}-${each.key}-"
   image_id               = local.images[each.key]
-  instance_type          = each.value.type
+  instance_type          = local.types[each.key]
   key_name               = var.ssh_key_name
   vpc_security_group_ids = [aws_security_group.agent[each.key].id]
-
-  user_data = base64encode(templatefile("${path.module}/user-data.tftpl", {
-    settings           = "${local.common_settings}\n${each.value.settings}"
-    is_server          = each.key == "server"
-    waits_for_services = each.key == "client" && var.client_waits_for_services
-    group              = "${var.name}-${each.key}"
-    region             = local.region
-  }))
+  user_data              = base64encode(module.agent.scripts[each.key])
 
   # The data directory holds tokens and keys.
   block_device_mappings {
@@ -157,6 +154,13 @@ resource "aws_launch_template" "agent" {
   metadata_options {
     http_endpoint = "enabled"
     http_tokens   = "required"
+  }
+
+  lifecycle {
+    precondition {
+      condition     = contains(data.aws_ec2_instance_type.given[each.key].supported_architectures, data.aws_ami.given[each.key].architecture)
+      error_message = "The ${each.key}s' image is for ${data.aws_ami.given[each.key].architecture}, which ${local.types[each.key]} cannot run."
+    }
   }
 }
 

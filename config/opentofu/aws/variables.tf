@@ -13,11 +13,6 @@ variable "datacenter" {
   description = "The agents' datacenter, which is converted to lower case. Clusters that are linked need different ones."
   type        = string
   default     = "dc1"
-
-  validation {
-    condition     = can(regex("^[A-Za-z0-9_-]+$", var.datacenter))
-    error_message = "Use letters, digits, hyphens and underscores."
-  }
 }
 
 variable "subnet_ids" {
@@ -25,19 +20,32 @@ variable "subnet_ids" {
   type        = list(string)
 }
 
-variable "image_id" {
-  description = "An AMI with cloud-init, curl, Quorate's Debian package and the AWS command line. The folder image has a recipe."
+variable "package" {
+  description = "Quorate's Debian package, which each new machine downloads and installs. Keep it at that URL. Leave it out if the image has Quorate."
+  type        = object({ url = string, sha256 = string })
+  default     = null
+}
+
+variable "architecture" {
+  description = "Chooses the stock image: amd64 or arm64. The package must be for the same."
   type        = string
+  default     = "amd64"
+
+  validation {
+    condition     = contains(["amd64", "arm64"], var.architecture)
+    error_message = "Use amd64 or arm64."
+  }
+}
+
+variable "image_id" {
+  description = "An AMI with cloud-init, curl and the AWS command line. The default is the newest Debian 13, so an apply replaces the machines after Debian has published another."
+  type        = string
+  default     = null
 }
 
 variable "ca_digest" {
   description = "What `quorate secure-join init` has printed. It is public."
   type        = string
-
-  validation {
-    condition     = can(regex("^sha256:[0-9a-f]{64}(,sha256:[0-9a-f]{64})*$", var.ca_digest))
-    error_message = "Give the output of `quorate secure-join show ca-digest FILE`, never the file itself."
-  }
 }
 
 variable "ssh_key_name" {
@@ -64,9 +72,9 @@ variable "server_count" {
 }
 
 variable "server_instance_type" {
-  description = "The servers' instance type."
+  description = "The servers' instance type. The default is m7i.large, or m7g.large for an ARM image."
   type        = string
-  default     = "m7i.large"
+  default     = null
 }
 
 variable "server_settings" {
@@ -93,6 +101,12 @@ variable "backup_retain" {
   default     = 96
 }
 
+variable "client_package" {
+  description = "The clients' package, if it is not `package`."
+  type        = object({ url = string, sha256 = string })
+  default     = null
+}
+
 variable "client_image_id" {
   description = "The clients' AMI, if it is not image_id."
   type        = string
@@ -100,9 +114,9 @@ variable "client_image_id" {
 }
 
 variable "client_instance_type" {
-  description = "The clients' instance type."
+  description = "The clients' instance type. The default is t3.small, or t4g.small for an ARM image."
   type        = string
-  default     = "t3.small"
+  default     = null
 }
 
 variable "client_count" {

@@ -1,4 +1,5 @@
-# The module's image: Debian with Quorate's package. docs/aws.md has the steps.
+# An image with Quorate's package, for machines that should download nothing when they boot.
+# With AWS_REGION set, run `packer init .` and `packer build -var package=FILE .` here. This file has not been run.
 
 packer {
   required_plugins {
@@ -10,18 +11,24 @@ packer {
 }
 
 variable "package" {
-  description = "The path of Quorate's Debian package for amd64."
+  description = "The path of Quorate's Debian package."
   type        = string
 }
 
+variable "architecture" {
+  description = "That of the package: amd64 or arm64."
+  type        = string
+  default     = "amd64"
+}
+
 source "amazon-ebs" "debian" {
-  ami_name                  = "quorate-${formatdate("YYYYMMDD-hhmmss", timestamp())}"
-  instance_type             = "t3.small"
+  ami_name                  = "quorate-${var.architecture}-${formatdate("YYYYMMDD-hhmmss", timestamp())}"
+  instance_type             = var.architecture == "arm64" ? "t4g.small" : "t3.small"
   ssh_username              = "admin"
   ssh_clear_authorized_keys = true
 
   source_ami_filter {
-    filters     = { name = "debian-12-amd64-*" }
+    filters     = { name = "debian-13-${var.architecture}-*" }
     owners      = ["136693071363"] # Debian
     most_recent = true
   }
