@@ -1,5 +1,5 @@
-# A program with a client beside it, which registers the service `web`. Set the images, the CA's
-# digest and the servers' namespace, and give the servers the rule in docs/kubernetes.md.
+# A program with a client beside it, which registers the service `web`. Set the images, your program's
+# port, the CA's digest, and the servers' namespace and -datacenter. Give the servers the rule in docs/kubernetes.md.
 
 apiVersion: v1
 kind: ServiceAccount
@@ -11,6 +11,8 @@ kind: Deployment
 metadata:
   name: web
 spec:
+  # An old pod stays until the check has put the new one into DNS.
+  minReadySeconds: 5
   selector:
     matchLabels: {app: web}
   template:
@@ -31,9 +33,27 @@ spec:
           args:
             - agent
             - -retry-join=quorate-servers.default.svc
+            - -datacenter=dc1
             - -ca-digest=CA_DIGEST
+            # A pod's name is unique only within its namespace.
+            - -node=$(POD_NAME).$(POD_NAMESPACE)
+            - -bind=$(POD_IP)
             - -hcl=advertise_reconnect_timeout = "5m"
-            - -hcl=services { name = "web", port = 8080 }
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            # The image writes this to /consul/config/local.json. The check keeps the pod out of DNS while the program is down.
+            - name: CONSUL_LOCAL_CONFIG
+              value: '{"service": {"name": "web", "port": 8080, "check": {"tcp": "127.0.0.1:8080", "interval": "1s"}}}'
+          # Removes the service as soon as the pod begins to stop. The agent itself runs until the program has ended.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - echo {} >/consul/config/local.json && quorate reload -token-file=/consul/data/agent-recovery-token
           startupProbe:
             exec: {command: [curl, -fs, "http://127.0.0.1:8500/v1/status/ready"]}
             periodSeconds: 2
@@ -46,8 +66,15 @@ spec:
       containers:
         # Put your program here.
         - name: web
-          image: registry.example/quorate:0.8.0
-          args: [sleep, infinity]
+          image: registry.example/web:1
+          # A version that does not start stops the rollout.
+          readinessProbe:
+            tcpSocket: {port: 8080}
+            periodSeconds: 2
+          # The program goes on serving until the service has left DNS.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 5}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       volumes:
         - {name: quorate-data, emptyDir: {}}
