@@ -59,6 +59,18 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: quorate-server}
 subjects:
   - {kind: ServiceAccount, name: quorate-server}
 ---
+# For resolvers. Without a quorum no pod is ready, but each still answers DNS from its own data.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quorate-dns
+spec:
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: quorate}
+  ports:
+    - {name: dns, port: 53, targetPort: 8600}
+    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
+---
 # Clients find the servers through this Service, even while none is ready.
 apiVersion: v1
 kind: Service
@@ -83,18 +95,6 @@ spec:
   ports:
     - {name: http, port: 8500}
     - {name: https, port: 8501}
-    - {name: dns, port: 53, targetPort: 8600}
-    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
----
-# For resolvers. Without a quorum no pod is ready, but each still answers DNS from its own data.
-apiVersion: v1
-kind: Service
-metadata:
-  name: quorate-dns
-spec:
-  publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: quorate}
-  ports:
     - {name: dns, port: 53, targetPort: 8600}
     - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
 ---

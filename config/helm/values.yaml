@@ -1,8 +1,14 @@
-# A value has its name from Consul's chart if it means the same. Where that chart takes YAML or JSON
-# as a string, this one takes both the string and the structure.
+# A value that has its name from Consul's chart means the same, except for `server.affinity: null`.
+# Where that chart takes YAML or JSON as a string, this one takes both the string and the structure,
+# but it refuses Helm templates in them.
 #
-# To take over an installation of kubernetes.yaml, name the release `quorate`, and give Helm 4
-# --take-ownership --force-conflicts once.
+# A null, or a key without a value, means the default or is refused. Only in `resources` does it
+# remove what is stated here.
+#
+# To take over an installation of kubernetes.yaml with Helm 4, run these commands. The pods keep serving.
+# If your Secret has no cluster.secret, set global.secretFile.secretKey to "".
+#   kubectl delete statefulset quorate --cascade=orphan
+#   helm install quorate config/helm -f values.yaml --take-ownership --force-conflicts
 
 global:
   # The prefix of all objects, called NAME below. By default it is the release's name, followed by
@@ -20,6 +26,7 @@ global:
     # By default NAME-config.
     secretName: ""
     # With "", the chart leaves secure_join, ports.https and cloud.enabled to the Secret's settings.
+    # The API is then open, unless those turn on ACLs.
     secretKey: cluster.secret
   # Runs the probes inside the pod, so that plain HTTP may be off or only on loopback. This costs CPU time.
   execProbes: false
@@ -28,14 +35,16 @@ global:
     enableAgentMetrics: false
 
 server:
+  # With false, the release has only clients, which need client.join.
+  enabled: true
   # 1, or 3 to 5. 0 stops the servers, and keeps their volumes.
   replicas: 3
-  # Kubernetes does not let these two change after the installation.
+  # The manual's page "Kubernetes" shows how to grow the volumes. Their class cannot change.
   storage: 10Gi
   storageClass: ""
   resources:
     requests: {cpu: 100m, memory: 128Mi}
-  # By default each server needs a node of its own. {} lets them share one.
+  # With null, each server needs a node of its own. {} lets them share one, as null does in Consul's chart.
   affinity: null
   # By default the servers spread over the zones where they can.
   topologySpreadConstraints: null
@@ -47,8 +56,12 @@ server:
   serviceAccount:
     # For example the cloud role that may write the backups.
     annotations: null
+  # The headless Service NAME-servers, through which clients find the servers.
+  service:
+    annotations: null
   # Any settings of the agent, such as {log_level: debug}, but not in HCL. Whoever may read pods can read these,
-  # so put tokens and keys into the Secret.
+  # so put tokens and keys into the Secret. The words HOST_IP, POD_IP and HOSTNAME are replaced in each pod,
+  # unless they follow a $. A top-level setting that has one of them overrides the Secret.
   extraConfig: null
   extraEnvironmentVars: {}
   # For example AWS_SECRET_ACCESS_KEY: {secretName: store, secretKey: key}
@@ -63,6 +76,9 @@ client:
   enabled: false
   # What `quorate secure-join show ca-digest FILE` prints.
   caDigest: ""
+  # The clients' retry_join, such as [servers.example.com]. By default they join this release's servers.
+  # Other servers must reach the pods' addresses, and need the enrolment rule that Helm's notes print.
+  join: null
   # What the clients may do, as in an enrolment rule.
   grants: {dns: true, services: [], policies: []}
   resources:
@@ -79,6 +95,45 @@ client:
   extraEnvironmentVars: {}
   extraSecretEnvironmentVars: {}
 
+# The Service NAME, through which programs inside Kubernetes reach the servers.
+service:
+  # A fixed address, as CoreDNS needs it.
+  clusterIP: null
+  annotations: null
+
+# The Service NAME-dns. It leads to the servers, or to the clients if the release has no servers.
+dns:
+  enabled: true
+  # ClusterIP, NodePort or LoadBalancer.
+  type: ClusterIP
+  clusterIP: null
+  annotations: null
+  # Further fields of the Service's spec, such as loadBalancerIP or loadBalancerSourceRanges.
+  additionalSpec: null
+
 ui:
   # Serves the web page at /ui/ on the servers.
   enabled: true
+  # The Service NAME-ui is the way in from outside, to the web page and to the whole API. The chart refuses it
+  # unless ACLs deny by default. It restarts the servers with a flag that keeps the Secret from overriding that.
+  service:
+    # By default the Service exists if one of its values is set, or the Ingress is enabled.
+    enabled: null
+    # ClusterIP (the default), NodePort or LoadBalancer.
+    type: null
+    # By default {http: 80, https: 443}.
+    port: {}
+    # Such as {http: 30080, https: 30443}. By default Kubernetes chooses them.
+    nodePort: {}
+    annotations: null
+    additionalSpec: null
+  # An Ingress for the HTTP port of that Service.
+  ingress:
+    enabled: false
+    ingressClassName: ""
+    pathType: Prefix
+    # Such as [{host: quorate.example.com}]. An entry's `paths` are ["/"] by default; the page needs /ui and /v1.
+    hosts: []
+    # Such as [{hosts: [quorate.example.com], secretName: quorate-tls}]. Without it, tokens travel in plain text.
+    tls: []
+    annotations: null

@@ -11,11 +11,19 @@ from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 
-from installation import ROOT, Failure, Installation, example, request, wait_until
-
-IMAGE = "registry.example/quorate:0.8.0"
-RELEASED_IMAGE = "registry.example/quorate:0.7.0"
-RELEASED_COMMIT = "21413b87"
+from installation import (
+    IMAGE,
+    RELEASED_COMMIT,
+    RELEASED_IMAGE,
+    ROOT,
+    Failure,
+    Installation,
+    example,
+    request,
+    wait_until,
+)
+from outside import expose, expose_unprotected, join_machines
+from sidecar import sidecar_and_dns, sidecar_namespaces, sidecar_rollout
 
 
 def report_start(site: Installation) -> None:
@@ -38,10 +46,10 @@ def check_warnings(site: Installation) -> None:
 
 
 def install(site: Installation) -> None:
-    site.run("config/container/generate-manifest | diff config/container/kubernetes.yaml -")
     site.follow("Install", "secure-join init")
     site.enable_clients()
     site.run(f"helm template config/helm -f values.yaml -f '{ROOT}/tests/kubernetes/all-values.yaml' | kubectl create --dry-run=server -f -")
+    site.run(f"helm template config/helm -f '{ROOT}/tests/kubernetes/outside-values.yaml' | kubectl create --dry-run=server -f -")
     site.apply()
     site.await_voters()
     report_start(site)
@@ -82,37 +90,6 @@ def mistakes(site: Installation) -> None:
         site.await_voters()
 
 
-def sidecar_and_dns(site: Installation) -> None:
-    site.set_values(example("Clients", "enrolmentRules"))
-    with site.writing():
-        site.apply()
-    shop = Installation("shop")
-    shop.run(f"""
-        sed 's/CA_DIGEST/{site.secret("ca-digest")}/; s/default.svc/production.svc/' config/container/sidecar.yaml | kubectl apply -f -
-        kubectl rollout status deployment/web
-    """)
-    site.follow("DNS", "token create")
-    site.follow("Change and upgrade", "kubectl replace")
-    with Path(os.environ["CLUSTER"], "Corefile").open("a") as corefile:
-        block = example("DNS", "forward").replace("QUORATE_ADDRESS", site.address)
-        corefile.write(block.replace("DNS_ADDRESS", site.service("quorate-dns")))
-    address = shop.run("kubectl get pods -o jsonpath={.items[0].status.podIP}")
-    lookup = "kubectl exec deployment/web -c web -- curl -sv web.service.consul:8080 2>&1 || true"
-    wait_until("a pod resolves the service", lambda: f"Trying {address}:" in shop.run(lookup))
-
-    # Without a quorum, the sidecar's lookup falls back to `quorate-dns`, and the clients still serve stale reads.
-    site.run("kubectl cordon -l kubernetes.io/hostname; kubectl delete pod/quorate-{1,2}")
-    site.run("kubectl wait --for=condition=Ready=false --timeout=2m pod/quorate-0")
-    wait_until("the Service has no server", lambda: not site.run(f"! curl -sm2 {site.address}:8500"))
-    assert f"Trying {address}:" in shop.run(lookup)
-    assert request(site.service("quorate-client"), site.token, "catalog/service/web?stale")
-    site.run("kubectl uncordon -l kubernetes.io/hostname")
-    site.await_voters()
-
-    shop.run("kubectl delete deployment web --cascade=foreground")
-    wait_until("the service is gone", lambda: not site.get("catalog/service/web"))
-
-
 def drain(site: Installation) -> None:
     leader = site.get("status/leader").split(":")[0]
     (node,) = [pod["spec"]["nodeName"] for pod in site.pods() if pod["status"]["podIP"] == leader]
@@ -142,6 +119,17 @@ def scale(site: Installation) -> None:
             site.apply()
             site.await_voters(count)
         site.follow("Change and upgrade", "delete pvc")
+
+
+def grow_volumes(site: Installation) -> None:
+    before = [pod["metadata"]["uid"] for pod in site.pods()]
+    with site.writing():
+        site.follow("Change and upgrade", "patch pvc")
+        site.set_values("server:\n  storage: 20Gi")
+        site.apply()
+        site.await_voters()
+    assert site.run("kubectl get statefulset quorate -o jsonpath={..volumeClaimTemplates..storage}") == "20Gi"
+    assert [pod["metadata"]["uid"] for pod in site.pods()] == before
 
 
 def delete_all_pods(site: Installation) -> None:
@@ -251,34 +239,56 @@ def upgrade_image(_production: Installation) -> None:
     uninstall(site)
 
 
-def upgrade_manifest(_production: Installation) -> None:
-    site = Installation("old-manifest")
+def prepare_for_manifest(namespace: str) -> Installation:
+    site = Installation(namespace)
     site.follow("Install", "secure-join init")
     site.follow("Without Helm", "security.hcl")
     site.follow("Change and upgrade", "kubectl replace")
+    return site
 
-    def apply(source: str, image: str) -> None:
-        site.run(f"{source} | sed '/# your namespace$/s/default/old-manifest/; s|quorate:latest|{image}|' >manifest.yaml")
-        site.run("kubectl apply --warnings-as-errors -f manifest.yaml")
-        site.connect()
-        site.await_voters()
 
-    apply(f"git -C '{ROOT}' show {RELEASED_COMMIT}:config/container/kubernetes.yaml", RELEASED_IMAGE)
+def apply_manifest(site: Installation, source: str = "cat config/container/kubernetes.yaml", image: str = IMAGE) -> None:
+    site.run(f"{source} | sed '/# your namespace$/s/default/{site.folder.name}/; s|quorate:latest|{image}|' >manifest.yaml")
+    site.run("kubectl apply --warnings-as-errors -f manifest.yaml")
+    site.connect()
+    site.await_voters()
+
+
+def upgrade_manifest(_production: Installation) -> None:
+    site = prepare_for_manifest("old-manifest")
+    apply_manifest(site, f"git -C '{ROOT}' show {RELEASED_COMMIT}:config/container/kubernetes.yaml", RELEASED_IMAGE)
     with site.writing():
-        apply("cat config/container/kubernetes.yaml", IMAGE)
+        apply_manifest(site)
     check_warnings(site)
     site.run("kubectl delete -f manifest.yaml")
 
 
+def take_over(_production: Installation) -> None:
+    site = prepare_for_manifest("taken-over")
+    apply_manifest(site)
+    orphan, take = re.findall(r"^#   (.*)", (ROOT / "config/helm/values.yaml").read_text(), re.MULTILINE)
+    assert "--cascade=orphan" in site.run(f"! {take} 2>&1")
+    assert not site.run("helm list --short")
+    with site.writing():
+        site.run(f"{orphan}; {take}")
+        site.await_voters()
+    assert all("httpGet" in pod["spec"]["containers"][0]["livenessProbe"] for pod in site.pods())
+    uninstall(site)
+
+
 # These make an installation of their own.
-UPGRADES: list[Callable[[Installation], None]] = [upgrade_image, upgrade_manifest]
+SEPARATE: list[Callable[[Installation], None]] = [expose_unprotected, join_machines, take_over, upgrade_image, upgrade_manifest]
 STEPS: list[Callable[[Installation], None]] = [
     rollout,
     mistakes,
     sidecar_and_dns,
+    sidecar_rollout,
+    sidecar_namespaces,
+    expose,
     drain,
     replace_nodes,
     scale,
+    grow_volumes,
     delete_all_pods,
     lose_one_volume,
     lose_two_volumes,
@@ -286,7 +296,7 @@ STEPS: list[Callable[[Installation], None]] = [
     second_release,
     reinstall,
     lose_all_volumes,
-    *UPGRADES,
+    *SEPARATE,
 ]
 
 
@@ -309,7 +319,7 @@ def main() -> None:
         began = time.monotonic()
         try:
             step(site)
-            if not arguments.brief and step not in UPGRADES:
+            if not arguments.brief and step not in SEPARATE:
                 check_warnings(site)
         except (Failure, AssertionError):
             print(site.run('kubectl get pods -A -o wide; kubectl events -A | tail -n 30; tail -n 40 "$CLUSTER"/node-*/log/pods/*/*/* || true'))

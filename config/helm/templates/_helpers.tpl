@@ -11,6 +11,58 @@
 {{ include "quorate.name" . }}.{{ .Release.Namespace }}
 {{- end }}
 
+{{/* The enrolment rule that admits this release's clients, as JSON. */}}
+{{- define "quorate.clientRule" }}
+{{- $rule := dict "platform" "k8s" "namespace" .Release.Namespace "service_account" (print (include "quorate.name" .) "-client") "audience" (include "quorate.audience" .) }}
+{{- merge $rule .Values.client.grants (dict "services" list "policies" list) | toJson }}
+{{- end }}
+
+{{/* The next three templates are conditions, which give "true" or nothing. */}}
+{{- define "quorate.hasServers" }}
+{{- if ne (toString .Values.server.enabled) "false" }}true{{ end }}
+{{- end }}
+
+{{/* Whether the Service NAME-ui is asked for. */}}
+{{- define "quorate.isExposed" }}
+{{- $service := .Values.ui.service | default dict }}
+{{- $isWanted := or (values $service | compact) (.Values.ui.ingress).enabled }}
+{{- if and .Values.ui.enabled $isWanted (ne (toString $service.enabled) "false") }}true{{ end }}
+{{- end }}
+
+{{/*
+Whether the values make the servers' ACLs deny by default. The chart cannot read the Secret's settings.
+This searches the JSON, because the agent also takes a block as a list, and a boolean as a string.
+*/}}
+{{- define "quorate.deniesByDefault" }}
+{{- $extra := include "quorate.extraConfig" .Values.server | fromJson }}
+{{- $acl := pick $extra "acl" "acl_default_policy" | toJson }}
+{{- $isOn := or .Values.global.secretFile.secretKey (contains `default_policy":"deny"` $acl) }}
+{{- $isOff := regexMatch `default_policy":"allow"|"enabled":"?false` $acl }}
+{{- if and $isOn (not $isOff) }}true{{ end }}
+{{- end }}
+
+{{/* The extraConfig of the servers' or the clients' values, as JSON. */}}
+{{- define "quorate.extraConfig" }}
+{{- $extra := .extraConfig | default dict }}
+{{- if kindIs "string" $extra }}{{ $extra = mustFromJson $extra | default dict }}{{ end }}
+{{- if not (kindIs "map" $extra) }}{{ fail "extraConfig must be a JSON object" }}{{ end }}
+{{- toJson $extra }}
+{{- end }}
+
+{{/*
+The settings of extraConfig that differ from pod to pod, as JSON. Kubernetes fills in variables only in
+arguments, so these settings become one. It writes a variable as $(NAME), and a dollar sign as $$.
+*/}}
+{{- define "quorate.settingsPerPod" }}
+{{- /* After a dollar sign, the word is a variable in some script. */}}
+{{- $word := `([^${\w])(HOST_IP|POD_IP|HOSTNAME)\b` }}
+{{- $found := dict }}
+{{- range $key, $value := include "quorate.extraConfig" . | fromJson }}
+  {{- if toJson $value | regexMatch $word }}{{ $_ := set $found $key $value }}{{ end }}
+{{- end }}
+{{- regexReplaceAll $word (toJson $found | replace "$" "$$") "${1}$$(${2})" }}
+{{- end }}
+
 {{/* A value that is a structure, or YAML in a string. */}}
 {{- define "quorate.yaml" -}}
 {{ if kindIs "string" . }}{{ trim . }}{{ else }}{{ toYaml . }}{{ end }}
@@ -29,20 +81,20 @@
 
 {{/*
 The templates below are what the pods of servers and clients have in common. They take a dictionary
-with `name`, `global`, `values` (those of the server or the client) and `settings`.
+with `name`, `global`, `values` (those of the server or the client), `settings` and `labels`.
 */}}
 {{- define "quorate.podMetadata" -}}
 labels:
-  {{- merge (dict "app.kubernetes.io/name" .name) .values.extraLabels | toYaml | nindent 2 }}
+  {{- merge (dict "app.kubernetes.io/name" .name) .labels (.values.extraLabels | default dict) | toYaml | nindent 2 }}
 annotations:
   {{- with .global.datacenter }}{{ $_ := set $.settings "datacenter" . }}{{ end }}
-  {{- $extra := .values.extraConfig | default dict }}
+  {{- $extra := include "quorate.extraConfig" .values | fromJson }}
+  {{- range include "quorate.settingsPerPod" .values | fromJson | keys }}{{ $_ := unset $extra . }}{{ end }}
   # Unlike a ConfigMap, these settings belong to the pod. So a change replaces one pod at a time,
   # and a mistake reaches only the first.
   quorate/settings: |
     {{- toPrettyJson .settings | nindent 4 }}
   quorate/extra-settings: |
-    {{- if kindIs "string" $extra }}{{ $extra = mustFromJson $extra }}{{ end }}
     {{- toPrettyJson $extra | nindent 4 }}
   {{- if .global.metrics.enableAgentMetrics }}
   prometheus.io/scrape: "true"
@@ -77,6 +129,15 @@ securityContext:
 {{- include "quorate.fields" (list 0 (pick .values "affinity" "topologySpreadConstraints" "nodeSelector" "tolerations" "priorityClassName")) }}
 {{- end }}
 
+{{- define "quorate.commonArguments" -}}
+- -bind=$(POD_IP)
+- -client=0.0.0.0
+{{- $perPod := include "quorate.settingsPerPod" .values }}
+{{- if fromJson $perPod }}
+- {{ print "-hcl=" $perPod | toJson }}
+{{- end }}
+{{- end }}
+
 {{- define "quorate.container" }}
 {{- $probe := "httpGet: {port: http, path: /v1/status/%s}" }}
 {{- if .global.execProbes }}
@@ -91,6 +152,14 @@ env:
   - name: POD_NAMESPACE
     valueFrom:
       fieldRef: {fieldPath: metadata.namespace}
+  {{- if include "quorate.settingsPerPod" .values | fromJson }}
+  - name: HOST_IP
+    valueFrom:
+      fieldRef: {fieldPath: status.hostIP}
+  - name: HOSTNAME
+    valueFrom:
+      fieldRef: {fieldPath: metadata.name}
+  {{- end }}
   {{- range $name, $value := .values.extraEnvironmentVars }}
   - {name: {{ $name }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}}
   {{- end }}

@@ -1,3 +1,4 @@
+{{- if include "quorate.hasServers" . }}
 {{- $name := include "quorate.name" . -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -48,3 +49,4 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}-server
     namespace: {{ quote .Release.Namespace }} # your namespace
+{{- end }}

@@ -1,8 +1,9 @@
-{{- /* Refuses mistakes that the schema cannot express. This file gives no object. */}}
-{{- $replicas := int .Values.server.replicas }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) | dig "spec" "replicas" 0 | int }}
-{{- if and (gt $replicas 0) (le (mul $replicas 2) $running) }}
-  {{- fail (printf "going from %d servers to %d could lose the quorum: keep more than half of them" $running $replicas) }}
+{{- /* Refuses mistakes in the values that the schema cannot express. This file gives no object. */}}
+
+{{- /* A label has 63 characters, and that of a StatefulSet's revision adds 11 to the name. */}}
+{{- $name := include "quorate.name" . }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) }}
+  {{- fail (printf "the name %q must begin with a letter, and have at most 52 letters, digits and inner hyphens; set global.name, or choose another release name" $name) }}
 {{- end }}
 
 {{- /* A parent chart shares all its global values, so only a chart of its own can refuse some. */}}
@@ -11,8 +12,44 @@
   {{- fail (printf "this chart has no value global.%s; settings of the agent belong into server.extraConfig and client.extraConfig" (keys $unknown | sortAlpha | first)) }}
 {{- end }}
 
-{{- range $role, $values := pick .Values "server" "client" }}
-  {{- if pick $values "affinity" "topologySpreadConstraints" | toJson | contains "{{" }}
-    {{- fail (printf "the placement of the %ss has a template, which is not expanded; select the pods by their label app.kubernetes.io/name" $role) }}
+{{- /* Templates for other programs, such as the agent's {{ GetPrivateIP }}, pass as text. */}}
+{{- $helmTemplate := `\{\{-? *(template|include) |\{\{[^}]*\.(Release|Values|Chart)\.` }}
+{{- range $section, $values := pick .Values "server" "client" "service" "dns" "ui" }}
+  {{- range $key, $value := $values }}
+    {{- if toJson $value | regexMatch $helmTemplate }}
+      {{- fail (printf "%s.%s has a Helm template, which is not expanded; write out its result, and select pods by their label app.kubernetes.io/name" $section $key) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- $hasServers := include "quorate.hasServers" . }}
+{{- if not (or $hasServers (and .Values.client.enabled .Values.client.join)) }}
+  {{- fail "without servers the release needs clients that join others; set client.enabled and client.join" }}
+{{- end }}
+
+{{- $service := .Values.ui.service | default dict }}
+{{- $ingress := .Values.ui.ingress | default dict }}
+{{- if include "quorate.isExposed" . }}
+  {{- if not $hasServers }}
+    {{- fail "ui.service and ui.ingress lead to the servers, and this release has none; remove those values" }}
+  {{- end }}
+  {{- if not (include "quorate.deniesByDefault" .) }}
+    {{- fail "ui.service and ui.ingress would expose an API without ACLs; name the secret file in global.secretFile.secretKey, and do not turn ACLs off in server.extraConfig. If the Secret turns them on, state acl.default_policy: deny in server.extraConfig too" }}
+  {{- end }}
+  {{- if and ($service.nodePort | default dict | values | compact) (not (has $service.type (list "NodePort" "LoadBalancer"))) }}
+    {{- fail "ui.service.nodePort needs ui.service.type NodePort or LoadBalancer" }}
+  {{- end }}
+  {{- if and $ingress.enabled (not $ingress.hosts) }}
+    {{- fail "ui.ingress needs hosts, such as [{host: quorate.example.com}]" }}
+  {{- end }}
+{{- else if and .Values.ui.enabled $ingress.enabled }}
+  {{- fail "ui.ingress needs the Service that ui.service.enabled turns off" }}
+{{- end }}
+
+{{- /* Other ports or another selector could expose an open API. */}}
+{{- range $key, $values := dict "dns" .Values.dns "ui.service" $service }}
+  {{- $spec := include "quorate.yaml" (($values).additionalSpec | default dict) | fromYaml }}
+  {{- if pick $spec "ports" "selector" "type" }}
+    {{- fail (printf "%s.additionalSpec may not have ports, selector or type, which the chart sets" $key) }}
   {{- end }}
 {{- end }}

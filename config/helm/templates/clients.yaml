@@ -3,7 +3,7 @@
 {{- $digest := required "set client.caDigest to what `quorate secure-join show ca-digest FILE` prints" .Values.client.caDigest }}
 {{- /* A pod that is lost with its node never returns under its name. */}}
 {{- $settings := dict "advertise_reconnect_timeout" "5m" "ports" (dict "https" 8501) "secure_join" (dict "platform" "k8s" "ca_digest" $digest) }}
-{{- $pod := dict "name" $name "global" .Values.global "values" .Values.client "settings" $settings "isClient" true -}}
+{{- $pod := dict "name" $name "global" .Values.global "values" .Values.client "settings" $settings "labels" dict "isClient" true -}}
 
 apiVersion: v1
 kind: ServiceAccount
@@ -49,9 +49,12 @@ spec:
         - name: quorate
           args:
             - agent
+            {{- range .Values.client.join }}
+            - {{ print "-retry-join=" . | replace "$" "$$" | toJson }}
+            {{- else }}
             - -retry-join={{ include "quorate.name" . }}-servers.$(POD_NAMESPACE).svc
-            - -bind=$(POD_IP)
-            - -client=0.0.0.0
+            {{- end }}
+            {{- include "quorate.commonArguments" $pod | nindent 12 }}
           {{- include "quorate.container" $pod | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /consul/data}

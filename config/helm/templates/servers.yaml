@@ -1,8 +1,9 @@
+{{- if include "quorate.hasServers" . }}
 {{- $name := include "quorate.name" . }}
 {{- $server := .Values.server }}
 {{- $replicas := int $server.replicas }}
 
-{{- $settings := dict "auto_reload_config" true "ui_config" .Values.ui }}
+{{- $settings := dict "auto_reload_config" true "ui_config" (pick .Values.ui "enabled") }}
 {{- $join := dict }}
 {{- with .Values.global.secretFile.secretKey }}
   {{- $_ := set $join "secret_file" (print "/consul/config/" .) }}
@@ -11,13 +12,14 @@
 {{- end }}
 {{- $rules := $server.enrolmentRules | default list }}
 {{- if .Values.client.enabled }}
-  {{- $rule := dict "platform" "k8s" "namespace" .Release.Namespace "service_account" (print $name "-client") "audience" (include "quorate.audience" .) }}
-  {{- $rules = prepend $rules (merge $rule .Values.client.grants) }}
+  {{- $rules = prepend $rules (include "quorate.clientRule" . | fromJson) }}
 {{- end }}
 {{- with $rules }}{{ $_ := set $join "rules" . }}{{ end }}
 {{- with $join }}{{ $_ := set $settings "secure_join" . }}{{ end }}
 {{- with $server.backup }}{{ $_ := set $settings "backup" . }}{{ end }}
-{{- $pod := dict "name" $name "global" .Values.global "values" $server "settings" $settings -}}
+{{- $labels := dict }}
+{{- if include "quorate.isExposed" . }}{{ $_ := set $labels "quorate/default-policy" "deny" }}{{ end }}
+{{- $pod := dict "name" $name "global" .Values.global "values" $server "settings" $settings "labels" $labels -}}
 
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -75,8 +77,11 @@ spec:
             - -bootstrap-expect={{ eq $replicas 1 | ternary 1 3 }}
             # The API lists a pod before DNS does.
             - -retry-join=provider=k8s namespace=$(POD_NAMESPACE) include_not_ready=true label_selector="app.kubernetes.io/name={{ $name }}"
-            - -bind=$(POD_IP)
-            - -client=0.0.0.0
+            {{- include "quorate.commonArguments" $pod | nindent 12 }}
+            {{- if include "quorate.isExposed" . }}
+            # A flag overrides all files, so no setting in the Secret can open the API to the outside.
+            - -hcl=acl { enabled = true, default_policy = "deny" }
+            {{- end }}
           {{- include "quorate.container" $pod | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /consul/data}
@@ -99,3 +104,4 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ $server.storage }}}
+{{- end }}

@@ -1,10 +1,13 @@
-{{- $name := include "quorate.name" . -}}
+{{- if include "quorate.hasServers" . }}
+{{- $name := include "quorate.name" . }}
+{{- $service := .Values.service | default dict -}}
 # Clients find the servers through this Service, even while none is ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-servers
   namespace: {{ quote .Release.Namespace }}
+  {{- include "quorate.fields" (list 2 .Values.server.service) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -20,23 +23,13 @@ kind: Service
 metadata:
   name: {{ $name }}
   namespace: {{ quote .Release.Namespace }}
+  {{- include "quorate.fields" (list 2 (pick $service "annotations")) }}
 spec:
+  {{- include "quorate.fields" (list 2 (pick $service "clusterIP")) }}
   selector: {app.kubernetes.io/name: {{ $name }}}
   ports:
     - {name: http, port: 8500}
     - {name: https, port: 8501}
     - {name: dns, port: 53, targetPort: 8600}
     - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
----
-# For resolvers. Without a quorum no pod is ready, but each still answers DNS from its own data.
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $name }}-dns
-  namespace: {{ quote .Release.Namespace }}
-spec:
-  publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: {{ $name }}}
-  ports:
-    - {name: dns, port: 53, targetPort: 8600}
-    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
+{{- end }}
