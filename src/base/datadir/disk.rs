@@ -4,9 +4,11 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use super::DataDirError;
 use crate::host::{Location, OpenFile, Opening, is_disk_full};
+use crate::log::warn;
 
 /// Maximum size of a file that this module reads or writes (1 MiB). The limit keeps a stray file
 /// from exhausting memory. Valid files are far smaller, even if they list ten thousand addresses.
@@ -200,8 +202,14 @@ fn replace(
         .open(Opening::Create)
         .map_err(failed("create", temp_path.path()))?;
     // Set the mode explicitly, because a temporary file left by a crash would keep its old mode.
-    new.make_private()
-        .and_then(|()| new.write_all(bytes))
+    if let Err(error) = new.make_private() {
+        // On a network share, the mount's options may fix the owner and the mode.
+        static WARNED: Once = Once::new();
+        WARNED.call_once(|| {
+            warn!(path = %dir.path().display(), %error, "cannot make the files of the data directory private");
+        });
+    }
+    new.write_all(bytes)
         .and_then(|()| sync(&mut *new))
         .inspect_err(|_| temp_path.discard())
         .map_err(failed("write", temp_path.path()))?;

@@ -96,7 +96,11 @@ fn update(dir: &Path, servers: &[Vec<u8>], nodes: Option<String>) -> io::Result<
     if new != old {
         // The certificates are public, and programs run as other users.
         let public = Permissions::from_mode(0o644);
-        replace_file(&path, new.as_bytes(), |file| file.set_permissions(public))?;
+        replace_file(&path, new.as_bytes(), |file| {
+            // Where the mount fixes the mode, the data directory has warned already.
+            drop(file.set_permissions(public));
+            Ok(())
+        })?;
     }
     Ok(())
 }
