@@ -1,13 +1,15 @@
 //! `secure-join lasting-token`: creates the token of a group of machines, and prints its rule. It needs
 //! no agent.
 
-use std::path::PathBuf;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
+use quorate_base::host::open_regular;
 use quorate_base::tls::sha256;
 use quorate_base::types::JoinTokenText;
 use quorate_config::{CaDigests, JoinRule, JoinSource, TokenRule};
-use quorate_providers::Query;
+use quorate_providers::{Query, decode_text};
 use serde_json::{Value, json};
 
 use super::secret_file::{Place, save};
@@ -31,7 +33,7 @@ pub(super) struct LastingToken {
     #[command(flatten)]
     grants: Grants,
 
-    /// The new file for the token [default: NAME.token]
+    /// The file for the token; one that exists is kept, and its rule is printed [default: NAME.token]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 
@@ -46,10 +48,14 @@ pub(super) struct LastingToken {
 
 impl LastingToken {
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
-        let token = JoinTokenText {
+        let pin = self.pin(world)?;
+        let default_path = || format!("{}.token", self.group).into();
+        let path = self.out.clone().unwrap_or_else(default_path);
+        let existing = path.exists().then(|| read_lasting(&path)).transpose()?;
+        let token = existing.clone().unwrap_or_else(|| JoinTokenText {
             secret: rand::random(),
-            pin: self.pin(world)?,
-        };
+            pin,
+        });
         let fields = self.fields(&token);
         let invalid = |why: String| Failure::new(format!("Error: the rule is invalid: {why}"));
         let rule = JoinRule::parse(fields.iter().cloned().collect()).map_err(invalid)?;
@@ -62,15 +68,19 @@ impl LastingToken {
         if let Some(text) = self.machines.filter(|text| !JoinSource::needs_plugin(text)) {
             Query::parse(&text).map_err(|error| invalid(error.to_string()))?;
         }
-        let path = self.out.unwrap_or_else(|| (self.group + ".token").into());
-        if path.exists() {
-            let path = path.display();
-            return Err(Failure::new(format!(
-                "Error: {path} exists; name a new file with -out"
-            )));
-        }
-        save(&path, &(token.reveal() + "\n"), false)
-            .map_err(|error| Failure::new(format!("Error writing {}: {error}", path.display())))?;
+        let shown = path.display();
+        let done = match existing {
+            Some(kept) if kept.pin == pin => format!("Kept the token in {shown}."),
+            Some(_) => format!(
+                "Kept the token in {shown}, which was made for another CA. Unless the secret file \
+                 has been rotated since, name a new file with -out."
+            ),
+            None => {
+                save(&path, &(token.reveal() + "\n"), false)
+                    .map_err(|error| Failure::new(format!("Error writing {shown}: {error}")))?;
+                format!("Wrote the token for the clients to {shown}.")
+            }
+        };
         world.out.line("secure_join {");
         world.out.line("  rules {");
         for (name, value) in fields {
@@ -78,10 +88,9 @@ impl LastingToken {
         }
         world.out.line("  }");
         world.out.line("}");
-        world.out.problem(format_args!(
-            "Wrote the token for the clients to {}. Give the rule to all servers.",
-            path.display()
-        ));
+        world
+            .out
+            .problem(format_args!("{done} Give the rule to all servers."));
         Ok(())
     }
 
@@ -111,4 +120,26 @@ impl LastingToken {
         fields.retain(|(_, value)| ![Value::Null, json!([]), json!(false)].contains(value));
         fields
     }
+}
+
+fn read_lasting(path: &Path) -> Result<JoinTokenText, Failure> {
+    let token = read_token(path).ok();
+    token.filter(|token| !JoinTokenText::is_marked(&token.secret)).ok_or_else(|| {
+        let path = path.display();
+        Failure::new(format!("Error: {path} exists, and no lasting token can be read from it; name a new file with -out"))
+    })
+}
+
+/// Reads a join token or a lasting token. The error continues a sentence that names the file.
+pub(super) fn read_token(path: &Path) -> Result<JoinTokenText, String> {
+    /// A token has about 100 characters.
+    const BYTES_MAX: u64 = 4096;
+    let mut bytes = Vec::new();
+    open_regular(path)
+        .and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes))
+        .map_err(|error| format!("cannot be read: {error}"))?;
+    decode_text(&bytes)
+        .unwrap_or_default()
+        .parse()
+        .map_err(str::to_owned)
 }

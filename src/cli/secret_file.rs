@@ -16,6 +16,7 @@ pub(super) enum SecretFile {
     /// Create the secret file, from which servers take all their credentials
     ///
     /// Prints the digest of its CA, which is public: it is the `secure_join.ca_digest` of clients.
+    /// An existing secret file is kept.
     #[command(after_help = "Example:\n  quorate secure-join init cluster.secret")]
     Init(Place),
     /// Print a part of the secret file, such as the management token
@@ -80,6 +81,15 @@ pub(super) enum Step {
 impl SecretFile {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
+            Self::Init(place) if !place.is_stream() && place.file.exists() => {
+                let digest = place.read(world)?.ca_digest();
+                world.out.line(digest);
+                let file = place.file.display();
+                world
+                    .out
+                    .problem(format_args!("{file} exists, and was kept."));
+                Ok(())
+            }
             Self::Init(place) => {
                 let secret = ClusterSecret::new().map_err(Failure::context("Error"))?;
                 place.write(&secret, false, world)

@@ -422,6 +422,36 @@ async fn validate_reads_the_secret_file_if_it_can() {
 }
 
 #[tokio::test]
+async fn repeated_commands_keep_the_secret_and_the_token_and_print_the_same() {
+    let dir = tempfile::tempdir().unwrap();
+    let [secret, token] =
+        ["secret", "token"].map(|name| dir.path().join(name).display().to_string());
+    let rule = [
+        "secure-join",
+        "lasting-token",
+        "-group=web",
+        "-network=10.0.0.0/8",
+        "-out",
+        &token,
+        &secret,
+    ];
+    for (words, file) in [
+        (&["secure-join", "init", &secret][..], &secret),
+        (&rule, &token),
+    ] {
+        let first = run_alone(words).await;
+        let content = std::fs::read(file).unwrap();
+        let second = run_alone(words).await;
+        assert_eq!((second.code, second.stdout), (0, first.stdout));
+        assert_eq!(std::fs::read(file).unwrap(), content);
+    }
+    std::fs::write(&token, "something else").unwrap();
+    assert_eq!(run_alone(&rule).await.code, 1);
+    assert_eq!(run_alone(&["secure-join", "init", &token]).await.code, 1);
+    assert_eq!(std::fs::read(&token).unwrap(), b"something else");
+}
+
+#[tokio::test]
 async fn validate_refuses_an_audience_with_rights_in_a_cloud() {
     for (audience, code) in [
         ("quorate-prod", 0),

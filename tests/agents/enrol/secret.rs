@@ -184,7 +184,7 @@ async fn page_leads_from_one_secret_to_a_service_in_dns() {
     assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let secret = std::fs::read_to_string(&path).unwrap();
     let again = format!("quorate secure-join init {FILE}");
-    deployment.shell.run(&again).await.unwrap_err();
+    deployment.shell.run(&again).await.unwrap();
     assert_eq!(std::fs::read_to_string(&path).unwrap(), secret);
 
     // Servers register themselves and answer DNS queries without a token of their own.
