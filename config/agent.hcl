@@ -474,9 +474,8 @@ auto_config {
 # -bind.
 bind_addr = "0.0.0.0"
 
-# IP address at which other agents reach this one. Defaults to bind_addr. If bind_addr is
-# 0.0.0.0, the default is the machine's only private IPv4 address. If bind_addr is ::, the
-# default is its only public IPv6 address. Flag: -advertise.
+# IP address at which other agents reach this one. Defaults to bind_addr. If that is 0.0.0.0 or
+# ::, the agent picks one of the machine's addresses. Flag: -advertise.
 #advertise_addr = "10.0.0.5"
 
 # IPv4 address that the catalog shows as lan_ipv4, if it differs from advertise_addr.

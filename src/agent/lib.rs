@@ -14,6 +14,7 @@
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
 mod access;
+mod address;
 mod catalog;
 mod cloud;
 mod components;
@@ -44,8 +45,10 @@ mod why;
 pub use error::{AgentError, End};
 #[doc(hidden)]
 pub use lifecycle::internals::Internals;
-pub use lifecycle::run::{await_interfaces, report_failed_start, run, run_agent};
+pub use lifecycle::run::{await_address, await_interfaces, report_failed_start, run, run_agent};
 pub use lifecycle::{Agent, testing};
+pub use membership::cluster_id::is_member;
 pub use server::recover;
+pub use settings::changed_files::loaded_files;
 pub use settings::{Reload, Reloader};
 pub use tasks::runtime::as_client;

@@ -6,6 +6,7 @@
 //!
 //! | module | decides |
 //! |---|---|
+//! | [`address`] | which of its machine's addresses an agent advertises |
 //! | [`join`] | when to look for peers, and when to stop |
 //! | [`peers`] | which servers answer on their server port, and what follows from that |
 //! | [`bootstrap`] | whether this server creates a cluster, and with whom |
@@ -16,6 +17,7 @@
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
+pub mod address;
 pub mod autopilot;
 pub mod backup;
 pub mod bootstrap;

@@ -1,13 +1,13 @@
 //! `agent`: runs an agent until it receives a signal or stops by itself.
 
 use clap::ArgMatches;
-use quorate_agent::{Reloader, as_client, await_interfaces, report_failed_start};
+use quorate_agent::{Reloader, as_client, await_address, await_interfaces, report_failed_start};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{is_disk_full, raise_descriptor_limit};
 use quorate_base::telemetry::{self, Format, Level, Outputs};
 use quorate_base::types::chain;
 use quorate_config::{
-    self as config, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode, Unchecked,
+    self as config, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode, ProofKind, Unchecked,
 };
 use quorate_providers::Query;
 use tracing::warn;
@@ -42,7 +42,7 @@ async fn load_and_run(
     let loaded = settings
         .check(check_query)
         .map_err(|errors| config_failure(&errors))?;
-    let (config, mut warnings) = (loaded.config, loaded.warnings);
+    let (mut config, mut warnings) = (loaded.config, loaded.warnings);
     if let Some(dir) = &config.data_dir {
         DataDir::check(dir).map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;
     }
@@ -51,13 +51,17 @@ async fn load_and_run(
     } else {
         Format::Text
     };
-    if !config.log_json {
-        banner(&config, world);
-    }
     let outputs = outputs(&config, &mut warnings)?;
     let log_level = telemetry::init_to(level(config.log_level), format, outputs)
         .map_err(|error| Failure::new(format!("==> {error}")))?;
     raise_descriptor_limit();
+    let has_address = Box::pin(await_address(&mut config)).await;
+    if !has_address.map_err(|error| Failure::new(format!("==> {}", chain(&error))))? {
+        return Ok(1);
+    }
+    if !config.log_json {
+        banner(&config, world);
+    }
     // The agent logs these when it raises its lasting warning.
     warnings.retain(|warning| !config.without_effect.contains(warning));
     for warning in warnings {
@@ -66,8 +70,8 @@ async fn load_and_run(
     let again = matches.clone();
     let reload = Reloader {
         load: Box::new(move || {
-            let loaded = config::load_agent(&again, check_query);
-            loaded
+            Unchecked::from_matches(&again)
+                .and_then(|settings| settings.check(check_query))
                 .map(|loaded| loaded.config)
                 .map_err(|errors| in_one_line(&errors))
         }),
@@ -159,25 +163,35 @@ fn banner(config: &AgentConfig, world: &mut World) {
         "Cluster Addr",
         format!("{} (LAN: {})", config.advertise_addr, config.ports.serf_lan),
     );
-    let encrypts = config.encrypt.is_some() || config.secret.is_set();
-    line("Gossip Encryption", encrypts.to_string());
-    if config.enrolment.proof_kind().is_some() {
+    if config
+        .enrolment
+        .proof_kind()
+        .is_some_and(|kind| kind != ProofKind::AclToken)
+    {
+        // This client's own settings do not say how its cluster is secured.
         line(
             "Enrolment",
-            "true (what the servers issue is not shown here)".to_owned(),
+            "true (TLS, gossip encryption and ACLs come from the servers)".to_owned(),
+        );
+    } else {
+        let encrypts = config.encrypt.is_some() || config.secret.is_set();
+        line("Gossip Encryption", encrypts.to_string());
+        line(
+            "ACL Enabled",
+            config.acl.default_policy().is_some().to_string(),
+        );
+        let tls = config.tls_of_rpc();
+        line(
+            "Internal RPC TLS",
+            format!(
+                "Verify Incoming: {}, Verify Outgoing: {} (Verify Hostname: {}), Min Version: {}",
+                tls.verify_incoming,
+                tls.verify_outgoing,
+                tls.verify_server_hostname,
+                tls.min_version.as_str()
+            ),
         );
     }
-    let tls = config.tls_of_rpc();
-    line(
-        "Internal RPC TLS",
-        format!(
-            "Verify Incoming: {}, Verify Outgoing: {} (Verify Hostname: {}), Min Version: {}",
-            tls.verify_incoming,
-            tls.verify_outgoing,
-            tls.verify_server_hostname,
-            tls.min_version.as_str()
-        ),
-    );
     world
         .out
         .line("\n==> Log data will now stream in as it occurs:\n");

@@ -46,6 +46,12 @@ pub struct AgentConfig {
     /// Whether a list of addresses leaves out an interface that had no address when it was read.
     #[doc(hidden)]
     pub lacks_interface: bool,
+    /// Whether no setting names the advertised address. Until the agent has picked one,
+    /// `advertise_addr` is the machine's only private address, or else unspecified.
+    #[doc(hidden)]
+    pub picks_address: bool,
+    #[doc(hidden)]
+    pub files: super::LoadedFiles,
 }
 
 /// The settings that concern the machine's place and its cloud.
@@ -160,6 +166,8 @@ impl From<Config> for AgentConfig {
             backup: super::BackupConfig::default(),
             without_effect: Vec::new(),
             lacks_interface: false,
+            picks_address: false,
+            files: super::LoadedFiles::default(),
         }
     }
 }
@@ -180,7 +188,8 @@ impl DerefMut for AgentConfig {
 
 impl AgentConfig {
     /// Loads the settings as `quorate agent` does, and returns them with their warnings. `matches`
-    /// is the result of parsing the arguments with [`command()`](super::command()).
+    /// is the result of parsing the arguments with [`command()`](super::command()). On a machine
+    /// without exactly one private address, a setting has to name the advertised one.
     ///
     /// # Errors
     /// Every error in the configuration.

@@ -108,14 +108,14 @@ fn setting_arg(setting: &Setting) -> Option<Arg> {
 }
 
 /// The arguments of `quorate agent`, not yet validated.
-#[derive(Default)]
-pub(super) struct CommandLine {
+#[derive(Clone, Default)]
+pub struct CommandLine {
     /// The value of `-dev`.
-    pub(super) dev: Option<String>,
+    pub dev: Option<String>,
     /// Paths of `-config-file` and `-config-dir`, in the order given.
-    pub(super) paths: Vec<PathBuf>,
+    pub paths: Vec<PathBuf>,
     /// The value of `-config-format`.
-    pub(super) format: Option<String>,
+    pub format: Option<String>,
     /// The configuration snippets passed with `-hcl` flags, in command-line order.
     pub(super) fragments: Vec<String>,
     /// The settings that were given as flags, with their values, in the order of `settings::all`.
@@ -125,9 +125,17 @@ pub(super) struct CommandLine {
 }
 
 impl CommandLine {
+    /// A command line that names only files and folders.
+    pub fn of_paths(paths: Vec<PathBuf>) -> Self {
+        Self {
+            paths,
+            ..Self::default()
+        }
+    }
+
     /// Extracts the flags of `quorate agent` from a parsed command line. The parser does not have
     /// to be [`command()`]: a flag that the parser does not define counts as not given.
-    pub(super) fn from_matches(matches: &ArgMatches) -> Self {
+    pub fn from_matches(matches: &ArgMatches) -> Self {
         let flags = settings::all().flat_map(|setting| {
             let texts = setting
                 .flag

@@ -44,6 +44,9 @@ fn one(setting: &Setting, config: &AgentConfig, merged: &Merged) -> Option<Expla
     let from = merged.places(setting.key);
     let is_default = from.iter().all(|place| place == "default");
     let note = match setting.verdict {
+        _ if setting.key == "advertise_addr" && config.advertise_addr.is_unspecified() => {
+            Some("the agent picks one when it starts".to_owned())
+        }
         _ if is_default => None,
         Verdict::Refused(_) => None,
         Verdict::Works => settings::unmet_need(setting, config, merged)

@@ -17,11 +17,13 @@ use super::syntax::Format;
 
 /// Maximum size of a configuration file, in bytes. This is a hundred times the size of the longest
 /// example in Consul's documentation.
-const FILE_BYTES_MAX: u64 = 1024 * 1024;
+pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
+/// Consul's packages install this file, which holds environment variables for the systemd unit.
+pub(super) const ENVIRONMENT_FILE: &str = "consul.env";
 
 /// A file and its format.
 pub(super) struct Found {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     format: Format,
 }
 
@@ -64,9 +66,7 @@ fn find_in_dir(
     for path in paths.into_iter().filter(|path| !path.is_dir()) {
         match format.or_else(|| format_of(&path)) {
             Some(format) => found.push(Found { path, format }),
-            // Consul's packages install this file, which holds environment variables for the
-            // systemd unit. Skip it without a warning.
-            None if path.ends_with("consul.env") => {}
+            None if path.ends_with(ENVIRONMENT_FILE) => {}
             None => report.skipped.push(path),
         }
     }
@@ -103,7 +103,7 @@ fn looks_like_settings(path: &Path) -> bool {
     )
 }
 
-fn format_of(path: &Path) -> Option<Format> {
+pub(super) fn format_of(path: &Path) -> Option<Format> {
     Format::from_name(path.extension()?.to_str()?)
 }
 

@@ -23,10 +23,12 @@ mod enrolment;
 mod error;
 mod explain;
 mod files;
+mod flags_file;
 mod http;
 mod join_source;
 mod layer;
 mod limits;
+mod loaded_files;
 mod machine;
 mod macros;
 mod mask;
@@ -53,7 +55,7 @@ pub use agent::{AgentConfig, CloudConfig, DnsCache};
 pub use backup::BackupConfig;
 pub(crate) use backup::Destinations;
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
-pub use command::command;
+pub use command::{CommandLine, command};
 pub use dns::{DnsConfig, RecursorStrategy, Soa};
 pub use enrolment::{
     Authorization, CaDigests, EnrolmentConfig, JoinRule, Platform, PlatformRule, ProofKind,
@@ -64,6 +66,7 @@ pub use explain::{Explained, explain};
 pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYTES_MAX};
 pub use join_source::JoinSource;
 pub use limits::{RateConfig, RateMode};
+pub use loaded_files::LoadedFiles;
 pub use machine::host_node_id;
 pub use nearest::{nearest, replacing_join};
 pub use quorate_base::types::duration::parse_unsigned as parse_duration;
@@ -80,7 +83,6 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-use command::CommandLine;
 use layer::Layers;
 use machine::Machine;
 use merged::Merged;
@@ -140,7 +142,21 @@ pub fn load_agent(
     matches: &ArgMatches,
     check_query: QueryCheck,
 ) -> Result<LoadedAgent, ConfigErrors> {
-    Unchecked::from_matches(matches)?.check(check_query)
+    let loaded = Unchecked::from_matches(matches)?.check(check_query)?;
+    for_embedding(loaded, &Machine::here())
+}
+
+/// Only `quorate agent` picks its address and watches its files. Other programs need a default
+/// address.
+fn for_embedding(mut loaded: LoadedAgent, machine: &Machine) -> Result<LoadedAgent, ConfigErrors> {
+    if loaded.config.advertise_addr.is_unspecified() {
+        return Err(ConfigErrors::one(
+            machine.no_default_address(loaded.config.bind_addr),
+        ));
+    }
+    loaded.config.picks_address = false;
+    loaded.config.files = LoadedFiles::default();
+    Ok(loaded)
 }
 
 /// Validates configuration files and directories, and returns the warnings. `format` is
@@ -166,14 +182,23 @@ pub fn check_files(
         return Err(ConfigErrors::one(ConfigError::NoFiles));
     }
     let given = CommandLine {
-        paths: paths.to_vec(),
         format: format.map(ToOwned::to_owned),
-        ..CommandLine::default()
+        ..CommandLine::of_paths(paths.to_vec())
     };
-    let (loaded, _merged) = load_given(given, check_query, &Machine::any())?;
-    let flaws = loaded.config.enrolment.secure_join.flaws().into_iter();
-    let flaws = flaws.map(|(text, from)| ConfigError::Conflict { text, from });
-    ConfigErrors::from_list(flaws.collect()).map_or(Ok((loaded.config, loaded.warnings)), Err)
+    given.check_anywhere(check_query)
+}
+
+impl CommandLine {
+    /// Loads the settings and their warnings, without regard to this machine's name and addresses.
+    pub fn check_anywhere(
+        self,
+        check_query: QueryCheck,
+    ) -> Result<(AgentConfig, Vec<String>), ConfigErrors> {
+        let (loaded, _merged) = load_given(self, check_query, &Machine::any())?;
+        let flaws = loaded.config.enrolment.secure_join.flaws().into_iter();
+        let flaws = flaws.map(|(text, from)| ConfigError::Conflict { text, from });
+        ConfigErrors::from_list(flaws.collect()).map_or(Ok((loaded.config, loaded.warnings)), Err)
+    }
 }
 
 /// Reads the service definitions from the given files and directories. The files need not form a
@@ -225,6 +250,7 @@ pub struct Unchecked {
     merged: Merged,
     report: Report,
     dev: bool,
+    files: LoadedFiles,
     pub paths: Vec<PathBuf>,
 }
 
@@ -244,6 +270,8 @@ impl Unchecked {
         let mut layers = Layers::new(&mut report);
         add_defaults(dev, &mut layers);
         let paths = given.paths.clone();
+        let mut loaded_files = LoadedFiles::default();
+        loaded_files.add(&paths);
         add_sources(given, &mut layers);
         let (layers, _report) = layers.finish();
         let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
@@ -252,6 +280,7 @@ impl Unchecked {
             merged,
             report,
             dev,
+            files: loaded_files,
             paths,
         })
     }
@@ -288,7 +317,10 @@ impl Unchecked {
 
     pub fn check(self, check_query: QueryCheck) -> Result<LoadedAgent, ConfigErrors> {
         let lacks_interface = self.missing_interface().is_some_and(|it| it.is_optional);
+        let mut files = self.files.clone();
         let (mut loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
+        files.add(loaded.config.secret.file.as_slice());
+        loaded.config.files = files;
         loaded.config.lacks_interface = lacks_interface;
         Ok(loaded)
     }
@@ -303,6 +335,7 @@ impl Unchecked {
             mut report,
             dev,
             paths,
+            ..
         } = self;
         let found = report.errors.len();
         let checked = settings::read(&merged, machine, check_query, dev, &mut report);

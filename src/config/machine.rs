@@ -6,9 +6,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use if_addrs::{IfAddr, get_if_addrs};
 use nix::ifaddrs::getifaddrs;
-use quorate_base::types::NodeId;
+use quorate_base::types::{NodeId, short_list};
 use ring::digest::{SHA512, digest};
 
+use super::ConfigError;
 use super::template::{self, Flags, Interface, is_in};
 
 /// A machine's host name and network interfaces. They supply default values, and are used to expand
@@ -89,12 +90,44 @@ impl Machine {
         )
     }
 
+    /// The addresses of which Consul advertises the only one, if `bind` is 0.0.0.0 or ::.
+    pub(super) fn default_addresses(&self, bind: IpAddr) -> Vec<IpAddr> {
+        if bind.is_ipv4() {
+            self.private_v4()
+        } else {
+            self.public_v6()
+        }
+    }
+
+    /// Consul's error for a machine that has none or several of [`Self::default_addresses`].
+    pub(super) fn no_default_address(&self, bind: IpAddr) -> ConfigError {
+        let found = self.default_addresses(bind);
+        let text = match (bind.is_ipv4(), found.is_empty()) {
+            (true, true) => "No private IPv4 address found",
+            (true, false) => "Multiple private IPv4 addresses found",
+            (false, true) => "No public IPv6 address found",
+            (false, false) => "Multiple public IPv6 addresses found",
+        };
+        let listed = if found.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", short_list(&found))
+        };
+        ConfigError::Address {
+            text,
+            hint: format!(
+                "bind_addr is {bind}, so an advertise address is required{listed}: \
+                 please configure one with 'bind' and/or 'advertise'"
+            ),
+        }
+    }
+
     /// Returns the machine's private IPv4 addresses, sorted.
     ///
     /// Looks first in the RFC 1918 ranges, and in the RFC 6598 range that some clouds use
     /// internally. If that finds nothing, tries the other ranges that Consul treats as private,
     /// such as link-local addresses.
-    pub(super) fn private_v4(&self) -> Vec<IpAddr> {
+    fn private_v4(&self) -> Vec<IpAddr> {
         const PRIVATE: &[&str] = &[
             "10.0.0.0/8",
             "172.16.0.0/12",
@@ -122,7 +155,7 @@ impl Machine {
     }
 
     /// The machine's public IPv6 addresses, sorted.
-    pub(super) fn public_v6(&self) -> Vec<IpAddr> {
+    fn public_v6(&self) -> Vec<IpAddr> {
         const OTHERS: &[&str] = &["::/127", "fc00::/7", "fe80::/10", "ff00::/8"];
         self.addrs(|one| one.addr.is_ipv6() && !is_in(one.addr, OTHERS))
     }

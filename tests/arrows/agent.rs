@@ -14,6 +14,7 @@ const FOLDERS: &[&str] = &[
     "route",
     "server",
     "join",
+    "address",
     "status",
     "settings",
     "access",

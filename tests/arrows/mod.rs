@@ -39,6 +39,7 @@ const GROUPS: &[(&str, Levels)] = &[
     (
         "src/autojoin",
         &[
+            ("address", 0),
             ("autopilot", 0),
             ("backup", 0),
             ("bootstrap", 0),

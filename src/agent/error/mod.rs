@@ -87,6 +87,9 @@ pub enum AgentError {
          or `secure_join` block that it had, or to open the cluster, set acl.default_policy = \"allow\" or acl.enabled = false"
     )]
     AclPolicyMissing,
+    /// No setting names the advertised address, and the agent cannot pick one.
+    #[error("{0}")]
+    Address(String),
     /// The gossip key is invalid.
     #[error("encrypt")]
     Key(#[from] KeyError),

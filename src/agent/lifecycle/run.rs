@@ -1,12 +1,14 @@
 //! Runs an agent as a process: handles signals, reloads and restarts, and returns the exit code.
 
 use std::io::ErrorKind;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::{Host as _, Real, is_caused_by, run_blocking};
 use quorate_base::log::{error, info, warn};
+use quorate_base::types::ExponentialBackoff;
 use quorate_config::{AgentConfig, Config, Unchecked};
 use quorate_providers::Io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -15,8 +17,11 @@ use tokio::task::JoinError;
 
 use super::Agent;
 use super::systemd::Manager;
+use crate::address;
 use crate::error::{AgentError, End};
-use crate::settings::moving::{can_listen, settings_after_move};
+use crate::join::Sources;
+use crate::join::lookup::Lookup;
+use crate::settings::moving::{can_listen, settings_after_move, unbindable};
 use crate::settings::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 
 /// How long a leave may take before the process exits anyway (as in Consul).
@@ -52,6 +57,10 @@ pub async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Result<u8, 
         if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {
             info!(target: "agent", code, "exit code");
             return Ok(code);
+        }
+        tokio::select! {
+            picked = Box::pin(pick_address(&mut config)) => picked?,
+            () = signals.any() => return Ok(1),
         }
         match restart(&config, &mut signals).await? {
             Some(next) => agent = next,
@@ -105,6 +114,84 @@ pub async fn await_interfaces(
         {
             return Ok(false);
         }
+    }
+}
+
+/// Waits until the agent has an address to advertise, and can listen on those of its settings.
+/// Returns `false` after a signal.
+pub async fn await_address(config: &mut AgentConfig) -> Result<bool, AgentError> {
+    let waiting = async {
+        Box::pin(pick_address(config)).await?;
+        await_duplicate_check(config).await;
+        Ok(true)
+    };
+    // The handlers are installed only if there is a wait. Until then, a signal ends the process.
+    let interrupted = async {
+        Signals::new()?.any().await;
+        Ok(false)
+    };
+    tokio::select! {
+        biased;
+        result = waiting => result,
+        result = interrupted => result,
+    }
+}
+
+/// Sets `advertise_addr` if no setting names it. With join sources it keeps trying, because their
+/// answer or the machine's routes may change.
+async fn pick_address(config: &mut AgentConfig) -> Result<(), AgentError> {
+    if !config.picks_address {
+        return Ok(());
+    }
+    let sources = Sources::parse(config)?.with_servers(config)?;
+    let lookup = Lookup::new(Io::real(), config.ports.serf_lan);
+    let mut backoff = ExponentialBackoff::new(POLL_INTERVAL, config.retry_interval);
+    let mut reported = String::new();
+    let choice = loop {
+        let addresses = Real.addresses();
+        let machine = address::machine(config, &sources);
+        let why = match address::choose(&machine, &sources, &lookup).await {
+            Ok(choice) => break choice,
+            Err(why) if machine.has_join_sources => why,
+            Err(why) => return Err(AgentError::Address(why)),
+        };
+        if why != reported {
+            warn!(target: "agent", error = why, "waiting for an address to advertise");
+            Manager::of_process().waiting(&why);
+            reported = why;
+        }
+        let pause = backoff.next_pause().mul_f64(rand::random_range(0.5..1.0));
+        let began = tokio::time::Instant::now();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if began.elapsed() >= pause || Real.addresses() != addresses {
+                break;
+            }
+        }
+    };
+    if choice.ip != config.advertise_addr {
+        info!(target: "agent", addr = %choice.ip, reason = choice.reason, "picked the address to advertise");
+        config.advertise_addr = choice.ip;
+    }
+    Ok(())
+}
+
+/// The kernel lists a new IPv6 address at once, but lets nobody bind it while it checks whether
+/// another machine has the same one.
+async fn await_duplicate_check(config: &AgentConfig) {
+    let is_withheld = |ip: &IpAddr| match ip {
+        // A link-local address can never be bound without its interface.
+        IpAddr::V6(v6) => !v6.is_unicast_link_local() && Real.addresses().contains(ip),
+        IpAddr::V4(_) => false,
+    };
+    let Some(ip) = unbindable(config).find(is_withheld) else {
+        return;
+    };
+    let why = format!("the kernel has not confirmed that {ip} is unique in its network");
+    warn!(target: "agent", error = why, "waiting for an address to listen on");
+    Manager::of_process().waiting(&why);
+    while unbindable(config).any(|ip| is_withheld(&ip)) {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -216,14 +303,16 @@ async fn supervise(
     Some(code)
 }
 
-/// An agent that starts before the network advertises loopback, or does not listen on an interface
-/// that its settings name. This returns the new settings once the machine has the missing address.
+/// An agent that starts before the network advertises loopback or another address than in its last
+/// run, or does not listen on an interface that its settings name. This returns the new settings
+/// once the machine has the missing address.
 async fn settings_with_network(
     running: Arc<AgentConfig>,
     reload: &Arc<Reloader>,
 ) -> Box<AgentConfig> {
     let lacks_network = running.bind_addr.is_unspecified() && running.advertise_addr.is_loopback();
-    if !lacks_network && !running.lacks_interface {
+    let late = address::kept(&running).filter(|kept| kept.ip != running.advertise_addr);
+    if !lacks_network && !running.lacks_interface && late.is_none() {
         return std::future::pending().await;
     }
     let mut tried = Vec::new();
@@ -234,15 +323,19 @@ async fn settings_with_network(
         if addresses == tried {
             continue;
         }
+        let all = address::local_addresses();
+        let is_back = late.as_ref().and_then(|late| late.find_in(&all));
+        let is_back = is_back.is_some_and(|back| back.ip != running.advertise_addr);
         let reload = Arc::clone(reload);
         if let Some(Ok(next)) = run_blocking(move || (reload.load)().map(Box::new)).await
-            && (lacks_network && !next.advertise_addr.is_loopback()
+            && (is_back
+                || lacks_network && !next.advertise_addr.is_loopback()
                 || running.lacks_interface && !next.lacks_interface)
         {
             if !can_listen(&next) {
                 continue;
             }
-            info!(target: "agent", addr = %next.advertise_addr, "the network has come up");
+            info!(target: "agent", "the network has come up");
             return next;
         }
         tried = addresses;

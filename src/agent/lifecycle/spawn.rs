@@ -26,7 +26,7 @@ use crate::peers::datacenters::Datacenters;
 use crate::route::secondaries;
 use crate::server::bootstrap::Gate;
 use crate::server::{addresses, rejoin_age};
-use crate::settings::auto_reload;
+use crate::settings::{auto_reload, changed_files};
 use crate::shutdown::removal;
 use crate::status::Publisher;
 use crate::tasks::Tasks;
@@ -46,6 +46,13 @@ pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {
         tasks.spawn(
             "auto-reload",
             auto_reload::watch(Arc::clone(&components.settings)),
+        );
+    }
+    if !components.config.files.is_empty() {
+        let settings = Arc::clone(&components.settings);
+        tasks.spawn(
+            "changed-files",
+            changed_files::watch(settings, components.dir.clone()),
         );
     }
     if components.config.https_port.is_some() && components.config.awaits_https_certificate() {

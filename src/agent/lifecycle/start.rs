@@ -44,10 +44,10 @@ use crate::node::AgentNode;
 use crate::peers::Peers;
 use crate::restore::hold::{fenced_cluster, last_machine};
 use crate::route::Router;
-use crate::settings::Settings;
+use crate::settings::{Settings, changed_files};
 use crate::status::Why;
 use crate::tasks::{Tasks, runtime};
-use crate::{catalog, cloud};
+use crate::{address, catalog, cloud};
 
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {
@@ -109,6 +109,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
     let host = leaving_from(host, config.bind_addr);
     let base = open_base(host, io, dir, &config, tls).await?;
+    remember_settings(&config, &base.dir).await?;
     let opened = match config.mode {
         Mode::Server => Some(server::open(&config, &base).await?),
         Mode::Client => None,
@@ -273,6 +274,20 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         reload_requests: Some(reload_requests),
         comes_back: false,
     })
+}
+
+/// Stores the picked address for the next start, and the files' digests for `setup`, which may ask
+/// as soon as the agent has started.
+async fn remember_settings(config: &AgentConfig, dir: &DataDir) -> Result<(), AgentError> {
+    if !config.files.is_empty() {
+        changed_files::store(dir, config.files.clone()).await;
+    }
+    if !config.picks_address {
+        return Ok(());
+    }
+    let ip = config.advertise_addr;
+    let stored = dir.work(move |dir| address::store(dir, ip)).await;
+    unless_disk_full(stored.map_err(Into::into), config.mode)
 }
 
 /// Raises the warnings that only a restart with other settings ends.

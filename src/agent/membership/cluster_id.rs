@@ -15,6 +15,11 @@ pub(crate) const RECORD: &str = "cluster";
 /// Name of the record of the clusters that this agent's cluster replaces.
 pub(crate) const PREDECESSORS: &str = "predecessors";
 
+/// Whether the agent of this data directory has joined a cluster. The agent may be running.
+pub fn is_member(data_dir: &std::path::Path) -> bool {
+    DataDir::peek::<ClusterId>(data_dir, RECORD).is_some()
+}
+
 /// Adds to the stored predecessors, and returns all of them. Does blocking I/O.
 pub(crate) fn store_predecessors(
     dir: &DataDir,

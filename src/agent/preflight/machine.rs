@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use quorate_autojoin::address::Choice;
 use quorate_autojoin::why::loopback_warning;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{is_caused_by, why_not_bound};
@@ -12,21 +13,63 @@ use quorate_config::ApiPlace;
 use quorate_gossip::GossipError;
 
 use super::sources::Found;
-use super::{Check, CheckResult, Subject};
+use super::{Check, CheckResult, Outcome, Subject};
+use crate::address;
 use crate::error::AgentError;
 use crate::lifecycle::start::check_addresses;
 use crate::listeners::dns;
+use crate::settings::changed_files;
 
 pub(super) async fn check(
     subject: &Subject,
     found: impl Future<Output = Found>,
 ) -> Vec<CheckResult> {
-    let mut address = address(subject).await;
-    // Only then does this finding have to wait for the lookups.
-    if subject.config.advertise_addr.is_loopback() {
-        address = on_loopback(subject, &found.await.others).unwrap_or(address);
+    let config = &subject.config;
+    let own = config.advertise_addr;
+    // Only a few cases have to wait for the lookups.
+    let address = if own.is_loopback() {
+        let address = ports(subject, &own.to_string()).await;
+        on_loopback(subject, &found.await.others).unwrap_or(address)
+    } else if config.picks_address {
+        picked_address(subject, found).await
+    } else {
+        ports(subject, &own.to_string()).await
+    };
+    let mut findings = vec![address, data_dir(subject)];
+    findings.extend(unloaded_files(subject));
+    findings
+}
+
+async fn picked_address(subject: &Subject, found: impl Future<Output = Found>) -> CheckResult {
+    let machine = address::machine(&subject.config, &subject.sources);
+    let listed = match machine.choose_without_lookup() {
+        Some(_) => Vec::new(),
+        None => address::with_routes(found.await.listed.iter()),
+    };
+    match machine.choose(&listed) {
+        Ok(Choice { ip, reason }) => ports(subject, &format!("{ip}, because {reason}")).await,
+        // The agent would wait until a source lists something.
+        Err(why) if machine.has_join_sources && listed.is_empty() => {
+            let ports = ports(subject, "").await;
+            if ports.outcome == Outcome::Failed {
+                ports
+            } else {
+                Check::Address.unknown(why)
+            }
+        }
+        Err(why) => Check::Address.failed(why),
     }
-    vec![address, data_dir(subject)]
+}
+
+fn unloaded_files(subject: &Subject) -> Option<CheckResult> {
+    let dir = subject.config.data_dir.as_deref();
+    let loaded = changed_files::loaded_files(dir.filter(|_| subject.is_running())?)?;
+    let warning = changed_files::warning(&loaded.changed())?;
+    Some(
+        Check::Loaded
+            .warning(warning.line)
+            .advising(&*warning.advice),
+    )
 }
 
 /// Fails a loopback address if one of `peers` is on another machine.
@@ -42,8 +85,7 @@ pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Op
     )
 }
 
-async fn address(subject: &Subject) -> CheckResult {
-    let advertised = subject.config.advertise_addr;
+async fn ports(subject: &Subject, advertised: &str) -> CheckResult {
     match bind_ports(subject).await {
         Ok(()) => Check::Address.passed(format!("advertises {advertised}; its ports are free")),
         Err(error) if is_caused_by(&error, &[ErrorKind::AddrInUse]) && subject.is_running() => {

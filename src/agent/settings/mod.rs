@@ -4,6 +4,7 @@
 //! whereas Consul ignores them silently.
 
 pub(crate) mod auto_reload;
+pub(crate) mod changed_files;
 pub(crate) mod moving;
 
 use std::fmt;
@@ -75,6 +76,8 @@ pub(crate) struct Settings {
     warnings: Warnings,
     /// Set on a server.
     issuer: Option<Arc<Issuer>>,
+    /// The digest of the environment file with which the process has started.
+    environment: Option<[u8; 32]>,
 }
 
 impl Settings {
@@ -90,6 +93,7 @@ impl Settings {
     ) -> (Self, mpsc::Receiver<ReloadRequest>) {
         let (reload_requests, receiver) = mpsc::channel(RELOAD_QUEUE_MAX);
         warn_of_unmet_needs(&warnings, &config);
+        let environment = config.files.environment();
         let now = watch::Sender::new(Arc::new(config));
         let settings = Self {
             now,
@@ -99,6 +103,7 @@ impl Settings {
             gossip,
             warnings,
             issuer,
+            environment,
         };
         (settings, receiver)
     }
@@ -155,7 +160,7 @@ impl Settings {
 
     fn apply(&self, reload: &Reloader) -> Result<(), String> {
         let Loaded {
-            next,
+            mut next,
             keys,
             rpc,
             https,
@@ -182,6 +187,10 @@ impl Settings {
         if self.has_other_secret(&next) {
             need_restart.push("the content of the secret file");
         }
+        if next.files.environment() != self.environment {
+            need_restart.push("the variables of consul.env");
+        }
+        next.files.needs_restart = !need_restart.is_empty();
         let need_restart = need_restart.join(", ");
         if !need_restart.is_empty() {
             warn!(target: "agent", settings = need_restart.as_str(), "changed settings need a restart");
@@ -232,6 +241,9 @@ impl Settings {
         if next.enrolment.secure_join.takes_name && before.enrolment.secure_join.takes_name {
             next.node_name.clone_from(&before.node_name);
         }
+        if next.picks_address && before.picks_address {
+            next.advertise_addr = before.advertise_addr;
+        }
         let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
         let https = next.load_https();
         let https = https.map_err(|error| error.to_string())?;
@@ -262,7 +274,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
     enrolment.secure_join.certificate_ttl = admits.secure_join.certificate_ttl;
     enrolment.auto_encrypt.allow_tls = admits.auto_encrypt.allow_tls;
     enrolment.auto_config.authorization = admits.auto_config.authorization;
-    let without_effect = next.without_effect;
+    let (without_effect, files) = (next.without_effect, next.files);
     let (dns_cache, rates, acl, next) = (next.dns_cache, next.rates, next.acl, next.base);
     let acl = AclConfig {
         tokens: acl.tokens,
@@ -307,6 +319,8 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         enrolment,
         without_effect,
         lacks_interface: before.lacks_interface,
+        picks_address: before.picks_address,
+        files,
     }
 }
 

@@ -11,6 +11,7 @@ use quorate_base::log::{info, warn};
 use quorate_config::{AgentConfig, ApiPlace};
 use tokio::time::Instant;
 
+use crate::address::local_addresses;
 use crate::settings::Reloader;
 
 /// How often the settings are read while the address is gone.
@@ -89,6 +90,8 @@ pub(crate) async fn settings_after_move(
     reload: &Arc<Reloader>,
 ) -> Box<AgentConfig> {
     let before = OwnAddress::all(&running);
+    let mut all = local_addresses().into_iter();
+    let advertised = all.find(|own| own.ip == running.advertise_addr);
     let mut reported = String::new();
     let mut surveys = Surveys::new();
     loop {
@@ -98,7 +101,17 @@ pub(crate) async fn settings_after_move(
             continue;
         }
         let reload = Arc::clone(reload);
-        match run_blocking(move || (reload.load)().map(Box::new)).await {
+        let mut loaded = run_blocking(move || (reload.load)().map(Box::new)).await;
+        if let Some(Ok(next)) = &mut loaded
+            && next.picks_address
+        {
+            let all = local_addresses();
+            match advertised.as_ref().and_then(|gone| gone.find_in(&all)) {
+                Some(replacement) => next.advertise_addr = replacement.ip,
+                None => continue,
+            }
+        }
+        match loaded {
             Some(Ok(next)) if surveys.may_be_floating(next.advertise_addr) => {}
             Some(Ok(next)) if is_move(&before, &OwnAddress::all(&next)) && can_listen(&next) => {
                 info!(target: "agent", addr = %next.advertise_addr, "the machine's address has changed");
@@ -121,6 +134,11 @@ fn is_move(before: &[OwnAddress], after: &[OwnAddress]) -> bool {
 /// A restart that cannot bind would end the process. A setting may still name the old address, and
 /// the kernel withholds a new IPv6 address while it checks for duplicates.
 pub(crate) fn can_listen(config: &AgentConfig) -> bool {
+    unbindable(config).next().is_none()
+}
+
+/// The addresses in the settings on which the agent cannot listen now.
+pub(crate) fn unbindable(config: &AgentConfig) -> impl Iterator<Item = IpAddr> {
     let mut ips = vec![config.bind_addr, config.gossip_bind().ip()];
     if config.dns.port.is_some() {
         ips.extend(&config.dns.addrs);
@@ -131,7 +149,7 @@ pub(crate) fn can_listen(config: &AgentConfig) -> bool {
         }
     }
     ips.into_iter()
-        .all(|ip| Real.datagrams(SocketAddr::new(ip, 0)).is_ok())
+        .filter(|ip| Real.datagrams(SocketAddr::new(*ip, 0)).is_err())
 }
 
 #[cfg(test)]

@@ -70,6 +70,7 @@ codes! {
     CaExpiring, "ca-expiring";
     ConnectionLimit, "connection-limit";
     WatchFailed, "watch-failed";
+    FilesChanged, "files-changed";
     ReloadFailed, "reload-failed";
     RestartNeeded, "restart-needed";
     SettingWithoutEffect, "setting-without-effect";

@@ -17,9 +17,8 @@ settings! {
     /// addresses may be templates such as {{ GetPrivateIP }} or {{ GetInterfaceIP "eth0" }}.
     "bind_addr" => bind_addr = bind_addr, flag("bind"), default("0.0.0.0"), dev("127.0.0.1");
 
-    /// IP address at which other agents reach this one. Defaults to bind_addr. If bind_addr is
-    /// 0.0.0.0, the default is the machine's only private IPv4 address. If bind_addr is ::, the
-    /// default is its only public IPv6 address.
+    /// IP address at which other agents reach this one. Defaults to bind_addr. If that is 0.0.0.0
+    /// or ::, the agent picks one of the machine's addresses.
     "advertise_addr" => advertise_addr = advertise_addr, flag("advertise");
 
     /// IPv4 address that the catalog shows as lan_ipv4, if it differs from advertise_addr.
@@ -113,55 +112,22 @@ fn advertise_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
         }
         Ok(addr)
     });
-    // If `bind_addr` or `advertise_addr` was invalid, do not pick an address automatically. That
-    // attempt could fail too, and add a second, misleading error.
+    let bind = it.config.bind_addr;
+    if given.is_some() || !bind.is_unspecified() {
+        return given.or(Some(bind));
+    }
+    it.config.picks_address = true;
+    let [only] = it.machine.default_addresses(bind)[..] else {
+        return Some(bind);
+    };
     let is_valid = !it.report.is_invalid("bind_addr") && !it.report.is_invalid(it.setting.key);
-    given.or_else(|| is_valid.then(|| choose_advertise(it, it.config.bind_addr)))
-}
-
-/// Picks the address at which other agents should reach this agent. Used when `advertise_addr` is
-/// not set.
-fn choose_advertise(it: &mut Reader<'_>, bind: IpAddr) -> IpAddr {
-    if !bind.is_unspecified() {
-        return bind;
+    if only.is_loopback() && is_valid {
+        it.report.warn(
+            "this machine has only loopback addresses, so other machines cannot reach this \
+             agent until the network is up",
+        );
     }
-    let (found, none, several) = if bind.is_ipv4() {
-        (
-            it.machine.private_v4(),
-            "No private IPv4 address found",
-            "Multiple private IPv4 addresses found",
-        )
-    } else {
-        (
-            it.machine.public_v6(),
-            "No public IPv6 address found",
-            "Multiple public IPv6 addresses found",
-        )
-    };
-    if let [addr] = found.as_slice() {
-        if addr.is_loopback() {
-            it.report.warn(
-                "this machine has only loopback addresses, so other machines cannot reach this \
-                 agent until the network is up",
-            );
-        }
-        return *addr;
-    }
-    let text = if found.is_empty() { none } else { several };
-    let addrs: Vec<String> = found.iter().map(ToString::to_string).collect();
-    let listed = if addrs.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", addrs.join(", "))
-    };
-    it.report.error(ConfigError::Address {
-        text,
-        hint: format!(
-            "bind_addr is {bind}, so an advertise address is required{listed}: \
-             please configure one with 'bind' and/or 'advertise'"
-        ),
-    });
-    bind
+    Some(only)
 }
 
 /// Reads an `advertise_addr_*` setting. Returns a copy of the `tagged_addresses` map with the

@@ -61,7 +61,8 @@ fn load_on(machine: &Machine, words: &[&str]) -> Result<LoadedAgent, ConfigError
     let words = ["agent"].iter().chain(words);
     let matches = command().try_get_matches_from(words).unwrap();
     let given = CommandLine::from_matches(&matches);
-    load_given(given, check_query, machine).map(|(loaded, _)| loaded)
+    let (loaded, _merged) = load_given(given, check_query, machine)?;
+    super::for_embedding(loaded, machine)
 }
 
 fn load(words: &[&str]) -> Result<LoadedAgent, ConfigErrors> {

@@ -1,0 +1,107 @@
+//! Collects the facts for [`quorate_autojoin::address`], which chooses the advertised address, and
+//! stores the choice for the next start.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+
+use futures_util::future::join_all;
+use quorate_autojoin::address::{Choice, JoinAddress, LocalAddress, Machine};
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_config::AgentConfig;
+
+use crate::join::Sources;
+use crate::join::lookup::Lookup;
+use crate::membership::cluster_id::{Membership, is_member};
+
+const RECORD: &str = "address";
+/// Routes are asked for one by one, and a source may list thousands of clients.
+const ROUTES_MAX: usize = 64;
+
+pub(crate) fn local_addresses() -> Vec<LocalAddress> {
+    let found = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let local = |one: if_addrs::Interface| LocalAddress {
+        ip: one.ip(),
+        interface: one.name,
+    };
+    found.map(local).collect()
+}
+
+/// The address that the agent has picked before, if it is a member of a cluster.
+pub(crate) fn kept(config: &AgentConfig) -> Option<LocalAddress> {
+    let dir = config.data_dir.as_deref()?;
+    DataDir::peek(dir, RECORD).filter(|_| config.picks_address && is_member(dir))
+}
+
+/// Stores the picked address. A member whose interface is missing still remembers that interface,
+/// because it may only be late.
+pub(crate) fn store(dir: &DataDir, ip: IpAddr) -> Result<(), DataDirError> {
+    let all = local_addresses();
+    let Some(own) = all.iter().find(|own| own.ip == ip && !ip.is_loopback()) else {
+        return Ok(());
+    };
+    let stored: Option<LocalAddress> = dir.load(RECORD).ok().flatten();
+    let is_missing = stored
+        .as_ref()
+        .is_some_and(|stored| stored.find_in(&all).is_none());
+    if stored.as_ref() == Some(own) || is_missing && Membership::remembered(dir)?.is_some() {
+        return Ok(());
+    }
+    dir.store(RECORD, own)
+}
+
+pub(crate) fn machine(config: &AgentConfig, sources: &Sources) -> Machine {
+    let mut addresses = local_addresses();
+    // 0.0.0.0 stands for both families.
+    addresses.retain(|own| config.bind_addr.is_ipv4() || own.ip.is_ipv6());
+    Machine {
+        addresses,
+        kept: kept(config),
+        only_private: Some(config.advertise_addr).filter(|ip| !ip.is_unspecified()),
+        has_join_sources: sources.configured().next().is_some(),
+    }
+}
+
+/// Chooses an address, and asks the join sources only if the choice depends on them.
+pub(crate) async fn choose(
+    machine: &Machine,
+    sources: &Sources,
+    lookup: &Lookup,
+) -> Result<Choice, String> {
+    if let Some(choice) = machine.choose_without_lookup() {
+        return Ok(choice);
+    }
+    let lookups: Vec<_> = sources
+        .configured()
+        .map(|source| Box::pin(lookup.source(source, 1)))
+        .collect();
+    let answers = join_all(lookups).await;
+    let listed = answers
+        .iter()
+        .flatten()
+        .flat_map(|answer| &answer.addresses);
+    machine.choose(&with_routes(listed)).map_err(|why| {
+        let failed = answers.iter().find_map(|answer| answer.as_ref().err());
+        failed.map_or_else(
+            || why.clone(),
+            |error| format!("{why}. A lookup failed: {}", error.reason),
+        )
+    })
+}
+
+pub(crate) fn with_routes<'a>(listed: impl Iterator<Item = &'a SocketAddr>) -> Vec<JoinAddress> {
+    let with_route = |(at, to): (usize, &SocketAddr)| JoinAddress {
+        ip: to.ip(),
+        from: (at < ROUTES_MAX).then(|| route_start(*to)).flatten(),
+    };
+    listed.enumerate().map(with_route).collect()
+}
+
+/// Connecting a UDP socket makes the kernel choose a route, and sends nothing.
+fn route_start(to: SocketAddr) -> Option<IpAddr> {
+    let any: IpAddr = match to {
+        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect(to).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
