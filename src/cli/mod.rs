@@ -45,6 +45,7 @@ mod screen;
 mod secret_file;
 mod secure_join;
 mod services;
+mod setup;
 mod snapshot;
 mod status;
 mod table;
@@ -78,7 +79,7 @@ const FAILED: u8 = 1;
 /// The exit code if `members` finds no matching member, if `discover` finds fewer addresses than
 /// `-at-least` requires, or if `acl explain` finds the access denied.
 const NOTHING: u8 = 2;
-/// The exit code of `status` and `info -why` if the agent is not ready.
+/// The exit code of `status`, `setup` and `info -why` if the agent is not ready.
 const NOT_READY: u8 = 2;
 /// The exit code of `discover` if its result is incomplete.
 const PARTIAL: u8 = 3;
@@ -259,6 +260,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     let ended = match (matches.subcommand(), Command::from_arg_matches(&matches)) {
         (Some((AGENT, matches)), _) => Box::pin(agent::run(matches, as_consul, world)).await,
         (Some((preflight::NAME, matches)), _) => Box::pin(preflight::run(matches, world)).await,
+        (Some((setup::NAME, matches)), _) => Box::pin(setup::run(matches, world)).await,
         (Some((CONFIG, matches)), _) => {
             let inner = matches.subcommand().map_or(matches, |(_, inner)| inner);
             explain::run(inner, world).map(|()| DONE)
@@ -294,7 +296,9 @@ fn command() -> clap::Command {
     // Call `augment_subcommands` before setting `about`, because that call overwrites `about` with
     // the doc comment of `Command`.
     let root = Command::augment_subcommands(root()).about(ABOUT);
-    help::grouped(with_agent(root.subcommand(preflight::command())))
+    help::grouped(with_agent(
+        root.subcommands([preflight::command(), setup::command()]),
+    ))
 }
 
 /// Adds the commands that take an agent's flags, and completes the definition.

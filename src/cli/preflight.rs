@@ -4,7 +4,8 @@ use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use quorate_agent::preflight::{self, Check, CheckResult, Outcome};
 use quorate_base::types::hide_secrets;
 use quorate_config::{self as config, AgentConfig, Mode, Unchecked};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::agent::check_query;
 use super::format::{Format, print_json};
@@ -31,7 +32,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     let mut findings = Vec::new();
     let mut report = |finding: CheckResult| {
         if !is_json {
-            world.out.line(text(&finding));
+            world.out.line(Row::new(&finding).text());
             world.out.flush();
         }
         findings.push(finding);
@@ -47,7 +48,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     };
     let failed = count(Outcome::Failed);
     if is_json {
-        let checks: Vec<Value> = findings.iter().map(object).collect();
+        let checks: Vec<Row> = findings.iter().map(Row::new).collect();
         print_json(
             &json!({"Version": VERSION, "Failed": failed, "Checks": checks}),
             world,
@@ -111,30 +112,33 @@ fn role(config: &AgentConfig) -> String {
     }
 }
 
-fn text(finding: &CheckResult) -> String {
-    let outcome = match finding.outcome {
-        Outcome::Failed => "FAILED",
-        other => other.as_str(),
-    };
-    let mut lines = vec![format!(
-        "{outcome:<8} {:<10} {}",
-        finding.check.as_str(),
-        finding.detail
-    )];
-    lines.extend(
-        finding
-            .remedy
-            .iter()
-            .map(|remedy| format!("{:<8} {:<10} {remedy}", "", "to do")),
-    );
-    hide_secrets(&lines.join("\n"))
+/// A check's result as it is printed, without secrets.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Row {
+    pub(super) check: String,
+    pub(super) outcome: String,
+    detail: String,
+    remedy: Option<String>,
 }
 
-fn object(finding: &CheckResult) -> Value {
-    json!({
-        "Check": finding.check.as_str(),
-        "Outcome": finding.outcome.as_str(),
-        "Detail": hide_secrets(&finding.detail),
-        "Remedy": finding.remedy.as_deref().map(hide_secrets),
-    })
+impl Row {
+    fn new(finding: &CheckResult) -> Self {
+        Self {
+            check: finding.check.as_str().to_owned(),
+            outcome: finding.outcome.as_str().to_owned(),
+            detail: hide_secrets(&finding.detail),
+            remedy: finding.remedy.as_deref().map(hide_secrets),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let is_failed = self.outcome == Outcome::Failed.as_str();
+        let outcome = if is_failed { "FAILED" } else { &self.outcome };
+        let line = format!("{outcome:<8} {:<10} {}", self.check, self.detail);
+        match &self.remedy {
+            Some(remedy) => format!("{line}\n{:<8} {:<10} {remedy}", "", "to do"),
+            None => line,
+        }
+    }
 }

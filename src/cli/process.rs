@@ -5,6 +5,26 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Failure;
 
+/// The search path of a systemd service.
+pub(super) const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Begins a command that root runs as a service of that user would run: with all the user's groups,
+/// in the root folder, and without the caller's variables. The next argument is the program, which
+/// may lie where only root can reach it.
+pub(super) fn command_as(uid: u32, gid: u32) -> std::process::Command {
+    let mut command = std::process::Command::new("setpriv");
+    command
+        .args([format!("--reuid={uid}"), format!("--regid={gid}")])
+        .arg("--init-groups");
+    command
+        .current_dir("/")
+        .env_clear()
+        .env("PATH", SYSTEM_PATH);
+    let user = nix::unistd::User::from_uid(uid.into()).ok().flatten();
+    command.envs(user.map(|user| ("HOME", user.dir)));
+    command
+}
+
 /// Builds a `Command` from `words`: a program name followed by its arguments. If `uses_shell` is
 /// true, the words are joined into one shell script.
 pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {

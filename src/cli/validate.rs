@@ -1,15 +1,19 @@
 //! `validate`: checks configuration files as an agent would, and writes nothing.
 
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use nix::unistd::{User, geteuid};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{Host as _, Real, open_regular};
 use quorate_base::tls::{ClusterSecret, Expiry, Settings};
-use quorate_config::{self as config, Mode};
+use quorate_config::{self as config, AgentConfig, CommandLine, Mode};
 use quorate_server::enrol::Rules;
 
 use super::agent::check_query;
+use super::process::command_as;
 use super::{Failure, World};
 
 /// Check configuration files or directories without starting an agent
@@ -48,6 +52,9 @@ impl Validate {
             is_blocked |= open_regular(path).is_err();
             warnings.extend(check_secret_file(path)?);
         }
+        let unreadable = unreadable_files(&self.paths, &config);
+        is_blocked |= !unreadable.is_empty();
+        warnings.extend(unreadable);
         let expiries: BTreeSet<_> = ports.iter().flat_map(Expiry::of_files).collect();
         let now_ms = Real.now_ms();
         warnings.extend(expiries.iter().filter_map(|it| it.warning(now_ms)));
@@ -69,7 +76,9 @@ impl Validate {
             // Scripts look for the line above, also where the files are not in place yet.
             if is_blocked {
                 world.out.flush();
-                world.out.problem("But an agent would not start here as this user, because of the files named above.");
+                world.out.problem(
+                    "But an agent would not start here, because of the files named above.",
+                );
             }
         }
         Ok(())
@@ -86,4 +95,54 @@ fn check_secret_file(path: &Path) -> Result<Option<String>, Failure> {
     let secret = ClusterSecret::read(file).map_err(|why| about(&why));
     secret.map_err(Failure::context("Config validation failed"))?;
     Ok(ClusterSecret::is_exposed(path).then(|| about("is open to all users; run `chmod o-rw`")))
+}
+
+/// Warns of the files that the agent could not read. Root can read every file, so for root this asks
+/// as the owner of the data directory.
+fn unreadable_files(paths: &[PathBuf], config: &AgentConfig) -> Vec<String> {
+    let enrolment = &config.enrolment;
+    let tokens = [
+        &enrolment.secure_join.token_file,
+        &enrolment.auto_config.intro_token_file,
+    ];
+    let tokens = tokens.into_iter().flatten();
+    let Some(user) = data_owner(config).filter(|user| geteuid().is_root() && !user.uid.is_root())
+    else {
+        // A client that has enrolled needs no token file.
+        let refused = |path: &PathBuf| {
+            let error = open_regular(path)
+                .err()
+                .filter(|error| error.kind() != ErrorKind::NotFound)?;
+            Some(format!("{} cannot be read: {error}", path.display()))
+        };
+        return tokens.filter_map(refused).collect();
+    };
+    let mut files = BTreeSet::from_iter(
+        CommandLine::of_paths(paths.to_vec())
+            .files()
+            .unwrap_or_default(),
+    );
+    files.extend(config.watched_paths());
+    files.extend(tokens.chain(&config.secret.file).cloned());
+    let is_refused = |path: &PathBuf| {
+        let mut test = command_as(user.uid.as_raw(), user.gid.as_raw());
+        let status = test.args(["test", "-r"]).arg(path).status();
+        status.is_ok_and(|status| status.code() == Some(1))
+    };
+    let existing = files.iter().filter_map(|path| path.canonicalize().ok());
+    let name = &user.name;
+    let warning = |path: PathBuf| {
+        format!(
+            "{} cannot be read by {name}, who owns the data directory; give the file to that user",
+            path.display()
+        )
+    };
+    existing.filter(is_refused).map(warning).collect()
+}
+
+/// The owner of the data directory, or of the folder in which it will be created.
+fn data_owner(config: &AgentConfig) -> Option<User> {
+    let mut folders = config.data_dir.as_ref()?.ancestors();
+    let found = folders.find_map(|folder| folder.metadata().ok())?;
+    User::from_uid(found.uid().into()).ok()?
 }

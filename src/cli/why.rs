@@ -41,6 +41,25 @@ pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
     lines
 }
 
+/// Like [`lines`], without the details that say nothing about what to do.
+pub(super) fn advice(report: &WarnedWhyJson) -> Vec<String> {
+    let why = &report.why;
+    let mut lines = vec![headline(why)];
+    if !why.ready {
+        lines.push(format!("  {:<8} {}", "to do", why.advice));
+    }
+    // A finding without advice is an effect of an earlier one.
+    let findings = report.other_findings().into_iter();
+    for finding in findings.filter(|finding| !finding.advice.is_empty()) {
+        lines.push(format!(
+            "  {:<8} {}: {}",
+            finding.result, finding.code, finding.line
+        ));
+        lines.push(format!("  {:<8} {}", "to do", finding.advice));
+    }
+    lines
+}
+
 /// Formats the first line of an agent's readiness report: a code such as `no-leader`, then a short
 /// summary.
 pub(super) fn headline(why: &WhyJson) -> String {

@@ -4,6 +4,7 @@ mod autopilot;
 mod commands;
 mod config_files;
 mod consul_directory;
+mod file_access;
 mod gossip_keys;
 mod keyring;
 mod lock_signals;

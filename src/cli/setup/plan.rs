@@ -1,0 +1,296 @@
+//! Works out what `setup` has to change. It reads the machine's files, and writes none.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quorate_base::host::open_regular;
+use quorate_base::tls::ClusterSecret;
+use quorate_config::{AgentConfig, CommandLine, Setting};
+use quorate_server::enrol::Rules;
+
+use super::change::{Change, File, Kind};
+use super::{CONFIG_DIR, USER, guards};
+use crate::cli::agent::check_query;
+use crate::cli::lasting_token::read_token;
+
+/// The agent reads its folder in alphabetical order. As the last file, this one overrides the others,
+/// as flags do.
+pub(super) const OWN_FILE: &str = "zz-setup.hcl";
+/// Begins the files that the next run may replace.
+const HEADER: &str = "# Written by `quorate setup`, which replaces this file at each run.";
+const DATA_DIR: &str = "/opt/consul";
+const PACKAGE_PROGRAM: &str = "/usr/bin/quorate";
+const PACKAGE_UNIT: &str = include_str!("../../../config/debian/quorate.service");
+
+pub(super) struct Plan {
+    /// The settings in the folder now, if they are valid.
+    current: Option<AgentConfig>,
+    /// The settings after the changes.
+    pub(super) next: AgentConfig,
+    /// The program that the service runs.
+    pub(super) program: PathBuf,
+    /// Those that are needed, in the order in which they have to be made.
+    pub(super) changes: Vec<Change>,
+}
+
+impl Plan {
+    /// `root` is `/`, except in tests.
+    pub(super) fn new(mut given: CommandLine, root: &Path) -> Result<Self, String> {
+        if given.dev.is_some() || given.format.is_some() {
+            return Err(
+                "setup takes neither -dev, which keeps no data, nor -config-format; give \
+                        each file the extension .hcl, .json or .toml"
+                    .to_owned(),
+            );
+        }
+        let folder = below(root, CONFIG_DIR);
+        let mut files = credentials(&mut given, &folder)?;
+        let named = by_name(&given)?;
+        let installed =
+            CommandLine::of_paths(Vec::from_iter(folder.exists().then(|| folder.clone())));
+        let mut kept = by_name(&installed)?;
+        kept.retain(|(name, _)| !named.iter().any(|(other, _)| other == name));
+        let next = settings(&mut given, &kept, &named)?;
+
+        let current = installed
+            .check_anywhere(check_query)
+            .ok()
+            .map(|(config, _warnings)| config);
+        guards::same_cluster(current.as_ref(), &next, &files)?;
+        for (name, source) in named {
+            let content =
+                fs::read(&source).map_err(|error| format!("{}: {error}", source.display()))?;
+            files.push(file(folder.join(name), content, Kind::Settings));
+        }
+        let own = format!(
+            "{HEADER}\n# Settings that have no flag belong in other files of this folder.\n\n{}",
+            given.to_hcl()
+        );
+        files.push(file(folder.join(OWN_FILE), own.into(), Kind::Settings));
+        let program = service_files(root, &mut files)?;
+
+        let mut changes = vec![Change::User];
+        changes.extend(next.data_dir.clone().map(Change::DataDir));
+        changes.extend(files.into_iter().map(Change::File));
+        changes.retain(Change::is_needed);
+        Ok(Self {
+            current,
+            next,
+            program,
+            changes,
+        })
+    }
+
+    /// The files that get other content.
+    pub(super) fn new_files(&self) -> impl Iterator<Item = &File> {
+        self.files().filter(|file| !file.has_content())
+    }
+
+    /// The files that get other content, or another owner or mode.
+    pub(super) fn files(&self) -> impl Iterator<Item = &File> {
+        self.changes.iter().filter_map(|change| match change {
+            Change::File(file) => Some(file),
+            Change::User | Change::DataDir(_) => None,
+        })
+    }
+
+    pub(super) fn differences(&self) -> Vec<&'static Setting> {
+        self.current
+            .as_ref()
+            .map_or_else(Vec::new, |current| current.differences(&self.next))
+    }
+
+    /// A line for each setting that gets another value. Secrets are hidden.
+    pub(super) fn changed_settings(&self) -> Vec<String> {
+        /// Longer values, such as lists of services, are easier to read in their files.
+        const SHOWN_MAX: usize = 160;
+        // At the first run, the differences to the package's defaults would only repeat the flags.
+        let is_first = self
+            .files()
+            .any(|file| file.path.ends_with(OWN_FILE) && !file.path.exists());
+        let Some(current) = self.current.as_ref().filter(|_| !is_first) else {
+            return Vec::new();
+        };
+        let [before, after] = [current, &self.next].map(AgentConfig::describe);
+        let line = |setting: &Setting| {
+            let pointer = format!("/{}", setting.key.replace('.', "/"));
+            let values = before.pointer(&pointer).zip(after.pointer(&pointer));
+            let values = values
+                .filter(|(old, new)| old != new)
+                .map(|(old, new)| format!(": {old} -> {new}"));
+            let values = values.filter(|text| text.len() <= SHOWN_MAX);
+            format!("setting  {}{}", setting.key, values.unwrap_or_default())
+        };
+        self.differences().into_iter().map(line).collect()
+    }
+}
+
+fn below(root: &Path, path: &str) -> PathBuf {
+    root.join(path.trim_start_matches('/'))
+}
+
+const fn file(path: PathBuf, content: Vec<u8>, kind: Kind) -> File {
+    File {
+        path,
+        content,
+        kind,
+    }
+}
+
+/// Reads the secret file and the token, and points their flags to the installed copies.
+fn credentials(given: &mut CommandLine, folder: &Path) -> Result<Vec<File>, String> {
+    let mut files = Vec::new();
+    for (key, name, kind) in [
+        ("secure_join.secret_file", "cluster.secret", Kind::Secret),
+        ("secure_join.token_file", "join.token", Kind::Token),
+    ] {
+        let Some(source) = given
+            .flag(key)
+            .filter(|path| !path.is_empty())
+            .map(Path::new)
+        else {
+            continue;
+        };
+        let content = match kind {
+            Kind::Secret => read_secret(source).map(|secret| secret.reveal()),
+            _ => read_token(source).map(|token| token.reveal() + "\n"),
+        };
+        let content = content.map_err(|why| format!("{} {why}", source.display()))?;
+        let path = folder.join(name);
+        given.set_flag(key, path.display().to_string());
+        files.push(file(path, content.into(), kind));
+    }
+    Ok(files)
+}
+
+/// The error continues a sentence that names the file.
+pub(super) fn read_secret(path: &Path) -> Result<ClusterSecret, String> {
+    let file = open_regular(path).map_err(|error| {
+        format!("cannot be read: {error}; copy the cluster's secret file here, or for a new cluster, create one with `quorate secure-join init`")
+    })?;
+    ClusterSecret::read(file)
+}
+
+/// A configuration file's name in the agent's folder, and the path at which it is now.
+type Named = (OsString, PathBuf);
+
+/// The configuration files of a command line, apart from the file of `setup` itself.
+fn by_name(given: &CommandLine) -> Result<Vec<Named>, String> {
+    let mut named: Vec<Named> = Vec::new();
+    for path in given.files().map_err(|errors| errors.to_string())? {
+        let name = path.file_name().unwrap_or_default().to_owned();
+        if let Some((_, other)) = named.iter().find(|(known, _)| *known == name) {
+            let (other, path) = (other.display(), path.display());
+            return Err(format!(
+                "{other} and {path} would be the same file in {CONFIG_DIR}; rename one"
+            ));
+        }
+        if name != OWN_FILE {
+            named.push((name, path));
+        }
+    }
+    Ok(named)
+}
+
+/// Completes the flags, and returns the settings that the agent will have with the files that are
+/// `kept` in its folder and those that are `named` on the command line.
+fn settings(
+    given: &mut CommandLine,
+    kept: &[Named],
+    named: &[Named],
+) -> Result<AgentConfig, String> {
+    // The service does not run in the caller's folder.
+    for key in ["data_dir", "log_file", "pid_file"] {
+        if let Some(path) = given
+            .flag(key)
+            .and_then(|path| std::path::absolute(path).ok())
+        {
+            given.set_flag(key, path.display().to_string());
+        }
+    }
+    let in_given_order = || kept.iter().chain(named).cloned();
+    given.paths = in_given_order().map(|(_, path)| path).collect();
+    if !given.states("data_dir") {
+        given.set_flag("data_dir", DATA_DIR.to_owned());
+    }
+    let check = |given: &CommandLine| {
+        let checked = given.clone().check_anywhere(check_query);
+        checked
+            .map(|(config, _warnings)| config)
+            .map_err(|errors| errors.to_string())
+    };
+    let meant = check(given)?;
+    given.paths = in_given_order()
+        .collect::<BTreeMap<_, _>>()
+        .into_values()
+        .collect();
+    let next = check(given)?;
+    let mut overridden = meant.differences(&next).into_iter();
+    if let Some(setting) = overridden.find(|setting| setting.kind != quorate_config::Kind::List) {
+        return Err(format!(
+            "another file would override {}, because the agent reads {CONFIG_DIR} in alphabetical \
+             order; set it in only one file, or with its flag",
+            setting.key
+        ));
+    }
+    if next
+        .data_dir
+        .as_ref()
+        .is_some_and(|path| path.is_relative())
+    {
+        return Err(
+            "data_dir has to be an absolute path, because the service does not run in this folder"
+                .to_owned(),
+        );
+    }
+    Rules::validate(&next.enrolment)?;
+    Ok(next)
+}
+
+/// Adds the program and the unit unless a package has them, and returns the program's path.
+fn service_files(root: &Path, files: &mut Vec<File>) -> Result<PathBuf, String> {
+    let mut folders = ["/usr/lib/systemd/system", "/lib/systemd/system"].into_iter();
+    let has_package = folders.any(|folder| below(root, folder).join(super::service::NAME).exists());
+    let program = below(
+        root,
+        if has_package {
+            PACKAGE_PROGRAM
+        } else {
+            "/usr/local/bin/quorate"
+        },
+    );
+    if !has_package {
+        let content = std::env::current_exe().and_then(fs::read);
+        let content = content.map_err(|error| format!("cannot read this program: {error}"))?;
+        files.push(file(program.clone(), content, Kind::Program));
+    }
+    let path = below(root, "/etc/systemd/system").join(super::service::NAME);
+    match fs::read_to_string(&path) {
+        Ok(unit) if !unit.starts_with(HEADER) => {
+            let has = |word: &str| {
+                unit.split_whitespace()
+                    .any(|found| found.trim_end_matches('/') == word)
+            };
+            if !has(&format!("-config-dir={CONFIG_DIR}"))
+                || !has(&format!("User={USER}"))
+                || !has("Type=notify")
+            {
+                return Err(format!(
+                    "{} lacks Type=notify, User={USER} or -config-dir={CONFIG_DIR}, which setup \
+                     relies on; remove that unit, or go on without setup",
+                    path.display()
+                ));
+            }
+        }
+        Err(_) if has_package => {}
+        // A unit from before the package's installation hides that of the package, so it is kept current.
+        _ => {
+            let (_comment, unit) = PACKAGE_UNIT.split_once('\n').unwrap_or_default();
+            let unit = unit.replace(PACKAGE_PROGRAM, &program.display().to_string());
+            files.push(file(path, format!("{HEADER}\n{unit}").into(), Kind::Unit));
+        }
+    }
+    Ok(program)
+}

@@ -1,0 +1,175 @@
+//! Asks systemd about the agent's unit, and starts, reloads or restarts that unit.
+
+use std::path::Path;
+
+use quorate_agent::loaded_files;
+use tokio::process::Command;
+use tokio::time::{Instant, sleep};
+
+use super::change::Kind;
+use super::plan::Plan;
+use super::wait::{PATIENCE, POLL_INTERVAL};
+use crate::cli::World;
+
+pub(super) const NAME: &str = "quorate.service";
+pub(super) const ENABLE: &str = "enable quorate.service, so that it starts at boot";
+
+/// What systemd says about a unit.
+#[derive(Debug, Default)]
+pub(super) struct Unit {
+    pub(super) id: String,
+    pub(super) is_enabled: bool,
+    /// Such as `active` or `activating`.
+    pub(super) state: String,
+    /// Whether the process has ended, and systemd is about to start it again.
+    pub(super) is_between_starts: bool,
+    /// Differs for each start.
+    pub(super) invocation: String,
+    /// The agent's last message to systemd.
+    pub(super) status: String,
+    pid: String,
+}
+
+pub(super) fn has_systemd() -> bool {
+    Path::new("/run/systemd/system").exists()
+}
+
+impl Unit {
+    pub(super) async fn named(name: &str) -> Result<Self, String> {
+        let shown = systemctl(&["show", name]).await?;
+        let property = |name: &str| {
+            let mut values = shown
+                .lines()
+                .filter_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+            values.next().unwrap_or_default().to_owned()
+        };
+        Ok(Self {
+            id: property("Id"),
+            is_enabled: property("UnitFileState") == "enabled",
+            state: property("ActiveState"),
+            is_between_starts: property("SubState").starts_with("auto-restart"),
+            invocation: property("InvocationID"),
+            status: property("StatusText"),
+            pid: property("MainPID"),
+        })
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        ["active", "activating", "reloading"].contains(&self.state.as_str())
+    }
+
+    /// Whether the process runs a file that has been replaced since, as by an interrupted upgrade.
+    fn has_old_program(&self) -> bool {
+        std::fs::read_link(format!("/proc/{}/exe", self.pid)).is_ok_and(|program| !program.exists())
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    Keep,
+    Start,
+    Reload,
+    Restart,
+}
+
+impl Action {
+    /// Compares with what the agent has loaded, so that a file which somebody else has changed
+    /// counts too. The agent watches its token file by itself.
+    pub(super) fn needed(plan: &Plan, unit: &Unit) -> Self {
+        if !unit.is_running() || unit.is_between_starts {
+            return Self::Start;
+        }
+        let changes = |kind| plan.new_files().any(|file| file.kind == kind);
+        if unit.state == "activating" {
+            // The agent waits for an address, and has loaded nothing for good.
+            return if plan.new_files().next().is_some() {
+                Self::Restart
+            } else {
+                Self::Keep
+            };
+        }
+        // An agent before 0.8 does not say what it has loaded.
+        let Some(loaded) = plan.next.data_dir.as_deref().and_then(loaded_files) else {
+            return Self::Restart;
+        };
+        if [Kind::Program, Kind::Unit, Kind::Secret]
+            .into_iter()
+            .any(changes)
+            || plan
+                .differences()
+                .iter()
+                .any(|setting| !setting.is_reloaded)
+            || loaded.needs_restart
+            || unit.has_old_program()
+        {
+            Self::Restart
+        } else if changes(Kind::Settings) || !loaded.changed().is_empty() {
+            Self::Reload
+        } else {
+            Self::Keep
+        }
+    }
+
+    pub(super) fn describe(self) -> Option<String> {
+        let verb = match self {
+            Self::Keep => return None,
+            Self::Start => "start",
+            Self::Reload => "reload",
+            Self::Restart => "restart",
+        };
+        Some(format!("{verb} {NAME}"))
+    }
+}
+
+/// Enables the unit, and carries out the action. Returns the invocation that a new process replaces.
+pub(super) async fn apply(
+    plan: &Plan,
+    unit: &Unit,
+    mut action: Action,
+    world: &mut World,
+) -> Result<Option<String>, String> {
+    let mut report = |change: String| world.out.line(format!("changed  {change}"));
+    if plan.files().any(|file| file.kind == Kind::Unit) {
+        systemctl(&["daemon-reload"]).await?;
+    }
+    if !unit.is_enabled {
+        systemctl(&["enable", NAME]).await?;
+        report(ENABLE.to_owned());
+    }
+    if action == Action::Reload && !reload(plan).await? {
+        action = Action::Restart;
+    }
+    let mut replaced = None;
+    if matches!(action, Action::Start | Action::Restart) {
+        replaced = Some(Unit::named(NAME).await?.invocation);
+        // Otherwise this would hang while the agent waits for an address.
+        systemctl(&["restart", "--no-block", NAME]).await?;
+    }
+    action.describe().into_iter().for_each(report);
+    Ok(replaced)
+}
+
+/// Returns whether the reload has applied everything.
+async fn reload(plan: &Plan) -> Result<bool, String> {
+    systemctl(&["reload", NAME]).await?;
+    let began = Instant::now();
+    while began.elapsed() < PATIENCE {
+        let loaded = plan.next.data_dir.as_deref().and_then(loaded_files);
+        if let Some(loaded) = loaded.filter(|loaded| loaded.changed().is_empty()) {
+            return Ok(!loaded.needs_restart);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    // A restart with settings that the agent has just refused could leave the machine without one.
+    Err("the agent has not accepted the new files, and keeps its former settings; `journalctl -u quorate` says why".to_owned())
+}
+
+async fn systemctl(words: &[&str]) -> Result<String, String> {
+    let failed = |why: &str| format!("`systemctl {}` has failed: {why}", words.join(" "));
+    let output = Command::new("systemctl").args(words).output().await;
+    let output = output.map_err(|error| failed(&error.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}

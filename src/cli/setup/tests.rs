@@ -1,0 +1,209 @@
+//! Plans on a folder that stands for a machine. `tests/machines` runs the command on real systemd.
+
+use std::fs;
+use std::path::PathBuf;
+
+use quorate_base::datadir::DataDir;
+use quorate_base::tls::{ClusterSecret, Rotation};
+use quorate_base::types::ClusterId;
+use quorate_config::CommandLine;
+use tempfile::TempDir;
+
+use super::change::{Change, Kind};
+use super::plan::Plan;
+use super::preflight::parse_variables;
+
+struct Machine(TempDir);
+
+impl Machine {
+    fn with_package() -> Self {
+        let machine = Self(TempDir::new().unwrap());
+        machine.write("usr/lib/systemd/system/quorate.service", "");
+        let data_dir = machine.path("data");
+        machine.write(
+            "etc/consul.d/consul.hcl",
+            &format!("data_dir = {data_dir:?}"),
+        );
+        machine
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    /// In `flags`, `~` stands for the machine's root.
+    fn plan(&self, flags: &str) -> Result<Plan, String> {
+        let flags = flags.replace('~', self.0.path().to_str().unwrap());
+        let words = ["setup"].into_iter().chain(flags.split_whitespace());
+        let matches = super::command().try_get_matches_from(words).unwrap();
+        Plan::new(CommandLine::from_matches(&matches), self.0.path())
+    }
+
+    /// Writes the planned files, without their owners, and returns the names of the changed ones.
+    fn install(&self, flags: &str) -> Vec<String> {
+        let plan = self.plan(flags).unwrap();
+        let files: Vec<_> = plan.new_files().collect();
+        for file in &files {
+            fs::write(&file.path, &file.content).unwrap();
+        }
+        files
+            .iter()
+            .map(|file| file.path.file_name().unwrap().display().to_string())
+            .collect()
+    }
+
+    #[track_caller]
+    fn refuses(&self, flags: &str, words: &str) {
+        let why = self.plan(flags).err().expect(flags);
+        assert!(why.contains(words), "{why}");
+    }
+
+    fn join_a_cluster(&self) {
+        let dir = DataDir::open(&self.path("data")).unwrap();
+        dir.store("cluster", &ClusterId::new(7)).unwrap();
+    }
+}
+
+const SERVER: &str = "--server --bootstrap-expect=3 --secret-file=~/given.secret";
+
+#[test]
+fn repeated_plan_changes_only_what_differs() {
+    let machine = Machine::with_package();
+    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+    machine.write("web.hcl", "services { name = \"web\" }");
+    let flags = format!("{SERVER} --config-file=~/web.hcl");
+    assert_eq!(
+        machine.install(&flags),
+        ["cluster.secret", "web.hcl", "zz-setup.hcl"]
+    );
+    assert_eq!(machine.install(&flags), [""; 0]);
+    let in_place = "--server --bootstrap-expect=3 --secret-file=~/etc/consul.d/cluster.secret --config-dir=~/etc/consul.d";
+    assert_eq!(machine.install(in_place), [""; 0]);
+
+    let plan = machine
+        .plan(&format!(
+            "{flags} --log-level=debug --encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="
+        ))
+        .unwrap();
+    let lines = plan.changed_settings().join("\n");
+    assert!(
+        lines.contains("log_level: \"INFO\" -> \"DEBUG\""),
+        "{lines}"
+    );
+    assert!(
+        lines.contains("encrypt") && !lines.contains("MDEy"),
+        "{lines}"
+    );
+}
+
+#[test]
+fn bad_input_is_refused_with_its_own_name() {
+    let machine = Machine::with_package();
+    machine.write("typo.hcl", "\nsevrer = true");
+    machine.write("a.hcl", "data_dir = \"/data\"");
+    machine.write("other/a.hcl", "");
+    machine.write("relative.hcl", "data_dir = \"data\"");
+    for (flags, words) in [
+        ("--dev", "keeps no data"),
+        ("--bootstrap-expect=three", "-bootstrap-expect"),
+        ("--config-file=~/typo.hcl", "/typo.hcl:2"),
+        ("--config-file=~/missing.hcl", "missing.hcl"),
+        ("--config-file=~/a.hcl", "would override data_dir"),
+        ("--config-file=~/a.hcl --config-dir=~/other", "rename one"),
+        ("--config-file=~/relative.hcl", "absolute path"),
+        (SERVER, "secure-join init"),
+        ("--server --secret-file=~/a.hcl", "a.hcl"),
+        ("--join-token-file=~/a.hcl", "is not a join token"),
+    ] {
+        machine.refuses(flags, words);
+    }
+}
+
+#[test]
+fn secret_is_replaced_only_by_a_step_of_its_rotation() {
+    let machine = Machine::with_package();
+    let mut secret = ClusterSecret::new().unwrap();
+    machine.write("given.secret", &secret.reveal());
+    machine.install(SERVER);
+    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+    machine.refuses(SERVER, "belongs to another cluster");
+    for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
+        secret.rotate(step).unwrap();
+        machine.write("given.secret", &secret.reveal());
+        assert_eq!(machine.install(SERVER), ["cluster.secret"]);
+    }
+}
+
+#[test]
+fn member_keeps_its_role_data_and_protection() {
+    let machine = Machine::with_package();
+    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+    machine.install(SERVER);
+    let slips = [
+        (String::new(), "lacks -server"),
+        (
+            format!("{SERVER} --data-dir=/elsewhere"),
+            "another -data-dir",
+        ),
+        (format!("{SERVER} --datacenter=dc2"), "another -datacenter"),
+        ("--server".to_owned(), "lacks its -secret-file"),
+    ];
+    assert!(slips.iter().all(|(flags, _)| machine.plan(flags).is_ok()));
+    machine.join_a_cluster();
+    for (flags, words) in &slips {
+        machine.refuses(flags, words);
+    }
+}
+
+#[test]
+fn unit_is_written_unless_the_package_or_the_operator_has_one() {
+    let machine = Machine(TempDir::new().unwrap());
+    let unit = |plan: &Plan| {
+        let unit = plan.files().find(|file| file.kind == Kind::Unit);
+        unit.map(|file| String::from_utf8(file.content.clone()).unwrap())
+    };
+    let plan = machine.plan("").unwrap();
+    let text = unit(&plan).unwrap();
+    assert!(
+        text.contains("/usr/local/bin/quorate agent -config-dir=/etc/consul.d\n"),
+        "{text}"
+    );
+    assert_eq!(plan.next.data_dir, Some("/opt/consul".into()));
+
+    let path = "etc/systemd/system/quorate.service";
+    machine.write("usr/lib/systemd/system/quorate.service", "");
+    assert_eq!(unit(&machine.plan("").unwrap()), None);
+    machine.write(path, &text);
+    assert!(
+        unit(&machine.plan("").unwrap())
+            .unwrap()
+            .contains("/usr/bin/quorate agent")
+    );
+    machine.write(path, include_str!("../../../config/debian/quorate.service"));
+    assert_eq!(unit(&machine.plan("").unwrap()), None);
+    machine.write(path, include_str!("../../../config/quorate-server.service"));
+    machine.refuses("", "remove that unit");
+}
+
+#[test]
+fn data_directory_with_content_keeps_its_owner() {
+    let machine = Machine::with_package();
+    let change = Change::DataDir(machine.path("data"));
+    assert!(change.is_needed());
+    machine.write("data/lost+found/file", "");
+    assert!(change.is_needed());
+    machine.write("data/file", "");
+    assert!(!change.is_needed());
+}
+
+#[test]
+fn variables_lose_their_quotes_and_comments_are_skipped() {
+    let text = "# A=comment\nA=b=c\n B = 'two words' \r\nC=\"$x\"\nexport D=1\n\n";
+    let parsed: Vec<_> = parse_variables(text).collect();
+    assert_eq!(parsed, [("A", "b=c"), ("B", "two words"), ("C", "$x")]);
+}
