@@ -72,7 +72,7 @@ async fn file_that_is_not_loaded_is_reported_until_the_reload() {
     let flags = world.flags(1);
     let preflight = async || {
         let words = ["preflight", "-server", "-bootstrap", &flag].into_iter();
-        let words: Vec<_> = words.chain(flags.iter().map(String::as_str)).collect();
+        let words: Vec<_> = words.chain(flags[1..].iter().map(String::as_str)).collect();
         quorate(&words, None)
             .await
             .stdout
