@@ -10,7 +10,7 @@ bootstrap_expect = 3
 # The tag has the cluster's name, here "prod". Agents that share a tag join one cluster.
 retry_join = ["provider=aws tag_key=role tag_value=prod-server"]
 
-# Required if a machine has several private addresses, or none.
+# Needed only if the agent cannot tell which of the machine's addresses the others reach.
 #advertise_addr = "10.0.0.5"
 
 # Turns on mutual TLS, gossip encryption and ACLs. `quorate secure-join init FILE` creates the file;

@@ -1,5 +1,6 @@
 //! With `--secure`: follows the manual's page on deployment, command by command. Three servers start
-//! from one secret file, and a client that holds only a join token serves a service in DNS.
+//! from one secret file, and a client that holds only a join token serves a service in DNS. Where
+//! the page runs `setup`, the example starts a plain agent with the same flags.
 //!
 //! To run the commands of an operator, the example starts itself as the program `quorate`. A path
 //! after `--secure` names another program, such as that of a release.
@@ -14,7 +15,7 @@ use hickory_proto::rr::{Name, RecordType};
 use tokio::net::UdpSocket;
 use tokio::process::{Child, Command};
 
-use super::manual::{Shell, Step, steps};
+use super::manual::{SETUP, Shell, Step, steps};
 use super::{FORMATION_TIMEOUT, Failure, log};
 
 /// Makes this example act as the program `quorate`.
@@ -39,14 +40,15 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
         ],
     };
     let started = Some(Instant::now());
-    let (mut file, mut agents) = (String::new(), Vec::new());
+    let mut agents = Vec::new();
     for step in steps(PAGE) {
         match step {
-            Step::File(text) => file = shell.localise(&text),
-            Step::Command(line) if line.starts_with("sudo systemctl") => {
+            Step::File(text) => return Err(format!("the page has a new file: {text}").into()),
+            Step::Command(line) if line.starts_with(SETUP) => {
+                let flags = shell.agent_flags(&line).await?;
                 for n in if agents.is_empty() { 1..=3 } else { 4..=4 } {
                     log(started, &format!("starting node-{n} at {}", ip(n)));
-                    agents.push(start(&shell, n, ip(n), &file)?);
+                    agents.push(start(&shell, n, ip(n), &flags)?);
                 }
                 until(async || shell.run("quorate info -why").await.map_err(Failure::from)).await?;
             }
@@ -69,16 +71,11 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
     Ok(())
 }
 
-/// Starts the n-th agent with a file of the page.
-fn start(shell: &Shell, n: u8, own: Ipv4Addr, file: &str) -> Result<Child, Failure> {
-    std::fs::write(shell.dir.join(format!("{n}.hcl")), file)?;
-    let flags = format!(
-        "agent -config-file={n}.hcl -node=node-{n} -data-dir=node-{n} -bind={own} -client={own}"
-    );
+/// Starts the n-th agent with the flags of the page.
+fn start(shell: &Shell, n: u8, own: Ipv4Addr, flags: &[String]) -> Result<Child, Failure> {
+    let machine = format!("agent -node=node-{n} -data-dir=node-{n} -bind={own} -client={own}");
     let mut command = Command::new(&shell.program);
-    command.args(flags.split(' '));
-    // The page gives the servers the rule for its clients.
-    command.args((n <= 3).then_some("-config-file=web.hcl"));
+    command.args(machine.split(' ')).args(flags);
     command.env(AS_PROGRAM, "1").current_dir(&shell.dir);
     Ok(command.stdout(Stdio::null()).kill_on_drop(true).spawn()?)
 }

@@ -6,7 +6,10 @@ use std::process::Stdio;
 
 use tokio::process::Command;
 
-/// A line of an `sh` block, or a whole `hcl` block.
+/// How a page starts an agent on a machine.
+pub(crate) const SETUP: &str = "sudo quorate setup ";
+
+/// A command of an `sh` block, or a whole `hcl` block.
 #[derive(Debug)]
 pub(crate) enum Step {
     Command(String),
@@ -16,7 +19,7 @@ pub(crate) enum Step {
 /// The steps of a text, in their order.
 pub(crate) fn steps(text: &str) -> Vec<Step> {
     let mut steps = Vec::new();
-    for block in text.split("```").skip(1).step_by(2) {
+    for block in text.replace("\\\n", "").split("```").skip(1).step_by(2) {
         match block.split_once('\n') {
             Some(("hcl", file)) => steps.push(Step::File(file.to_owned())),
             Some(("sh", lines)) => {
@@ -46,13 +49,23 @@ impl Shell {
         self.replacements.iter().fold(text.to_owned(), replace)
     }
 
+    /// The flags of a page's `setup` command, for an agent that runs without systemd and in any
+    /// folder.
+    pub(crate) async fn agent_flags(&mut self, line: &str) -> Result<Vec<String>, String> {
+        let flags = line.strip_prefix(SETUP).ok_or("this is no `setup`")?;
+        let words = self.run(&format!("printf '%s\\n' {flags}")).await?;
+        let absolute = format!("-file={}/", self.dir.display());
+        let flags = words.lines().map(|word| word.replace("-file=", &absolute));
+        Ok(flags.collect())
+    }
+
     /// Runs a line, and returns its output; as the error if it fails. `export` lasts.
     pub(crate) async fn run(&mut self, line: &str) -> Result<String, String> {
         let exported = line.strip_prefix("export ");
         let exported = exported.and_then(|rest| Some(rest.split_once('=')?.0));
         let echo = exported.map(|name| format!("echo \"${name}\""));
         let script = format!(
-            "set -e\nquorate() {{ \"$0\" \"$@\"; }}\n{}\n{}",
+            "set -e\nquorate() {{ \"$0\" \"$@\"; }}\nsudo() {{ \"$@\"; }}\n{}\n{}",
             self.localise(line),
             echo.unwrap_or_default()
         );

@@ -1,13 +1,14 @@
 //! Follows the guide "Bootstrap a cluster by cloud tag" against mocks of EC2, STS and the metadata
-//! service.
+//! service. Plain agents take the place of `setup`, which `tests/machines` runs on real systemd.
 
 use super::pages::{await_example, examples};
 use super::secret::page;
 use super::*;
 use crate::agents::cloud::aws::{IN_AWS, env as metadata_variable};
+use crate::agents::serving::dns;
 use crate::support::ec2::{Instance, StandIn};
 use crate::support::imds::Imds;
-use crate::support::manual::Shell;
+use crate::support::manual::{SETUP, Shell};
 use crate::support::{SOON, our_program};
 
 /// The number of the client's machine. The other machines are servers.
@@ -21,7 +22,7 @@ const IDENTITY: &str = "<GetCallerIdentityResponse><GetCallerIdentityResult><Use
 fn step(number: u8) -> String {
     let guide = page("bootstrap-by-tag.md");
     let (_, rest) = guide.split_once(&format!("\n## {number}. ")).unwrap();
-    rest.split("\n## ").next().unwrap().to_owned()
+    rest.split("\n## ").next().unwrap().replace("\\\n", "")
 }
 
 /// The code blocks in one language that a step has.
@@ -59,11 +60,6 @@ impl Account {
             dir: world.path(""),
             env: env("QUORATE_HTTP_ADDR", &format!("{first}:8500")),
             replacements: vec![
-                ("sudo -u consul ", String::new()),
-                (
-                    "-config-dir=/etc/consul.d",
-                    format!("-config-file=server.hcl -bind={first} -client={first} '{IN_AWS}'"),
-                ),
                 ("/etc/consul.d/", world.path("").display().to_string()),
                 ("/opt/consul", world.path("data-1").display().to_string()),
                 (
@@ -109,18 +105,29 @@ impl Account {
         flag(&self.world.write(name, &self.shell.localise(text)))
     }
 
+    /// The flags of a step's `setup` command.
+    async fn flags(&mut self, number: u8) -> Vec<String> {
+        let setup = &blocks(number, "sh")[0];
+        self.shell.agent_flags(setup.trim()).await.unwrap()
+    }
+
     /// Starts an agent. The agent has to be told its cloud, which it otherwise reads from the
     /// firmware.
-    async fn boot(&self, machine: u8, flags: &[&str]) -> Agent {
-        let flags = [flags, &[IN_AWS, EAGER]].concat();
+    async fn boot(&self, machine: u8, flags: &[String]) -> Agent {
+        let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+        flags.extend([IN_AWS, EAGER]);
+        if machine != CLIENT {
+            flags.extend([STEADY, SOON]);
+        }
         let variables = self.variables(machine).await;
         self.world.agent_in(machine, &flags, variables)
     }
 
-    /// Runs the `quorate` commands of a step until they print what the guide shows.
+    /// Runs the other `quorate` commands of a step until they print what the guide shows.
     async fn follow(&mut self, number: u8) {
         let mut examples = examples(&step(number));
         examples.retain(|example| example.command.contains("quorate "));
+        examples.retain(|example| !example.command.starts_with(SETUP));
         assert!(!examples.is_empty(), "step {number} has no command");
         for example in examples {
             await_example(&mut self.shell, &example).await;
@@ -131,10 +138,10 @@ impl Account {
     async fn boot_client(&mut self) -> Agent {
         let show = "quorate secure-join show ca-digest cluster.secret";
         let digest = self.shell.run(show).await.unwrap();
-        let text = blocks(7, "hcl")[1].replace("sha256:...", &digest);
-        let file = self.configure("client.hcl", &text);
-        let platform = "-hcl=secure_join { platform = \"aws\" }";
-        self.boot(CLIENT, &[&file, platform]).await
+        self.shell.replacements.push(("sha256:...", digest));
+        let mut flags = self.flags(7).await;
+        flags.push("-hcl=secure_join { platform = \"aws\" }".to_owned());
+        self.boot(CLIENT, &flags).await
     }
 }
 
@@ -144,36 +151,34 @@ async fn guide_leads_from_tagged_machines_to_a_secured_cluster() {
     account.tag(&[1, 2, 3]);
     account.follow(4).await;
 
-    let file = account.configure("server.hcl", &blocks(5, "hcl")[0]);
-    let rules = account.configure("clients.hcl", "");
+    let rules = account.configure("clients.hcl", &blocks(5, "hcl")[0]);
     account.follow(5).await;
+    let flags = account.flags(5).await;
     let mut servers = Vec::new();
     for machine in 1..=3 {
-        servers.push(account.boot(machine, &[&file, &rules, STEADY, SOON]).await);
+        servers.push(account.boot(machine, &flags).await);
     }
     account.follow(6).await;
     assert_eq!(servers[0].put("/v1/kv/no-token", "1").await.0, 403);
 
-    account.configure("clients.hcl", &blocks(7, "hcl")[0]);
-    for server in &servers {
-        says(server, "ready", "").await;
-        server.signal("HUP").await;
-    }
-    let _client = account.boot_client().await;
-    account.follow(7).await;
+    let client = account.boot_client().await;
+    eventually("the client resolves its service", || async {
+        let answer = dns::ask(client.addr(), "web.service.consul").await?;
+        (answer.answers.first()?.data.to_string() == client.addr().to_string()).then_some(())
+    })
+    .await;
 
     // The replacement starts from the shipped file, which has to fit the guide's cluster.
     let shipped = concat!(env!("CARGO_MANIFEST_DIR"), "/config/clouds/aws.hcl");
     let shipped = account.configure("shipped.hcl", &std::fs::read_to_string(shipped).unwrap());
     account.tag(&[1, 2, 3, 5]);
-    servers.push(account.boot(5, &[&shipped, &rules, STEADY, SOON]).await);
+    servers.push(account.boot(5, &[shipped, rules]).await);
     are_the_voters(&servers).await;
     let mut replaced = servers.remove(2);
     replaced.signal("TERM").await;
     replaced.ended().await;
     account.tag(&[1, 2, 5]);
     are_the_voters(&servers).await;
-    account.follow(8).await;
 
     let policy: Value = serde_json::from_str(&blocks(2, "json")[0]).unwrap();
     for request in account.ec2.requests() {

@@ -198,7 +198,8 @@ async fn getting_started_prints_what_it_shows() {
                     .unwrap();
                 agents.push(Agent::start(bind.parse().unwrap(), flags));
             }
-        } else if !example.command.starts_with("sleep") {
+        } else if !example.command.starts_with("dig ") {
+            // The machine may lack `dig`. `tests/machines` runs the whole page.
             await_example(&mut shell, &example).await;
         }
     }
@@ -245,22 +246,20 @@ async fn page_links_two_datacenters() {
 #[tokio::test]
 async fn installation_prints_what_it_shows() {
     let world = World::new();
-    let packaged = include_str!("../../../config/debian/consul.hcl");
-    world.write("consul.hcl", packaged);
     std::fs::create_dir_all(world.path(".config/fish/completions")).unwrap();
     let home = world.path("").display().to_string();
     let mut shell = Shell {
         program: our_program().into(),
         dir: world.path(""),
         env: env("HOME", &home),
-        replacements: vec![("sudo -u consul ", String::new()), ("/etc/consul.d", home)],
+        replacements: Vec::new(),
     };
     let headings = ["The Debian package", "Completion and manual pages"];
     let text = headings
         .map(|heading| section("install.md", heading))
         .concat();
     let examples = examples(&text);
-    assert_eq!(examples.len(), 6);
+    assert_eq!(examples.len(), 5);
     for example in examples {
         try_example(&mut shell, &example).await.unwrap();
     }

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use super::platforms::Issuer;
 use super::*;
 use crate::agents::serving::dns;
-use crate::support::manual::{Shell, Step, steps};
+use crate::support::manual::{SETUP, Shell, Step, steps};
 use crate::support::{Clock, SOON, our_program};
 
 pub(crate) const FILE: &str = "/etc/consul.d/cluster.secret";
@@ -20,6 +20,8 @@ pub(crate) struct Deployment {
     pub(crate) servers: Vec<Agent>,
     pub(crate) clients: Vec<Agent>,
     pub(crate) shell: Shell,
+    /// The flags that the page gives its servers.
+    server_flags: Vec<String>,
     issuer: Issuer,
     pub(crate) world: World,
 }
@@ -43,16 +45,17 @@ impl Deployment {
             servers: Vec::new(),
             clients: Vec::new(),
             shell,
+            server_flags: Vec::new(),
             issuer: Issuer::start().await,
             world,
         };
         deployment.grant("services = [\"api\"] dns = true");
-        let (mut file, mut commands) = (String::new(), 0);
+        let mut commands = 0;
         for step in steps(&page("deploy.md")) {
             match step {
-                Step::File(text) => file = deployment.shell.localise(&text),
-                Step::Command(line) if line.starts_with("sudo systemctl") => {
-                    deployment.start_agents(&file).await;
+                Step::File(text) => panic!("the page has a new file: {text}"),
+                Step::Command(line) if line.starts_with(SETUP) => {
+                    deployment.start_agents(&line).await;
                 }
                 Step::Command(line) if line.starts_with("dig ") => {
                     deployment
@@ -69,15 +72,15 @@ impl Deployment {
         deployment
     }
 
-    async fn start_agents(&mut self, file: &str) {
+    async fn start_agents(&mut self, setup: &str) {
+        let flags = self.shell.agent_flags(setup).await.unwrap();
         if self.servers.is_empty() {
-            self.world.write("server.hcl", file);
+            self.server_flags = flags;
             self.servers = (1..=3).map(|n| self.server(n)).collect();
             self.are_ready().await;
         } else {
-            let file = self.world.write("client.hcl", file);
-            let client = self.world.agent(4, &[&flag(&file), EAGER]);
-            self.clients.push(client);
+            let flags: Vec<&str> = flags.iter().map(String::as_str).chain([EAGER]).collect();
+            self.clients.push(self.world.agent(4, &flags));
         }
     }
 
@@ -93,9 +96,10 @@ impl Deployment {
 
     /// Starts a server. A replacement needs nothing else.
     pub(crate) fn server(&self, n: u8) -> Agent {
-        let files = ["server.hcl", "rule.hcl", "web.hcl"].map(|name| flag(&self.world.path(name)));
-        self.world
-            .agent(n, &[&files[0], &files[1], &files[2], STEADY, SOON, EAGER])
+        let rule = flag(&self.world.path("rule.hcl"));
+        let mut flags = vec![rule.as_str(), STEADY, SOON, EAGER];
+        flags.extend(self.server_flags.iter().map(String::as_str));
+        self.world.agent(n, &flags)
     }
 
     /// Starts a client with the service `api`, whose configuration is public and has no node name.
