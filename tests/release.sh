@@ -25,6 +25,8 @@ dpkg-deb --extract "$out/$package" package
 cmp quorate installed
 cmp quorate package/usr/bin/quorate
 diff --recursive manual package/usr/share/doc/quorate/manual
+diff --recursive migration package/usr/share/quorate/migration
+[[ $(migration/move 2>&1) == usage:* && $(migration/go-back 2>&1) == usage:* ]]
 [[ -f manual/providers/operator.md && -f manual/docs/recovery.md ]]
 
 # Addresses of this run's own, so that the default ports are free.

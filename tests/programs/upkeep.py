@@ -4,27 +4,23 @@ The arguments name the programs, which .ci/programs installs. The first client r
 """
 
 import re
+import signal
 import sys
+import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from machines import (
-    WEB_SERVICE,
-    Machine,
-    Probe,
-    Vault,
-    agent_command,
-    block,
-    check,
-    leader_of,
+from hosts import until
+from loopback import (
+    Loopback,
     logs_on_failure,
     read_management_token,
     secured_servers,
     serve_web,
-    settings,
-    until,
 )
+from machines import WEB_SERVICE, Probe, Vault, leader_of, settings
+from pages import block, check
 
 # Fails if a program has been disturbed since its start.
 Verify = Callable[[], None]
@@ -80,7 +76,7 @@ postgresql:
 """
 
 
-def vault(server: Machine, clients: list[Machine]) -> Verify:
+def vault(server: Loopback, clients: list[Loopback]) -> Verify:
     running = Vault(clients, server.token_for("vault"))
     session = server.api("kv/vault/core/lock")[0]["Session"]
 
@@ -93,7 +89,7 @@ def vault(server: Machine, clients: list[Machine]) -> Verify:
     return verify
 
 
-def nomad(server: Machine, clients: list[Machine]) -> Verify:
+def nomad(server: Loopback, clients: list[Loopback]) -> Verify:
     client = clients[0]
     starts = client.root / "starts"
     client.write("nomad.hcl", settings("service_identity", server.token_for("nomad")) + NOMAD)
@@ -115,7 +111,7 @@ def nomad(server: Machine, clients: list[Machine]) -> Verify:
     return verify
 
 
-def patroni(server: Machine, clients: list[Machine]) -> Verify:
+def patroni(server: Loopback, clients: list[Loopback]) -> Verify:
     common = settings("scope:", server.token_for("patroni"))
     programs = Path(server.run("command -v postgres")).resolve().parent
 
@@ -133,7 +129,7 @@ def patroni(server: Machine, clients: list[Machine]) -> Verify:
     return lambda: check("Patroni has kept its primary", until("the primary answers", primary) == first)
 
 
-def traefik(server: Machine, clients: list[Machine]) -> Verify:
+def traefik(server: Loopback, clients: list[Loopback]) -> Verify:
     client = clients[0]
     own = f'entryPoints: {{ web: {{ address: "{client.address}:8000" }} }}\nglobal: {{ checkNewVersion: false }}\n'
     client.write("traefik.yml", settings("consulCatalog", server.token_for("traefik")) + own)
@@ -148,7 +144,7 @@ def traefik(server: Machine, clients: list[Machine]) -> Verify:
     return verify
 
 
-def prometheus(server: Machine, clients: list[Machine]) -> Verify:
+def prometheus(server: Loopback, clients: list[Loopback]) -> Verify:
     client = clients[0]
     client.write("prometheus.yml", settings("scrape_configs", server.token_for("prometheus")))
     client.start("prometheus", f"prometheus --web.listen-address={client.address}:9090")
@@ -160,43 +156,45 @@ def prometheus(server: Machine, clients: list[Machine]) -> Verify:
     return lambda: check("Prometheus has its target", targets())
 
 
-def start_clients(server: Machine) -> list[Machine]:
-    clients = [Machine(f"client-{number}", 3 + number) for number in (1, 2)]
+def start_clients(server: Loopback) -> list[Loopback]:
+    clients = [Loopback(f"client-{number}", 3 + number) for number in (1, 2)]
     # Only the client that restarts has the service, so no other instance can hide its absence.
     clients[0].write("etc/consul.d/web.hcl", WEB_SERVICE)
     for client in clients:
-        server.copy("web.token", client, "etc/consul.d")
-        guide = re.sub(r"services .*", "", block("deploy.md", "token_file"))
-        client.write("etc/consul.d/consul.hcl", guide + block("programs.md", "leave_on_terminate"))
-        client.start("quorate", agent_command("/etc/consul.d"))
+        server.copy("web.token", client, ".")
+        client.write("etc/consul.d/consul.hcl", block("programs.md", "leave_on_terminate"))
+        client.set_up(re.sub(r"-hcl='services .*'", "", block("deploy.md", "-join-token-file")))
     for client in clients:
         client.await_ready()
     return clients
 
 
-def restart(machines: list[Machine]) -> None:
+def restart(machines: list[Loopback]) -> None:
     for machine in machines:
-        machine.run("systemctl restart quorate")
+        machine.stop_agent()
+        machine.start_agent()
         machine.await_ready()
 
 
-def crash(client: Machine) -> None:
+def crash(client: Loopback) -> None:
+    client.stop_agent(signal.SIGKILL)
     # The pause is the units' RestartSec.
-    client.run("systemctl kill quorate; sleep 1; systemctl start quorate")
+    time.sleep(1)
+    client.start_agent()
     client.await_ready()
 
 
-def kill_leader(servers: list[Machine]) -> None:
+def kill_leader(servers: list[Loopback]) -> None:
     until("a server may fail", lambda: servers[0].api("operator/autopilot/health")["FailureTolerance"])
     leader = leader_of(servers)
-    leader.run("systemctl kill quorate")
+    leader.stop_agent(signal.SIGKILL)
     other = next(server for server in servers if server != leader)
     until("another server leads", lambda: other.api("kv/elected", 1))
-    leader.run("systemctl start quorate")
+    leader.start_agent()
     leader.await_ready()
 
 
-def rotate(servers: list[Machine]) -> None:
+def rotate(servers: list[Loopback]) -> None:
     first = servers[0]
     old_key = first.run("quorate secure-join show gossip-key /etc/consul.d/cluster.secret")
     for step in ("add", "switch", "finish"):
