@@ -110,55 +110,103 @@ struct Set {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct SetProperties {
+pub(super) struct SetProperties {
     /// The scale set's mode, uniform or flexible. Old scale sets omit it and are uniform.
     orchestration_mode: Option<String>,
 }
 
+impl SetProperties {
+    pub(super) fn mode(&self) -> Mode {
+        match self.orchestration_mode.as_deref() {
+            Some("Flexible") => Mode::Flexible,
+            _ => Mode::Uniform,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Uniform,
+    Flexible,
+}
+
+/// A scale set in a known subscription.
+#[derive(Debug)]
+pub(super) struct ScaleSet {
+    pub(super) group: String,
+    pub(super) name: String,
+    /// `None` while the mode is unknown.
+    pub(super) mode: Option<Mode>,
+}
+
 /// Lists the interfaces and machines of a scale set. In flexible orchestration mode, the members
 /// are ordinary VMs, and Azure lists no interfaces under the scale set itself.
+///
+/// All agents together may read the scale set itself only 12 times a minute. So an unknown mode
+/// follows from the list that has members, and the set is read only if neither list has any.
 pub(super) async fn in_scale_set(
     session: &Session,
     subscription: &str,
-    group: &str,
-    set: &str,
+    set: &ScaleSet,
     seen: &mut Seen,
 ) -> Result<Resources, ResolveError> {
+    let ScaleSet { group, name, .. } = set;
     let prefix = format!("subscriptions/{subscription}/resourceGroups/{group}/providers");
-    let path = format!("{prefix}/Microsoft.Compute/virtualMachineScaleSets/{set}");
-    let url = session.url(&path, VERSION).await?;
-    let compute = session.share(2);
-    let mode = match compute.json::<Set>(GET_SET, &url).await {
-        Err(error) if is_absent(&error) => return Err(error),
-        outcome => outcome.map(|set| set.properties.orchestration_mode.unwrap_or_default()),
-    };
-    if mode.as_deref().is_ok_and(|mode| mode == "Flexible") {
-        let nics = format!("{prefix}/Microsoft.Network/networkInterfaces");
-        let nics = nics::list(session, &nics, nics::VERSION, seen).await?;
+    let path = format!("{prefix}/Microsoft.Compute/virtualMachineScaleSets/{name}");
+
+    let mut nics = Ok(Vec::new());
+    if set.mode != Some(Mode::Flexible) {
+        let list = format!("{path}/networkInterfaces");
+        nics = nics::list(session, &list, nics::SET_VERSION, seen).await;
+    }
+    let mut mode = shown_mode(nics.as_ref().map(Vec::len), Mode::Uniform)?.or(set.mode);
+    let mut members = Ok(Machines::new());
+    if mode != Some(Mode::Uniform) {
+        members = in_flexible_set(session, subscription, group, &path).await;
+        mode = shown_mode(members.as_ref().map(Machines::len), Mode::Flexible)?.or(mode);
+    }
+    if mode.is_none() {
+        let url = session.url(&path, VERSION).await?;
+        let read: Set = session.json(GET_SET, &url).await?;
+        mode = Some(read.properties.mode());
+    }
+
+    if mode == Some(Mode::Flexible) {
+        let members = members?;
+        let list = format!("{prefix}/Microsoft.Network/networkInterfaces");
+        let nics = nics::list(session, &list, nics::VERSION, seen).await?;
         let public = format!("{prefix}/Microsoft.Network/publicIPAddresses");
         let mut resources = Resources::new(nics, public);
-        resources.machines = in_flexible_set(session, subscription, group, &path).await?;
+        resources.machines = members;
         resources.only_known_machines = true;
         return Ok(resources);
     }
-    let nics = format!("{path}/networkInterfaces");
-    let nics = nics::list(session, &nics, nics::SET_VERSION, seen).await?;
-    // If the scale set lists any network interfaces, it is in uniform orchestration mode. A scale
-    // set in flexible mode lists none.
+    let nics = nics?;
     let has_nics = !nics.is_empty();
     let mut resources = Resources::new(nics, format!("{path}/publicipaddresses"));
-    let error = match in_uniform_set(&session.share(2), subscription, group, set).await {
-        Ok(machines) => {
-            resources.machines = machines;
-            mode.err()
+    match in_uniform_set(&session.share(2), subscription, group, name).await {
+        Ok(machines) => resources.machines = machines,
+        Err(error) => {
+            let part = format!("virtual machines of scale set {name}");
+            record_error(part, error, has_nics, seen);
         }
-        Err(error) => Some(error),
-    };
-    if let Some(error) = error {
-        let part = format!("virtual machines of scale set {set}");
-        record_error(part, error, has_nics, seen);
     }
     Ok(resources)
+}
+
+/// Returns `mode` if the list of that mode has members. Azure refuses the list of the other mode, so
+/// only a passing failure is an error here. Going on would hide it, with the pause that it asks for.
+fn shown_mode(
+    count: Result<usize, &ResolveError>,
+    mode: Mode,
+) -> Result<Option<Mode>, ResolveError> {
+    match count {
+        Ok(count) => Ok((count > 0).then_some(mode)),
+        Err(error) if matches!(error.kind(), Kind::Absent | Kind::Answer | Kind::Denied) => {
+            Ok(None)
+        }
+        Err(error) => Err(error.clone()),
+    }
 }
 
 async fn in_flexible_set(

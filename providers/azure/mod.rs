@@ -10,8 +10,8 @@
 //!   workload identity's token file, or the machine's managed identity.
 //! - Permissions: the role Reader, or `Microsoft.Network/networkInterfaces/read` and, for tags of
 //!   machines, `Microsoft.Compute/virtualMachines/read`; for scale sets also theirs.
-//! - Rate limits: a token bucket per subscription, with 300 lists of machines a minute; a lookup
-//!   retries within its timeout.
+//! - Rate limits: a token bucket per subscription, with 300 lists of machines a minute, and one
+//!   per scale set, with 12 reads of the set itself; a lookup retries within its timeout.
 //! - Address kinds: private IPv4 and IPv6 of each interface; public ones if requested.
 
 mod identity;
@@ -38,6 +38,7 @@ use crate::{
 };
 
 use keys::{Settings, Wanted};
+use machines::ScaleSet;
 use session::Session;
 use subscriptions::Subscriptions;
 
@@ -139,7 +140,12 @@ async fn subscription(
             tagged_sets(&session.with_margin(), settings, name, seen).await;
         }
         Wanted::Set { group, set } => {
-            let resources = machines::in_scale_set(session, name, group, set, seen).await?;
+            let set = ScaleSet {
+                group: group.clone(),
+                name: set.clone(),
+                mode: None,
+            };
+            let resources = machines::in_scale_set(session, name, &set, seen).await?;
             add(session, settings, name, resources, seen).await;
         }
     }
@@ -162,16 +168,19 @@ async fn tagged_sets(session: &Session, settings: &Settings, name: &str, seen: &
         }
         Err(error) => return seen.gap(format!("scale sets of subscription {name}"), error),
     };
-    for (group, set) in sets {
+    for set in sets {
         let mut members = Seen::default();
-        match machines::in_scale_set(session, name, &group, &set, &mut members).await {
+        match machines::in_scale_set(session, name, &set, &mut members).await {
             Ok(resources) => {
                 let mut settings = settings.clone();
-                settings.wanted = Wanted::Set { group, set };
+                settings.wanted = Wanted::Set {
+                    group: set.group,
+                    set: set.name,
+                };
                 add(session, &settings, name, resources, &mut members).await;
             }
             Err(error) if machines::is_absent(&error) => {}
-            Err(error) => members.gap(format!("scale set {set}"), error),
+            Err(error) => members.gap(format!("scale set {}", set.name), error),
         }
         // The members of a flexible scale set were already listed as ordinary machines.
         let ids: HashSet<_> = members.instances.iter().map(|one| &one.id).collect();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::keys::{Wanted, check_name};
+use super::machines::{ScaleSet, SetProperties};
 use super::session::Session;
 use super::{join, machines, nics};
 use crate::ResolveError;
@@ -17,23 +18,28 @@ struct Set {
     id: String,
     #[serde(default)]
     tags: BTreeMap<String, String>,
+    properties: Option<SetProperties>,
 }
 
-/// The resource group and the name of each scale set below `scope` that has the wanted tag.
+/// The scale sets below `scope` that have the wanted tag.
 pub(super) async fn tagged(
     session: &Session,
     scope: &str,
     wanted: &Wanted,
-) -> Result<Vec<(String, String)>, ResolveError> {
+) -> Result<Vec<ScaleSet>, ResolveError> {
     let path = format!("{scope}/providers/Microsoft.Compute/virtualMachineScaleSets");
     let mut sets: Vec<Set> = Vec::new();
     nics::read(session, OPERATION, &path, machines::VERSION, &mut sets).await?;
     sets.retain(|set| join::has_tag(&set.tags, wanted));
-    let names = sets.iter().filter_map(|set| {
+    let found = sets.iter().filter_map(|set| {
         // Both names become part of a path.
         let name = |part: &str| check_name(part).is_ok().then(|| part.to_owned());
         let mut parts = set.id.split('/');
-        Some((name(parts.nth(4)?)?, name(parts.next_back()?)?))
+        Some(ScaleSet {
+            group: name(parts.nth(4)?)?,
+            name: name(parts.next_back()?)?,
+            mode: set.properties.as_ref().map(SetProperties::mode),
+        })
     });
-    Ok(names.collect())
+    Ok(found.collect())
 }

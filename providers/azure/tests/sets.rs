@@ -41,7 +41,7 @@ fn uniform_machine(n: u8, state: &str) -> String {
     )
 }
 
-fn uniform(rest: [Exchange; 3]) -> [Exchange; 3] {
+fn uniform_exchanges() -> [Exchange; 2] {
     let list = format!(
         r#"{{"value":[{},{}]}}"#,
         uniform_nic(1, "/c1"),
@@ -52,19 +52,36 @@ fn uniform(rest: [Exchange; 3]) -> [Exchange; 3] {
         uniform_machine(1, "running"),
         uniform_machine(2, "deallocated")
     );
-    let [set, nics, machines] = rest;
-    [set, nics.json(&list), machines.json(&vms)]
+    let machines = "/virtualMachines?api-version=2024-07-01&%24expand=instanceView";
+    [
+        uniform_nics(SUBSCRIPTION).json(&list),
+        set_of(SUBSCRIPTION, machines).json(&vms),
+    ]
 }
 
-fn uniform_exchanges() -> [Exchange; 3] {
-    uniform([
-        set(r#""orchestrationMode":"Uniform""#),
-        set_of(SUBSCRIPTION, "/networkInterfaces?api-version=2018-10-01"),
-        set_of(
-            SUBSCRIPTION,
-            "/virtualMachines?api-version=2024-07-01&%24expand=instanceView",
-        ),
-    ])
+fn uniform_nics(subscription: &str) -> Exchange {
+    set_of(subscription, "/networkInterfaces?api-version=2018-10-01")
+}
+
+fn flexible_machines(subscription: &str) -> Exchange {
+    let compute = format!("{}/Microsoft.Compute", below(subscription));
+    let filter =
+        format!("'virtualMachineScaleSet/id' eq '{compute}/virtualMachineScaleSets/agents'");
+    let mut url = reqwest::Url::parse("http://h").unwrap();
+    url.query_pairs_mut()
+        .append_pair("api-version", "2024-07-01")
+        .append_pair("$filter", &filter)
+        .append_pair("$expand", "instanceView");
+    get(&format!(
+        "{compute}/virtualMachines?{}",
+        url.query().unwrap()
+    ))
+}
+
+fn not_found(of: Exchange, code: &str) -> Exchange {
+    of.status(404).json(&format!(
+        r#"{{"error":{{"code":"{code}","message":"It was not found."}}}}"#
+    ))
 }
 
 #[tokio::test]
@@ -138,16 +155,13 @@ async fn flexible_set_lists_only_its_members() {
             "ipConfigurations":[{{"properties":{{"privateIPAddress":"10.3.0.{n}"}}}}]}}}}"#
         )
     };
-    let filter = format!("'virtualMachineScaleSet/id' eq '{set_id}'");
-    let mut vms = reqwest::Url::parse("http://h").unwrap();
-    vms.set_path(&format!("{below}/Microsoft.Compute/virtualMachines"));
-    vms.query_pairs_mut()
-        .append_pair("api-version", "2024-07-01")
-        .append_pair("$filter", &filter)
-        .append_pair("$expand", "instanceView");
-    let target = format!("{}?{}", vms.path(), vms.query().unwrap());
     let mock = azure([
-        set(r#""orchestrationMode":"Flexible""#),
+        not_found(uniform_nics(SUBSCRIPTION), "ParentResourceNotFound"),
+        flexible_machines(SUBSCRIPTION).json(&format!(
+            r#"{{"value":[{},{}]}}"#,
+            vm(1, &set_id.to_uppercase()),
+            vm(2, "/subscriptions/s/another")
+        )),
         get(&format!(
             "{below}/Microsoft.Network/networkInterfaces?api-version=2024-03-01"
         ))
@@ -156,11 +170,6 @@ async fn flexible_set_lists_only_its_members() {
             nic(1),
             nic(2),
             nic(3)
-        )),
-        get(&target).json(&format!(
-            r#"{{"value":[{},{}]}}"#,
-            vm(1, &set_id.to_uppercase()),
-            vm(2, "/subscriptions/s/another")
         )),
     ])
     .await;
@@ -177,9 +186,9 @@ async fn flexible_set_lists_only_its_members() {
 
 #[tokio::test]
 async fn member_without_interface_is_dropped() {
-    let [set, nics, machines] = uniform_exchanges();
+    let [nics, machines] = uniform_exchanges();
     let one = format!(r#"{{"value":[{}]}}"#, uniform_nic(2, "/c2"));
-    let mock = azure([set, nics.json(&one), machines]).await;
+    let mock = azure([nics.json(&one), machines]).await;
     let answer = mock
         .resolve(&query(&format!("subscription_id={SUBSCRIPTION}")))
         .await
@@ -192,8 +201,9 @@ async fn member_without_interface_is_dropped() {
 #[tokio::test]
 async fn set_without_mode_is_uniform() {
     let mock = azure([
+        uniform_nics(SUBSCRIPTION).json(NONE),
+        flexible_machines(SUBSCRIPTION).json(NONE),
         set(""),
-        set_of(SUBSCRIPTION, "/networkInterfaces?api-version=2018-10-01").json(NONE),
         set_of(
             SUBSCRIPTION,
             "/virtualMachines?api-version=2024-07-01&%24expand=instanceView",
@@ -207,16 +217,63 @@ async fn set_without_mode_is_uniform() {
     mock.finish();
 }
 
-fn absent(subscription: &str) -> Exchange {
-    let json = r#"{"error":{"code":"ResourceNotFound","message":"The Resource 'Microsoft.Compute/virtualMachineScaleSets/agents' was not found."}}"#;
-    set_of(subscription, "?api-version=2024-07-01")
-        .status(404)
-        .json(json)
+#[tokio::test]
+async fn empty_set_is_not_read_if_the_list_of_sets_has_its_mode() {
+    let id = format!(
+        "{}/Microsoft.Compute/virtualMachineScaleSets/agents",
+        below(SUBSCRIPTION)
+    );
+    let list = serde_json::json!({"value": [
+        {"id": id, "tags": {"role": "server"}, "properties": {"orchestrationMode": "Flexible"}},
+    ]});
+    let nics = format!(
+        "{}/Microsoft.Network/networkInterfaces?api-version=2024-03-01",
+        below(SUBSCRIPTION)
+    );
+    let mock = azure([
+        super::nics().json(NONE),
+        super::machines().json(NONE),
+        get(&format!("/subscriptions/{SUBSCRIPTION}{}", super::SETS)).json(&list.to_string()),
+        flexible_machines(SUBSCRIPTION).json(NONE),
+        get(&nics).json(NONE),
+    ])
+    .await;
+    assert!(mock.resolve(&super::query("")).await.unwrap().is_complete());
+    mock.finish();
+}
+
+#[tokio::test]
+async fn throttling_is_not_hidden_by_the_list_of_the_other_mode() {
+    let mock = azure([
+        not_found(uniform_nics(SUBSCRIPTION), "ParentResourceNotFound"),
+        flexible_machines(SUBSCRIPTION).bad_response(BadResponse::Busy),
+    ])
+    .await;
+    let query = query(&format!("subscription_id={SUBSCRIPTION}"));
+    let error = mock.resolve(&query).await.unwrap_err();
+    assert_eq!(error.kind(), Kind::Throttled);
+    assert!(matches!(error.retry(), crate::Retry::After(_)), "{error}");
+    mock.finish();
+}
+
+/// The answers of a subscription that has no such scale set, for the reason in `code`.
+fn lacking(subscription: &str, code: &str) -> [Exchange; 3] {
+    let set = set_of(subscription, "?api-version=2024-07-01");
+    [
+        uniform_nics(subscription),
+        flexible_machines(subscription),
+        set,
+    ]
+    .map(|exchange| not_found(exchange, code))
+}
+
+fn absent(subscription: &str) -> [Exchange; 3] {
+    lacking(subscription, "ResourceNotFound")
 }
 
 #[tokio::test]
 async fn set_absent_from_all_subscriptions_is_error() {
-    let exchanges = std::iter::once(absent("s-0")).chain(uniform_exchanges());
+    let exchanges = absent("s-0").into_iter().chain(uniform_exchanges());
     let mock = azure(exchanges).await;
     let several = query(&format!("subscription_id=s-0,{SUBSCRIPTION}"));
     let answer = mock.resolve(&several).await.unwrap();
@@ -225,7 +282,7 @@ async fn set_absent_from_all_subscriptions_is_error() {
     mock.finish();
 
     for list in ["s-0", "s-0,s-1"] {
-        let mock = azure(list.split(',').map(absent)).await;
+        let mock = azure(list.split(',').flat_map(absent)).await;
         let error = mock
             .resolve(&query(&format!("subscription_id={list}")))
             .await
@@ -248,23 +305,20 @@ fn denied(of: Exchange) -> Exchange {
 async fn interface_permission_suffices_for_scale_set() {
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
     let set = || denied(set_of(SUBSCRIPTION, "?api-version=2024-07-01"));
-    let [_, nics, machines] = uniform_exchanges();
-    let mock = azure([set(), nics.clone(), denied(machines.clone())]).await;
+    let [nics, machines] = uniform_exchanges();
+    let mock = azure([nics.clone(), denied(machines)]).await;
     let answer = mock.resolve(&query).await.unwrap();
     assert_eq!(contact_list(&answer), ["10.2.0.1", "10.2.0.2"]);
     assert!(answer.is_complete());
     mock.finish();
 
-    // go-discover's permission `virtualMachineScaleSets/*/read` covers the machines, but not the
-    // set itself.
-    let mock = azure([set(), nics.clone(), machines.clone()]).await;
-    let answer = mock.resolve(&query).await.unwrap();
-    assert_eq!(contact_list(&answer), ["10.2.0.1"]);
-    assert!(answer.is_complete());
-    mock.finish();
-
-    // The set seems empty. It may be a flexible one, whose machines are in another list.
-    let mock = azure([set(), nics.json(NONE), machines.json(NONE)]).await;
+    // The set seems empty. It may be a flexible one, whose machines are hidden.
+    let mock = azure([
+        nics.json(NONE),
+        flexible_machines(SUBSCRIPTION).json(NONE),
+        set(),
+    ])
+    .await;
     let error = mock.resolve(&query).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Denied);
     mock.finish();
@@ -273,45 +327,27 @@ async fn interface_permission_suffices_for_scale_set() {
 #[tokio::test]
 async fn failed_machine_list_of_set_is_gap() {
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
-    let [set, nics, machines] = uniform_exchanges();
-    for exchanges in [
-        [
-            set.clone(),
-            nics.clone(),
-            machines.clone().bad_response(BadResponse::Busy),
-        ],
-        [set.bad_response(BadResponse::Busy), nics, machines],
-    ] {
-        let mock = azure(exchanges).await;
-        let answer = mock.resolve(&query).await.unwrap();
-        assert!(
-            contact_list(&answer).contains(&"10.2.0.1".to_owned()),
-            "{answer:?}"
-        );
-        let part = "virtual machines of scale set agents";
-        assert_eq!(gaps(&answer), [(part, Kind::Throttled)]);
-        mock.finish();
-    }
+    let [nics, machines] = uniform_exchanges();
+    let mock = azure([nics, machines.bad_response(BadResponse::Busy)]).await;
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.2.0.1", "10.2.0.2"]);
+    let part = "virtual machines of scale set agents";
+    assert_eq!(gaps(&answer), [(part, Kind::Throttled)]);
+    mock.finish();
 }
 
 #[tokio::test]
 async fn unknown_subscription_differs_from_absent_set() {
-    let unknown = r#"{"error":{"code":"SubscriptionNotFound","message":"The subscription 's-0' could not be found."}}"#;
-    let typo = || {
-        let set = set_of("s-0", "?api-version=2024-07-01");
-        set.status(404).json(unknown)
-    };
-    let below = |rest: &str| set_of("s-0", rest).status(404).json(unknown);
-    let nics = || below("/networkInterfaces?api-version=2018-10-01");
+    let typo = || lacking("s-0", "SubscriptionNotFound").into_iter();
     let several = query(&format!("subscription_id=s-0,{SUBSCRIPTION}"));
-    let exchanges = [typo(), nics()].into_iter().chain(uniform_exchanges());
+    let exchanges = typo().chain(uniform_exchanges());
     let mock = azure(exchanges).await;
     let answer = mock.resolve(&several).await.unwrap();
     assert_eq!(contact_list(&answer), ["10.2.0.1"]);
     assert_eq!(parts(&answer), ["subscription s-0"]);
     mock.finish();
 
-    let mock = azure([typo(), nics(), absent(SUBSCRIPTION)]).await;
+    let mock = azure(typo().chain(absent(SUBSCRIPTION))).await;
     let error = mock.resolve(&several).await.unwrap_err();
     assert!(
         error.to_string().contains("SubscriptionNotFound"),
