@@ -109,7 +109,7 @@ fn publish_place(components: &Components, cloud: &str, place: &Place) -> bool {
 }
 
 /// The pause that the cloud has asked for.
-const fn asked_pause(error: &ResolveError) -> Duration {
+pub(crate) const fn asked_pause(error: &ResolveError) -> Duration {
     match error.retry() {
         Retry::After(pause) => pause,
         Retry::Backoff | Retry::Never => Duration::ZERO,

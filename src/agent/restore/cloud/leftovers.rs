@@ -3,13 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use quorate_autojoin::backup::{Manifest, Server};
 use quorate_base::types::{Member, MemberStatus, chain, short_list};
-use quorate_providers::{Host, Instance};
+use quorate_providers::{Host, Instance, ResolveError};
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 
+use crate::cloud::asked_pause;
 use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
@@ -23,21 +25,27 @@ pub(super) struct Leftovers {
 
 impl Leftovers {
     /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
-    /// cannot list all machines.
+    /// cannot list all machines. Raises `pause` to the time that the providers ask for before the next
+    /// lookup.
     pub(super) async fn find(
         components: &Components,
         stores: &Stores,
         manifest: &Manifest,
         listed: &[Server],
         known: BTreeSet<IpAddr>,
+        pause: &mut Duration,
     ) -> Result<Self, String> {
         let (io, mut instances) = (stores.io.clone().with_stopped_machines(), Vec::new());
         for query in &stores.queries {
-            let unread = |error: String| format!("retry_join cannot list all machines: {error}");
+            *pause = quorate_providers::pace(query).interval.max(*pause);
+            let mut unread = |error: &ResolveError| {
+                *pause = asked_pause(error).max(*pause);
+                format!("retry_join cannot list all machines: {}", chain(error))
+            };
             let answer = quorate_providers::resolve(query, &io).await;
-            let answer = answer.map_err(|error| unread(chain(&error)))?;
+            let answer = answer.map_err(|error| unread(&error))?;
             if let Some(gap) = answer.gaps.first() {
-                return Err(unread(chain(&gap.error)));
+                return Err(unread(&gap.error));
             }
             instances.extend(answer.seen.into_iter().map(|(instance, _)| instance));
         }

@@ -18,10 +18,10 @@ use quorate_base::types::{chain, short_list};
 use quorate_providers::{MachineId, OwnCloud};
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use self::leftovers::{Leftovers, answering};
-use crate::cloud::report;
+use crate::cloud::{asked_pause, report};
 use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
@@ -35,6 +35,8 @@ pub(super) struct Witness<'a> {
     evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
     gone: Option<(Vec<Server>, Instant)>,
+    /// The last report, and when the cloud allows the next question.
+    last: Option<(CloudReport, Instant)>,
 }
 
 impl<'a> Witness<'a> {
@@ -48,6 +50,7 @@ impl<'a> Witness<'a> {
             stores,
             evidence,
             gone: None,
+            last: None,
         }
     }
 
@@ -56,12 +59,38 @@ impl<'a> Witness<'a> {
         lock(&self.components.backups.existing_machines).clear();
     }
 
-    /// Asks about these `servers` of the manifest's cluster.
+    /// Asks about these `servers` of the manifest's cluster, no more often than the cloud allows.
     pub(super) async fn report(&mut self, manifest: &Manifest, servers: &[Server]) -> CloudReport {
+        if let Some((last, next)) = self
+            .last
+            .as_ref()
+            .filter(|(_, next)| Instant::now() < *next)
+        {
+            // An obstacle may be repeated, but only a new answer may lead to a restore.
+            if matches!(
+                last,
+                CloudReport::Unknown(_) | CloudReport::OtherMachines(_)
+            ) {
+                return last.clone();
+            }
+            sleep_until(*next).await;
+        }
+        let mut pause = Duration::ZERO;
+        let report = self.ask(manifest, servers, &mut pause).await;
+        self.last = Some((report.clone(), Instant::now() + pause));
+        report
+    }
+
+    async fn ask(
+        &mut self,
+        manifest: &Manifest,
+        servers: &[Server],
+        pause: &mut Duration,
+    ) -> CloudReport {
         let before = self.gone.take();
         let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
         let (mut lag, existing) =
-            match Box::pin(ask_cloud(self.components, self.stores, servers)).await {
+            match Box::pin(ask_cloud(self.components, self.stores, servers, pause)).await {
                 Ok(answer) => answer,
                 Err(why) => return CloudReport::Unknown(why),
             };
@@ -88,7 +117,14 @@ impl<'a> Witness<'a> {
         if !has_quorum {
             let listed = [servers, &manifest.servers].concat();
             let known = answering(self.components, &self.evidence);
-            let found = Leftovers::find(self.components, self.stores, manifest, &listed, known);
+            let found = Leftovers::find(
+                self.components,
+                self.stores,
+                manifest,
+                &listed,
+                known,
+                pause,
+            );
             let found = Box::pin(found).await;
             if let Some(why) = found.map_or_else(Some, |found| found.obstacle()) {
                 return CloudReport::OtherMachines(why);
@@ -104,10 +140,12 @@ impl<'a> Witness<'a> {
 }
 
 /// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
+/// Sets `pause` if the cloud asks for one.
 async fn ask_cloud(
     components: &Components,
     stores: &Stores,
     servers: &[Server],
+    pause: &mut Duration,
 ) -> Result<(Duration, Vec<String>), String> {
     if servers.is_empty() {
         return Ok((Duration::ZERO, Vec::new()));
@@ -138,7 +176,9 @@ async fn ask_cloud(
     }
     components.machine.take_turn().await;
     let answers = cloud.states(&own, &machines).await;
-    let answers = answers.map_err(unasked)?;
+    let answers = answers
+        .inspect_err(|error| *pause = asked_pause(error))
+        .map_err(unasked)?;
     let split = answers
         .split_first()
         .filter(|it| it.1.len() == servers.len());
