@@ -73,7 +73,15 @@ fn nic_has_tag(nic: &Nic, wanted: &Wanted) -> bool {
 }
 
 /// Adds an instance for each machine, and for each interface without a machine.
-pub(super) fn add(resources: Resources, settings: &Settings, seen: &mut Seen) {
+///
+/// Azure's lists silently omit what the caller may not read. So if one list refers to something that
+/// the other lacks, this returns the permission that is probably missing.
+pub(super) fn add(
+    resources: Resources,
+    settings: &Settings,
+    seen: &mut Seen,
+) -> Option<&'static str> {
+    let mut missing = None;
     let is_of_set = matches!(settings.wanted, Wanted::Set { .. });
     let mut groups: BTreeMap<String, Vec<Nic>> = BTreeMap::new();
     // Also include machines that have no known network interface. Skip this for a tag search within
@@ -102,7 +110,16 @@ pub(super) fn add(resources: Resources, settings: &Settings, seen: &mut Seen) {
         };
         let is_attached = |nic: &Nic| nic.properties.virtual_machine.is_some();
         let has_machine = machine.is_some() || nics.iter().any(is_attached);
+        let is_unlisted = !is_tagged && has_machine && machine.is_none();
+        if is_unlisted {
+            missing.get_or_insert("Microsoft.Compute/virtualMachines/read");
+        } else if is_tagged && nics.is_empty() {
+            missing = Some("Microsoft.Network/networkInterfaces/read");
+        }
         instance.dropped = match &instance.state {
+            _ if is_unlisted => {
+                Some("has an interface, but is not in the list of machines".to_owned())
+            }
             _ if !is_tagged => Some("lacks the tag".to_owned()),
             _ if !has_machine => Some("is an interface without a machine".to_owned()),
             Some(state) if !settings.includes_state(state) => Some(format!("is {state}")),
@@ -110,6 +127,7 @@ pub(super) fn add(resources: Resources, settings: &Settings, seen: &mut Seen) {
         };
         seen.add(instance);
     }
+    missing
 }
 
 /// Builds an instance without addresses. If `machine` is `None`, infers the id, name and power

@@ -160,7 +160,9 @@ async fn tagged_sets(session: &Session, settings: &Settings, name: &str, seen: &
         // Credentials made for go-discover may read only interfaces, and must still get a complete
         // answer.
         Err(error) if error.kind() == Kind::Denied || error.is_not_found() => {
-            session.keep_remedy(&error);
+            if let Some(remedy) = error.remedy() {
+                session.advise(&format!("Check the tag. If it is on a scale set: {remedy}"));
+            }
             return session.searched(&format!(
                 "subscription {name} without its scale sets ({})",
                 error.kind().as_str()
@@ -205,7 +207,13 @@ async fn add(
             Err(error) => seen.gap(part, error),
         }
     }
-    join::add(resources, settings, seen);
+    let missing = join::add(resources, settings, seen);
+    // A list that has failed lacks entries for another reason.
+    if let Some(permission) = missing.filter(|_| seen.gaps.is_empty()) {
+        session.advise(&format!(
+            "If the servers match the join string, assign the agent's identity a role with `{permission}`, such as Reader. Azure leaves out what an identity may not read."
+        ));
+    }
 }
 
 /// Fetches network interfaces and VMs, since the queried tag can be on either. Listing the VMs may

@@ -88,10 +88,15 @@ impl Session {
         self.io.searched(place);
     }
 
-    /// Keeps the remedy of a tolerated error, in case the lookup finds too little.
-    pub(super) fn keep_remedy(&self, error: &ResolveError) {
-        if let (Some(notes), Some(remedy)) = (&self.io.notes, error.remedy()) {
-            notes.set_remedy(&format!("Check the tag. If it is on a scale set: {remedy}"));
+    /// Keeps the first remedy, in case the lookup finds too little.
+    pub(super) fn advise(&self, remedy: &str) {
+        if let Some(notes) = self
+            .io
+            .notes
+            .as_ref()
+            .filter(|notes| notes.remedy().is_none())
+        {
+            notes.set_remedy(remedy);
         }
     }
 

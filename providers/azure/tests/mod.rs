@@ -300,6 +300,7 @@ async fn failed_machine_list_is_gap() {
         let answer = mock.resolve(&query("addr=private_v4")).await.unwrap();
         assert_eq!(contact_list(&answer), ["10.1.0.4"], "{kind:?}");
         assert_eq!(gaps(&answer), [(part.as_str(), kind)]);
+        assert_eq!(mock.notes.remedy(), None);
         mock.finish();
     }
     let bad = power().bad_response(BadResponse::Busy);
@@ -412,4 +413,24 @@ async fn resource_group_limits_tag_search() {
     let answer = mock.resolve(&query("resource_group=prod")).await.unwrap();
     assert_eq!(answer.contacts.len(), 3);
     mock.finish();
+}
+
+#[tokio::test]
+async fn list_that_lacks_what_the_other_shows_names_the_permission() {
+    let untagged = format!(r#"{{"value":[{}]}}"#, nic(1).replace("role", "other"));
+    let mock = azure([nics().json(&untagged), machines().json(NONE)]).await;
+    let answer = mock.resolve(&query("")).await.unwrap();
+    let why = answer.why_empty(&mock.notes).unwrap();
+    assert!(why.contains("is not in the list of machines"), "{why}");
+    let remedy = mock.notes.remedy().unwrap();
+    assert!(remedy.contains("/virtualMachines/read"), "{remedy}");
+
+    let mock = azure([nics().json(NONE), machines().json(MACHINES)]).await;
+    mock.resolve(&query("status=any")).await.unwrap();
+    let remedy = mock.notes.remedy().unwrap();
+    assert!(remedy.contains("/networkInterfaces/read"), "{remedy}");
+
+    let mock = azure(recorded()).await;
+    mock.resolve(&query("")).await.unwrap();
+    assert_eq!(mock.notes.remedy(), None);
 }
