@@ -111,6 +111,17 @@ impl AddressPolicy {
         Fate::Kept(chosen.iter().map(contact).collect())
     }
 
+    /// The kind of address with which `addr` would keep an instance that has none of the wanted kinds.
+    pub(crate) fn other_kind(&self, instance: &Instance) -> Option<AddressKind> {
+        let usable = instance.addresses.iter().filter(|address| {
+            instance.dropped.is_none() && self.is_in_network(address) && !is_unusable(&address.host)
+        });
+        let kinds: Vec<_> = usable.filter_map(|address| address.kind).collect();
+        AddressKind::ALL
+            .into_iter()
+            .find(|kind| kinds.contains(kind))
+    }
+
     /// Returns `true` if `address` is in the network selected by `network=`. Without that option,
     /// accepts every address except those of secondary interfaces.
     fn is_in_network(&self, address: &Address) -> bool {

@@ -33,12 +33,19 @@ pub(crate) async fn run(
     seen.gaps.extend(skipped.try_iter());
     let outcome = finish(choose(provider, &policy, seen), failure);
     let outcome = outcome.map_err(|error| with_needs(error, provider));
-    if outcome
-        .as_ref()
-        .is_ok_and(|answer| answer.contacts.is_empty())
+    if let Ok(answer) = &outcome
+        && answer.contacts.is_empty()
     {
         let left = deadline.saturating_sub(started.elapsed());
         Box::pin(explain_empty(lookup, left)).await;
+        let mut instances = answer.seen.iter().map(|(instance, _)| instance);
+        let other = instances.find_map(|instance| policy.other_kind(instance));
+        if let (Some(kind), Some(notes)) = (other, &io.notes) {
+            notes.set_remedy(&format!(
+                "Set `addr={}` in the join string, if the agents listen on those addresses.",
+                kind.as_str()
+            ));
+        }
     }
     let Some(hint) = lookup.query.quotes_hint() else {
         return outcome;

@@ -211,3 +211,22 @@ async fn stopped_instance_is_dropped_despite_ignored_filter() {
     ec2.fail(1, Fault::Unfiltered);
     assert_eq!(contact_list(&ask(&ec2, "").await.unwrap()), ["10.0.0.1"]);
 }
+
+#[tokio::test]
+async fn empty_answer_advises_the_kind_of_address_that_the_machines_have() {
+    let mut one = Instance::running("i-1", [10, 0, 0, 1]).tag("role", "server");
+    one.v6 = vec!["2001:db8::1".to_owned()];
+    let ec2 = StandIn::start(vec![one]).await.unwrap();
+    for (keys, wanted) in [
+        ("network=2001:db8::/32", Some("addr=public_v6")),
+        ("addr_type=public_v4", Some("addr=private_v4")),
+        ("network=other", None),
+    ] {
+        let notes = crate::Notes::default();
+        resolve(&query(&ec2, keys), &io().with_notes(&notes))
+            .await
+            .unwrap();
+        let remedy = notes.remedy().unwrap_or_default();
+        assert_eq!(remedy.split('`').nth(1), wanted, "{keys}");
+    }
+}

@@ -43,12 +43,19 @@ pub(super) async fn resolve(subject: &Subject) -> Found {
             .extend(listed.addresses.iter().filter(|addr| !own.contains(addr)));
     }
     // A source that has failed may be the one that lists this server.
-    let is_missing = subject.is_server() && !is_listed && answers.iter().all(Result::is_ok);
+    let must_be_listed = subject.is_server() && answers.iter().all(Result::is_ok);
+    let is_missing = must_be_listed && !is_listed;
+    // A cloud may know the address on which this server listens, and list another.
+    let mut addresses = answers
+        .iter()
+        .flatten()
+        .flat_map(|listed| &listed.addresses);
+    let may_be_unbound = must_be_listed && !addresses.any(|addr| *addr == config.gossip_bind());
     found.should_answer = !is_missing && sources.iter().all(|source| source.cost() == Cost::Call);
     for (source, answer) in sources.into_iter().zip(answers) {
         found.findings.push(match answer {
-            Ok(listed) if is_missing => {
-                blame_bind_addr(subject, &listed, judge(source, &listed, true))
+            Ok(listed) if may_be_unbound => {
+                blame_bind_addr(subject, &listed, judge(source, &listed, is_missing))
             }
             Ok(listed) => judge(source, &listed, false),
             Err(finding) => finding,
@@ -113,7 +120,9 @@ fn blame_bind_addr(subject: &Subject, listed: &Listed, finding: CheckResult) -> 
         .iter()
         .chain(listed.machines.iter().flatten());
     let local = subject.host.addresses();
-    let warning = unbound_warning(subject.config.gossip_bind(), all.copied(), &local);
+    let bound = subject.config.gossip_bind();
+    let warning = unbound_warning(bound, listed.addresses.iter().copied(), &local)
+        .or_else(|| unbound_warning(bound, all.copied(), &local));
     let Some(warning) = warning.filter(|_| listed.gaps.is_empty()) else {
         return finding;
     };

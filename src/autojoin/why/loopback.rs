@@ -48,7 +48,8 @@ pub fn unbound_warning(
         ),
         format!(
             "Unless another agent has {ip}, set `bind_addr` to it, and restart this one. To stay in \
-             the other network, make `retry_join` list the servers' addresses there."
+             the other network, make `retry_join` list the servers' addresses there: add \
+             `network=` with that network's name or range to a cloud's entry."
         ),
     ))
 }
