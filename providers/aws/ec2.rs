@@ -60,7 +60,6 @@ async fn page(
 ) -> Result<DescribeInstancesOutput, ResolveError> {
     let settings = search.settings;
     let filter = |name: String, value: &str| Filter::builder().name(name).values(value).build();
-    let tag = filter(format!("tag:{}", settings.tag_key), &settings.tag_value);
     let mut call = client
         .describe_instances()
         .max_results(PAGE_SIZE)
@@ -74,9 +73,10 @@ async fn page(
             .map(str::to_owned)
             .collect();
         let states = Filter::builder().set_values(Some(states));
-        call = call
-            .filters(tag)
-            .filters(states.name("instance-state-name").build());
+        for (key, value) in &settings.tags {
+            call = call.filters(filter(format!("tag:{key}"), value));
+        }
+        call = call.filters(states.name("instance-state-name").build());
     } else {
         // Unlike the parameter `InstanceId`, a filter does not fail on an unknown id.
         let ids = Filter::builder().name("instance-id");

@@ -75,10 +75,14 @@ pub(super) const KEYS: &[Key] = &[
     .checked(check_session),
     Key::secret("session_token", "session token for a temporary access key"),
     Key::optional("session_token_file", "file with the session token"),
-    Key::optional("tag_key", "key of the tag to match; required without `ecs_service`"),
+    Key::optional("tag_key", "key of the tag to match; required without `tags` or `ecs_service`"),
     Key::optional(
         "tag_value",
         "value of the tag to match; with `service=ec2`, `*` and `?` are wildcards",
+    ),
+    Key::optional(
+        "tags",
+        "several tags that must all match, in quotes, such as `\"role=server,cluster=prod\"`; with or without `tag_key`",
     ),
 ];
 

@@ -2,7 +2,7 @@
 //!
 //! APIs: EC2 `DescribeInstances`, version 2016-11-15, through Amazon's SDK
 //! (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html>), one call
-//! per page of 1,000, filtered by one tag and the state `running`; ECS by REST (see the module
+//! per page of 1,000, filtered by the tags and the state `running`; ECS by REST (see the module
 //! `ecs`). The keys, their defaults and the results are those of go-discover. This provider adds
 //! multi-region lookups, role assumption, and proxy and certificate settings.
 //!
@@ -54,7 +54,7 @@ use settings::{Service, Settings};
 const NAME: &str = "aws";
 
 const ABOUT: About = About {
-    finds: "running EC2 instances or ECS tasks with a tag, in one or more regions",
+    finds: "running EC2 instances or ECS tasks with one or more tags, in one or more regions",
     credentials: "the access key in the query; `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; web identity; the profile of `AWS_PROFILE`; the container's credentials; the instance's role; any of them can be used to assume `role_arn`",
     permissions: "`ec2:DescribeInstances` on `*`; with `service=ecs` instead `ecs:ListClusters` (not with `ecs_cluster`), `ecs:ListTasks` and `ecs:DescribeTasks`; with `role_arn` the role needs these, and the caller needs `sts:AssumeRole` on the role",
     link: "https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html",

@@ -4,6 +4,7 @@
 //! `service` and for an incomplete access key. Here these cases are errors, because the answer
 //! would not be what the user asked for.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::{Address, Query, QueryError};
@@ -42,9 +43,8 @@ pub(super) struct Settings {
     /// The regions to search, without duplicates; empty if the query names none.
     pub(super) regions: Vec<String>,
     pub(super) endpoint: Option<String>,
-    /// Empty if `ecs_service` alone selects the tasks.
-    pub(super) tag_key: String,
-    pub(super) tag_value: String,
+    /// The tags that must all match. Empty if `ecs_service` alone selects the tasks.
+    pub(super) tags: BTreeMap<String, String>,
     pub(super) cluster: Option<String>,
     pub(super) family: Option<String>,
     pub(super) ecs_service: Option<String>,
@@ -80,8 +80,7 @@ impl Settings {
             service: Service::Ec2,
             regions: regions(Some(region), endpoint.is_none())?,
             endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
-            tag_key: String::new(),
-            tag_value: String::new(),
+            tags: BTreeMap::new(),
             cluster: None,
             family: None,
             ecs_service: None,
@@ -99,13 +98,12 @@ impl Settings {
         check_pair(query)?;
         let text = |key| query.value(key).map(str::to_owned);
         let endpoint = query.value("endpoint");
-        let tag_key = tag_key(query)?;
+        let tags = tags(query)?;
         Ok(Self {
             service,
             regions: regions(query.value("region"), endpoint.is_none())?,
             endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
-            tag_key: tag_key.to_owned(),
-            tag_value: query.value("tag_value").unwrap_or_default().to_owned(),
+            tags,
             cluster: text("ecs_cluster"),
             family: text("ecs_family"),
             ecs_service: text("ecs_service"),
@@ -127,20 +125,48 @@ fn invalid_value(key: &'static str, why: impl Into<String>) -> QueryError {
     }
 }
 
-fn tag_key(query: &Query) -> Result<&str, QueryError> {
-    let keys = ["tag_key", "tag_value"];
-    if query.value("ecs_service").is_some() && !keys.iter().any(|key| query.has(key)) {
-        return Ok("");
+fn tags(query: &Query) -> Result<BTreeMap<String, String>, QueryError> {
+    let mut tags = BTreeMap::new();
+    // An empty list is refused too: a template that leaves it so would find other clusters.
+    let list = query
+        .has("tags")
+        .then(|| query.value("tags").unwrap_or_default());
+    for pair in list.into_iter().flat_map(|list| list.split(',')) {
+        let pair = pair
+            .split_once('=')
+            .filter(|(key, _)| !key.trim().is_empty());
+        let (key, value) = pair.ok_or_else(|| {
+            invalid_value(
+                "tags",
+                "must be a list such as `\"role=server,cluster=prod\"`",
+            )
+        })?;
+        if tags
+            .insert(key.trim().to_owned(), value.trim().to_owned())
+            .is_some()
+        {
+            return Err(invalid_value("tags", "has a key twice"));
+        }
     }
-    match keys.into_iter().find(|key| !query.has(key)) {
-        Some(key) => Err(QueryError::MissingKey {
+    let keys = ["tag_key", "tag_value"];
+    let has_other_filter = !tags.is_empty() || query.value("ecs_service").is_some();
+    if has_other_filter && !keys.iter().any(|key| query.has(key)) {
+        return Ok(tags);
+    }
+    if let Some(key) = keys.into_iter().find(|key| !query.has(key)) {
+        return Err(QueryError::MissingKey {
             provider: NAME,
             key,
-        }),
-        None => query
-            .value("tag_key")
-            .ok_or_else(|| invalid_value("tag_key", "is empty")),
+        });
     }
+    let key = query
+        .value("tag_key")
+        .ok_or_else(|| invalid_value("tag_key", "is empty"))?;
+    let value = query.value("tag_value").unwrap_or_default();
+    if tags.insert(key.to_owned(), value.to_owned()).is_some() {
+        return Err(invalid_value("tags", "repeats the key in `tag_key`"));
+    }
+    Ok(tags)
 }
 
 fn service(query: &Query) -> Result<Service, QueryError> {
@@ -343,6 +369,11 @@ mod tests {
             ("endpoint=http://user@h", "endpoint"),
             ("endpoint=\"http://h/?q=1\"", "endpoint"),
             ("tag_nmae=a", "tag_nmae"),
+            ("tags=\"\"", "tags"),
+            ("tags=cluster", "tags"),
+            ("tags=\"a=1,=2\"", "tags"),
+            ("tags=\"a=1,a=2\"", "tags"),
+            ("tags=\"role=web\"", "tags"),
         ];
         for (more, key) in rows {
             let found = parse_error(more).unwrap_or_default();

@@ -141,10 +141,14 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
 
 /// Why a task is left out; `None` if it is not.
 fn exclusion_reason(task: &Task, settings: &Settings, has_no_address: bool) -> Option<String> {
-    let (key, value) = (&settings.tag_key, &settings.tag_value);
-    let is_wanted = |tag: &Tag| tag.key == *key && tag.value == *value;
-    if !key.is_empty() && !task.tags.iter().any(is_wanted) {
-        return Some(format!("is not tagged {key}={value}"));
+    for (key, value) in &settings.tags {
+        if !task
+            .tags
+            .iter()
+            .any(|tag| tag.key == *key && tag.value == *value)
+        {
+            return Some(format!("is not tagged {key}={value}"));
+        }
     }
     if task.desired_status != RUNNING {
         return Some(format!("has the desired status {}", task.desired_status));

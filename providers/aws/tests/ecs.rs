@@ -326,3 +326,10 @@ async fn task_without_network_interface_is_dropped() {
     let reason = "has no network interface of its own, as in the modes `bridge` and `host`";
     assert_eq!(fates(&answer)[1], ("2".to_owned(), reason.to_owned()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn task_needs_every_tag() {
+    let query = format!(r#"{QUERY} ecs_cluster=blue tags="cluster=prod""#);
+    let answer = Cloud::new(blue).ask(&query).await.unwrap();
+    assert_eq!(fates(&answer)[0].1, "is not tagged cluster=prod");
+}

@@ -230,3 +230,28 @@ async fn empty_answer_advises_the_kind_of_address_that_the_machines_have() {
         assert_eq!(remedy.split('`').nth(1), wanted, "{keys}");
     }
 }
+
+#[tokio::test]
+async fn every_tag_must_match() {
+    let make = |n: u8, role, cluster| {
+        let instance = Instance::running(&format!("i-{n}"), [10, 0, 0, n]);
+        instance.tag("role", role).tag("cluster", cluster)
+    };
+    let all = vec![
+        make(1, "server", "prod"),
+        make(2, "server", "test"),
+        make(3, "web", "prod"),
+    ];
+    let ec2 = StandIn::start(all).await.unwrap();
+    let alone = format!(
+        r#"provider=aws tags="role=server, cluster=prod" endpoint={}"#,
+        ec2.url()
+    );
+    for query in [
+        query(&ec2, r#"tags="cluster=prod""#),
+        Query::parse(&alone).unwrap(),
+    ] {
+        let answer = resolve(&query, &io()).await.unwrap();
+        assert_eq!(contact_list(&answer), ["10.0.0.1"], "{query}");
+    }
+}
