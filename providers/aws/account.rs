@@ -150,7 +150,12 @@ pub(super) async fn from_process(
     } else if has("AWS_WEB_IDENTITY_TOKEN_FILE") && !has_pair {
         // Use the web identity directly. The SDK's credential chain would prefer a profile, and a
         // pod's image may contain a profile for another account.
-        let config = config.clone().with_region(Some(region));
+        // The SDK refuses an endpoint of the operator's together with dual stack.
+        let is_dual_stack = io.environment().wants_aws_dual_stack() && !has("AWS_ENDPOINT_URL_STS");
+        let config = config
+            .clone()
+            .with_region(Some(region))
+            .with_use_dual_stack(Some(is_dual_stack));
         let mut provider = WebIdentityTokenCredentialsProvider::builder().configure(&config);
         if let Some(named) = session::of_web_identity(io) {
             provider = provider.static_configuration(named);
@@ -190,7 +195,7 @@ fn from_variables(variables: &Environment, region: &str, pair: Option<Credential
         .behavior_version(behavior())
         .region(Region::new(region.to_owned()))
         .use_fips(is_set("AWS_USE_FIPS_ENDPOINT"))
-        .use_dual_stack(is_set("AWS_USE_DUALSTACK_ENDPOINT"));
+        .use_dual_stack(variables.wants_aws_dual_stack());
     config.set_endpoint_url(value("AWS_ENDPOINT_URL"));
     config.set_credentials_provider(pair.or_else(own).map(SharedCredentialsProvider::new));
     config.build()

@@ -8,6 +8,8 @@
 //! response does not reach a container unless the instance's hop limit is 2, and some emulators
 //! issue no tokens. Like go-discover, this client then falls back to requests without a token
 //! (`IMDSv1`), if the instance allows them.
+//!
+//! The SDK asks only the service's IPv4 address. If that has no route, this client asks the IPv6 one.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use aws_smithy_runtime_api::client::result::ConnectorError;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
+use crate::common::machine::{Cloud, is_inside};
 use crate::common::options;
 use crate::{HttpError, Reply, Request, ResolveError};
 
@@ -33,6 +36,10 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Request timeout if the SDK's credential chain sets none. A busy STS answers within two seconds.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The addresses of the instance's metadata service.
+const METADATA_V4: &str = "169.254.169.254";
+const METADATA_V6: &str = "[fd00:ec2::254]";
 
 /// The path at which the instance's metadata service returns tokens.
 const TOKEN_PATH: &str = "/latest/api/token";
@@ -105,14 +112,26 @@ impl Chain {
         if is_local(&request.url) {
             (route.https_proxy, route.http_proxy) = (None, None);
         }
-        let sent = lookup.io.http().send(Request {
+        let request = Request {
             method: request.method,
             url: request.url,
             headers: request.headers,
             body: request.body,
             body_bytes_max: BODY_BYTES_MAX,
             route: Arc::new(route),
-        });
+        };
+        let sent = async {
+            let mut by_ipv6 = request.clone();
+            let outcome = lookup.io.http().send(request).await;
+            if matches!(outcome, Err(HttpError::Connect { .. }))
+                && by_ipv6.url.host_str() == Some(METADATA_V4)
+                && is_inside(lookup.io, Cloud::Aws).await
+                && by_ipv6.url.set_host(Some(METADATA_V6)).is_ok()
+            {
+                return lookup.io.http().send(by_ipv6).await.or(outcome);
+            }
+            outcome
+        };
         let time = self.time.min(self.transport.left());
         match tokio::time::timeout(time, sent).await {
             Err(elapsed) => Err(ConnectorError::timeout(elapsed.into())),

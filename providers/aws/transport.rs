@@ -149,7 +149,15 @@ impl Transport {
             request.headers,
             request.body,
         );
-        let reply = call.exchange().await?;
+        let reply = call.exchange().await.map_err(|error| {
+            let is_silent = error.kind() == Kind::Timeout || error.context().iter().any(|(name, _)| *name == "host");
+            if !is_silent || !base.contains(".amazonaws.") {
+                return error;
+            }
+            error.with_remedy(&format!(
+                "Let this machine reach {base}. In a network without IPv4, set `AWS_USE_DUALSTACK_ENDPOINT=true` for the agent."
+            ))
+        })?;
         if judge(&reply) == Some(Kind::Credentials) {
             self.clock.learn(&reply);
         }

@@ -217,3 +217,42 @@ async fn credentials_are_reloaded_late_in_lookup() {
         "{printed}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn metadata_service_is_asked_by_ipv6_only_in_aws() {
+    for (assumed, wanted) in [(Some("aws"), Some("eu-west-3")), (None, None)] {
+        let cloud = Cloud::new(|asked| match (asked.host(), asked.url.ends_with("token")) {
+            ("[fd00:ec2::254]", true) => Response::Status(404, String::new()),
+            ("[fd00:ec2::254]", false) => good("eu-west-3"),
+            _ => Response::Refuse,
+        });
+        let mut io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(cloud);
+        io.assumed_cloud = assumed;
+        let transport = Transport::open(Lookup {
+            query: &Query::parse("provider=auto").unwrap(),
+            io: &io,
+            limits: &Limits::default(),
+        });
+        let config = super::super::account::config(&transport);
+        let client = imds::Client::builder().configure(&config).build();
+        let region = client.get("/latest/meta-data/placement/region").await.ok();
+        assert_eq!(region.as_ref().map(AsRef::as_ref), wanted);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreachable_host_is_named_with_the_variable_that_leads_to_ipv6() {
+    let cloud = Cloud::new(|asked| match asked.host() {
+        "ecs.eu-west-1.api.aws" => good(r#"{"clusterArns": []}"#),
+        _ => Response::Refuse,
+    });
+    let keys = "service=ecs region=eu-west-1 access_key_id=a secret_access_key=b";
+    let error = cloud.resolve_with(&[], keys).await.unwrap_err();
+    assert!(
+        error.to_string().contains("ecs.eu-west-1.amazonaws.com"),
+        "{error}"
+    );
+    let advised = error.remedy().unwrap().split('`').nth(1).unwrap();
+    let variable = advised.split_once('=').unwrap();
+    cloud.resolve_with(&[variable], keys).await.unwrap();
+}

@@ -26,7 +26,12 @@ pub(crate) use facts::Facts;
 pub(crate) use metadata::Metadata;
 pub(crate) use signs::recognise;
 
-use crate::{Kind, Lookup, ResolveError, Rest};
+use crate::{Io, Kind, Lookup, ResolveError, Rest};
+
+/// Whether this machine runs in `cloud`.
+pub(crate) async fn is_inside(io: &Io, cloud: Cloud) -> bool {
+    io.assumed_cloud == Some(cloud.word()) || signs::is_in(&Facts::read(io).await, cloud)
+}
 
 /// Returns a client for the metadata service if this machine runs in `cloud`. Providers use the
 /// client to fill in defaults such as the region. Outside `cloud`, returns `None`, and the user
@@ -36,9 +41,7 @@ pub(crate) async fn inside<'a>(
     cloud: Cloud,
 ) -> Result<Option<Metadata<'a>>, ResolveError> {
     let io = rest.lookup().io;
-    let is_inside =
-        io.assumed_cloud == Some(cloud.word()) || signs::is_in(&Facts::read(io).await, cloud);
-    if is_inside && disabled_by(io, cloud).is_none() {
+    if is_inside(io, cloud).await && disabled_by(io, cloud).is_none() {
         Metadata::open(rest, cloud).await.map(Some)
     } else {
         Ok(None)

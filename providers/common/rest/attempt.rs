@@ -191,6 +191,9 @@ fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
         HttpError::Route { .. } => (Kind::Unavailable, false),
         HttpError::Shut => (Kind::Internal, false),
     };
-    let failed = call.rest.error(kind, call.operation);
+    let mut failed = call.rest.error(kind, call.operation);
+    if let (HttpError::Connect { .. }, None) = (&error, &call.rest.socket) {
+        failed = failed.with("host", call.url.host_str().unwrap_or_default());
+    }
     (failed.with_source(error), is_retryable)
 }

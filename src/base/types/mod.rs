@@ -34,7 +34,7 @@ pub mod testing;
 
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
-pub use aws::aws_domain;
+pub use aws::{aws_domain, aws_dual_stack_domain};
 pub use backoff::ExponentialBackoff;
 pub use catalog::{
     ADDRESS_FAULT, CLOUD_NOTICE, Check, ENDING, Health, HealthError, Locality, META_ON_CONSUL,

@@ -160,8 +160,13 @@ async fn s3(
         // Each upload is read back, which shows more than a signed payload.
         .with_unsigned_payload(true)
         .with_http_connector(http);
+    let service = if io.environment().wants_aws_dual_stack() {
+        "s3.dualstack"
+    } else {
+        "s3"
+    };
     let mut endpoint =
-        endpoint.unwrap_or_else(|| format!("https://s3.{region}.{}", aws_domain(&region)));
+        endpoint.unwrap_or_else(|| format!("https://{service}.{region}.{}", aws_domain(&region)));
     if location.addressing.as_deref() == Some("virtual") {
         endpoint = endpoint.replacen("://", &format!("://{}.", location.bucket), 1);
         builder = builder.with_virtual_hosted_style_request(true);

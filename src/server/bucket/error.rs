@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 
 use quorate_autojoin::backup::{Location, Service};
-use quorate_providers::ResolveError;
+use quorate_providers::{HttpError, ResolveError};
 use rustix::io::Errno;
 
 /// Linux defines this error only inside the kernel.
@@ -46,6 +46,9 @@ impl BucketError {
     }
 }
 
+const REACH_S3: &str = "Let this machine reach S3. In a network without IPv4, set \
+    `AWS_USE_DUALSTACK_ENDPOINT=true` for the agent.";
+
 /// A failure in the store's own words.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
@@ -79,6 +82,9 @@ impl StoreError {
                 refusal.remedy(action, place)
             } else if let Some(of_credentials) = cause.downcast_ref::<Self>() {
                 of_credentials.remedy.clone()
+            } else if let Some(HttpError::Connect { .. }) = cause.downcast_ref() {
+                let is_amazon = place.service == Service::S3 && place.endpoint.is_none();
+                is_amazon.then(|| REACH_S3.to_owned())
             } else {
                 of_folder(cause.downcast_ref()?, place)
             }

@@ -607,3 +607,32 @@ async fn google_store_is_used_with_the_token_of_the_machine() {
     bucket.delete(name(1)).await.unwrap();
     assert!(bucket.backups(CLUSTER).await.unwrap().is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn network_without_ipv4_reaches_s3_with_the_advised_variable() {
+    #[derive(Debug)]
+    struct OnlyIpv6(Fake);
+    impl Http for OnlyIpv6 {
+        fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
+            if request.url.host_str() == Some("s3.dualstack.eu-west-1.amazonaws.com") {
+                return self.0.send(request);
+            }
+            let cause = "Network is unreachable".to_owned();
+            Box::pin(std::future::ready(Err(HttpError::Connect { cause })))
+        }
+    }
+    let save_with = async |variable: (&str, &str)| {
+        let variables = [
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "key"),
+            variable,
+        ];
+        let io = Io::new(Environment::fixed(variables), FakeDns::default());
+        let io = io.with_http(OnlyIpv6(Fake::s3().await.0));
+        let url = "s3://backups?region=eu-west-1".parse().unwrap();
+        save(&Bucket::open(&url, &io).await?.below("dc1"), 1, &key(1), 9).await
+    };
+    let error = save_with(("OTHER", "")).await.unwrap_err();
+    let advised = error.remedy().unwrap().split('`').nth(1).unwrap();
+    save_with(advised.split_once('=').unwrap()).await.unwrap();
+}

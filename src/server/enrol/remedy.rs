@@ -325,7 +325,9 @@ pub(super) fn rename(name: &str, admitted: &str) -> String {
 /// Refuses an identity because its platform does not answer.
 pub(super) fn unverified(platform: Platform, failure: Failure) -> Denial {
     let verifier = match platform {
-        Platform::Aws => "AWS STS",
+        Platform::Aws => {
+            "AWS STS, for which a network without IPv4 needs `AWS_USE_DUALSTACK_ENDPOINT=true`"
+        }
         Platform::Azure => "Microsoft Entra ID",
         Platform::Gce => "Google's token issuer",
         Platform::Kubernetes => {

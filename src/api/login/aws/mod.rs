@@ -4,6 +4,7 @@ pub(super) mod sign;
 mod signed;
 mod xml;
 
+use quorate_base::host::Environment;
 use quorate_base::types::{Loose, aws_domain};
 use reqwest::{Method, Request, StatusCode, Url};
 
@@ -25,6 +26,9 @@ pub(super) struct Aws {
     server_id: String,
     sts: Option<Url>,
     iam: Option<Url>,
+    /// Whether to reach STS at its hosts with IPv6. As with `sts`, the header `Host` stays as it was
+    /// signed, so the signer need not know this server's network.
+    is_dual_stack: bool,
     more_headers: Vec<String>,
     fetcher: Fetcher,
 }
@@ -45,6 +49,7 @@ impl Aws {
             server_id: config.text("ServerIDHeaderValue")?,
             more_headers: config.texts("AllowedSTSHeaderValues")?,
             fetcher: Fetcher::new("")?,
+            is_dual_stack: sts.is_none() && Environment::Process.wants_aws_dual_stack(),
             sts,
             iam,
         };
@@ -84,10 +89,15 @@ impl Aws {
             .clone()
             .or_else(regional)
             .ok_or_else(|| refused("the region is invalid"))?;
-        self.fetcher
-            .send(Request::new(Method::GET, url))
-            .await
-            .map(drop)
+        let request = self.routed(Request::new(Method::GET, url));
+        self.fetcher.send(request).await.map(drop)
+    }
+
+    fn routed(&self, mut request: Request) -> Request {
+        if let Some(url) = signed::with_ipv6(request.url()).filter(|_| self.is_dual_stack) {
+            *request.url_mut() = url;
+        }
+        request
     }
 
     pub(super) async fn verify(
@@ -161,7 +171,7 @@ impl Aws {
         if !self.server_id.is_empty() {
             signed.require(SERVER_ID_HEADER, &self.server_id)?;
         }
-        signed.rebuild(service, to, &self.more_headers)
+        Ok(self.routed(signed.rebuild(service, to, &self.more_headers)?))
     }
 }
 
@@ -236,6 +246,33 @@ mod tests {
     use super::*;
     use crate::login::tests::aws::bearer;
 
+    #[test]
+    fn dual_stack_changes_the_address_of_sts_and_keeps_the_signed_host() {
+        let mut config = Loose::new(serde_json::json!({})).unwrap();
+        let mut aws = Aws::new(&mut config, true).ok().unwrap();
+        for (is_dual_stack, host, wanted) in [
+            (
+                false,
+                "sts.eu-west-1.amazonaws.com",
+                "sts.eu-west-1.amazonaws.com",
+            ),
+            (true, "sts.eu-west-1.amazonaws.com", "sts.eu-west-1.api.aws"),
+            (
+                true,
+                "sts-fips.us-east-1.amazonaws.com",
+                "sts-fips.us-east-1.api.aws",
+            ),
+            (true, "sts.amazonaws.com", "sts.amazonaws.com"),
+        ] {
+            aws.is_dual_stack = is_dual_stack;
+            let signed =
+                Signed::from_bearer(&bearer(&format!("https://{host}/"), "", &[])).unwrap();
+            let request = aws.rebuild(&signed, "sts", None).unwrap();
+            assert_eq!(request.url().as_str(), format!("https://{wanted}/"));
+            assert_eq!(request.headers()["host"], host);
+        }
+    }
+
     /// Only builds the requests. Nothing is sent.
     #[test]
     fn only_hosts_of_sts_are_accepted_without_an_endpoint() {
@@ -248,7 +285,10 @@ mod tests {
         assert!(is_accepted("https://sts.cn-north-1.amazonaws.com.cn/"));
         assert!(is_accepted("https://sts.eusc-de-east-1.amazonaws.eu/"));
         assert!(is_accepted("https://sts.us-iso-east-1.c2s.ic.gov/"));
+        assert!(is_accepted("https://sts.eu-west-1.api.aws/"));
         for url in [
+            "https://sts.api.aws/",
+            "https://sts.cn-north-1.api.aws/",
             "https://sts.eu-west-1.amazonaws.eu/",
             "https://sts.amazonaws.eu/",
             "http://sts.amazonaws.com/",

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_base::types::{aws_domain, aws_dual_stack_domain};
 use regex_lite::Regex;
 use reqwest::header::{HOST, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Request, Url};
@@ -28,17 +29,34 @@ const HEADERS: [&str; 10] = [
     super::CHALLENGE_HEADER,
 ];
 
-/// Amazon's own hosts. A looser pattern would match hosts of its customers, such as S3 buckets.
-fn is_official(host: &str) -> bool {
+/// Splits one of Amazon's own hosts into its service and its region, which may be empty. A looser
+/// pattern would match hosts of its customers, such as S3 buckets.
+fn official(host: &str) -> Option<(&str, &str)> {
     static FORM: LazyLock<Option<Regex>> = LazyLock::new(|| {
         let region = r"(?:[a-z]{2}|eusc)(?:-[a-z]+){1,2}-[0-9]|us-gov|global";
-        Regex::new(&format!(r"^(?:sts|iam)(?:-fips)?(?:\.({region}))?\.(.+)$")).ok()
+        Regex::new(&format!(
+            r"^((?:sts|iam)(?:-fips)?)(?:\.({region}))?\.(.+)$"
+        ))
+        .ok()
     });
-    let parts = FORM.as_ref().and_then(|it| it.captures(host));
-    parts.is_some_and(|parts| {
-        let part = |index| parts.get(index).map_or("", |it| it.as_str());
-        part(2) == quorate_base::types::aws_domain(part(1))
-    })
+    let parts = FORM.as_ref()?.captures(host)?;
+    let part = |index| parts.get(index).map_or("", |it| it.as_str());
+    let (service, region, domain) = (part(1), part(2), part(3));
+    let is_dual_stack = !region.is_empty() && domain == aws_dual_stack_domain(region);
+    (is_dual_stack || domain == aws_domain(region)).then_some((service, region))
+}
+
+/// The URL at which the STS of `url` also has IPv6. Returns `None` for other hosts, and for the global
+/// endpoint, which has no such twin.
+pub(super) fn with_ipv6(url: &Url) -> Option<Url> {
+    let (service, region) = official(url.authority())?;
+    let twin = format!(
+        "https://{service}.{region}.{}/",
+        aws_dual_stack_domain(region)
+    );
+    Url::parse(&twin)
+        .ok()
+        .filter(|_| service.starts_with("sts") && !region.is_empty())
 }
 
 /// From how many minutes a clock's difference can explain a refusal. AWS allows 5 to 15.
@@ -166,7 +184,8 @@ impl Signed {
         more_headers: &[String],
     ) -> Result<Request, Failure> {
         let host = self.url.authority();
-        let is_official = is_official(host) && host.starts_with(service) && self.url.path() == "/";
+        let is_official =
+            official(host).is_some() && host.starts_with(service) && self.url.path() == "/";
         let url = match endpoint {
             Some(url) if is_official || url.authority() == host => url.clone(),
             None if is_official && self.url.scheme() == "https" => self.url.clone(),
