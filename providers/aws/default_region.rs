@@ -48,8 +48,8 @@ pub(super) async fn find(
         let region = environment.value(name)?;
         Some((region, *name))
     });
-    match (task::region(transport).await, &named) {
-        (Ok(Some(region)), _) => return Ok((region, "the ECS task")),
+    match (task::place(transport).await, &named) {
+        (Ok(Some(task)), _) => return Ok((task.region, "the ECS task")),
         (Err(error), None) => return Err(error),
         (Ok(None) | Err(_), _) => {}
     }

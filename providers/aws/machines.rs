@@ -1,4 +1,4 @@
-//! The place of this EC2 instance, the notices for it, and the states of other instances.
+//! The place of this EC2 instance or ECS task, and the notices for an instance.
 //!
 //! Metadata: <https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/ec2-instance-metadata.html>.
 
@@ -11,21 +11,16 @@ use time::{PrimitiveDateTime, UtcDateTime};
 
 use crate::common::machine::{Cloud, Metadata, own_metadata};
 use crate::{
-    BoxFuture, Io, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notice, Place,
-    ResolveError, Seen,
+    BoxFuture, Io, Lookup, MachineAnswer, MachineId, Machines, Notice, Place, ResolveError,
 };
 
-use super::account::Account;
-use super::instances::OPERATION;
-use super::settings::Settings;
-use super::{NAME, regions};
+use super::transport::Transport;
+use super::{states, task};
 
 /// A spot instance gets its notice this long before the end. A longer time comes from a wrong clock.
 const SPOT_LEAD: Duration = Duration::from_mins(2);
 /// A scaling group names no time. Chosen: long enough for callers to move to other instances.
 const SCALE_IN_LEAD: Duration = Duration::from_secs(30);
-/// EC2 is eventually consistent, and advises to retry for up to five minutes.
-const LISTING_LAG: Duration = Duration::from_mins(5);
 /// The most values that the filters of one call may have.
 const FILTER_VALUES_MAX: usize = 200;
 
@@ -33,11 +28,14 @@ const SPOT: &str = "latest/meta-data/spot/instance-action";
 const MAINTENANCE: &str = "latest/meta-data/events/maintenance/scheduled";
 
 #[derive(Debug)]
-pub(super) struct Instances;
+pub(crate) struct Instances {
+    /// Whether this program's machine is its ECS task.
+    pub(crate) is_task: bool,
+}
 
 impl Machines for Instances {
     fn permissions(&self) -> &'static str {
-        "`ec2:DescribeInstances` on `*`, for servers"
+        "`ec2:DescribeInstances` on `*`, and `ecs:DescribeTasks` if agents run in ECS, for servers"
     }
 
     fn place<'a>(
@@ -51,6 +49,12 @@ impl Machines for Instances {
             account_id: String,
         }
         Box::pin(async move {
+            if self.is_task
+                && let Some(task) = task::place(&Transport::open(lookup)).await?
+            {
+                *place = task;
+                return Ok(());
+            }
             let metadata = own_metadata(lookup, Cloud::Aws).await?;
             place.region = metadata.region().await?;
             let zone = "latest/meta-data/placement/availability-zone";
@@ -67,8 +71,8 @@ impl Machines for Instances {
     }
 
     fn notice_interval(&self) -> Option<Duration> {
-        // As AWS recommends.
-        Some(Duration::from_secs(5))
+        // As AWS recommends. A task gets no notice other than SIGTERM.
+        (!self.is_task).then_some(Duration::from_secs(5))
     }
 
     fn notices<'a>(
@@ -99,41 +103,7 @@ impl Machines for Instances {
         own: &'a MachineId,
         machines: &'a [MachineId],
     ) -> BoxFuture<'a, Result<Vec<MachineAnswer>, ResolveError>> {
-        Box::pin(async move {
-            let (account, region) = own.scope.split_once('/').unwrap_or_default();
-            // A filter takes wildcards, which would list the whole account.
-            let is_id = |id: &&str| {
-                let rest = id.strip_prefix("i-").unwrap_or("*");
-                rest.len() <= 32 && rest.bytes().all(|it| it.is_ascii_alphanumeric())
-            };
-            let ids = machines.iter().map(|it| it.id.as_str()).filter(is_id);
-            let settings = Settings::of_instances(lookup.query, region, ids)
-                .map_err(|error| ResolveError::query(NAME, error))?;
-            let mut seen = Seen::default();
-            if !settings.ids.is_empty() {
-                let account = Account::open(&settings, lookup).await?;
-                regions::read(&account, &settings, &mut seen).await?;
-            }
-            if let Some(gap) = seen.gaps.pop() {
-                return Err(gap.error);
-            }
-            let state = |machine: &MachineId| {
-                let mut listed = seen.instances.iter();
-                match listed.find(|it| it.id.as_ref() == Some(&machine.id)) {
-                    Some(it) if it.state.as_deref() == Some("terminated") => {
-                        Ok(MachineState::Terminated)
-                    }
-                    Some(_) => Ok(MachineState::Exists),
-                    None if machine.scope == own.scope && !account.is_empty() => {
-                        Ok(MachineState::Absent { lag: LISTING_LAG })
-                    }
-                    None => Err(ResolveError::new(Kind::Absent, NAME, OPERATION)
-                        .with("instance", &machine.id)
-                        .with("cause", "it may be in another account or region")),
-                }
-            };
-            Ok(machines.iter().map(state).collect())
-        })
+        Box::pin(states::read(lookup, own, machines))
     }
 }
 

@@ -28,13 +28,14 @@ mod ecs;
 mod failure;
 mod instances;
 mod keys;
-mod machines;
+pub(crate) mod machines;
 pub(crate) mod own;
 mod regions;
 mod role;
 mod search;
 mod session;
 mod settings;
+mod states;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -90,7 +91,7 @@ impl Provider for Aws {
     }
 
     fn machines(&self) -> Option<Arc<dyn Machines>> {
-        Some(Arc::new(machines::Instances))
+        Some(Arc::new(machines::Instances { is_task: false }))
     }
 
     fn read<'a>(

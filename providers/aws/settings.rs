@@ -69,15 +69,17 @@ impl Settings {
         }
     }
 
-    /// The settings that read these instances of one region, with the query's role and endpoint.
-    pub(super) fn of_instances<'a>(
+    /// The settings that read single instances or tasks of one region, with the query's role.
+    pub(super) fn of_machines(
         query: &Query,
+        service: Service,
         region: &str,
-        ids: impl Iterator<Item = &'a str>,
     ) -> Result<Self, QueryError> {
-        let endpoint = query.value("endpoint");
+        // The query's endpoint is that of the query's service.
+        let is_same = self::service(query)? == service;
+        let endpoint = query.value("endpoint").filter(|_| is_same);
         Ok(Self {
-            service: Service::Ec2,
+            service,
             regions: regions(Some(region), endpoint.is_none())?,
             endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
             tags: BTreeMap::new(),
@@ -85,7 +87,7 @@ impl Settings {
             family: None,
             ecs_service: None,
             instance_id: None,
-            ids: ids.map(str::to_owned).collect(),
+            ids: Vec::new(),
             states: &["running"],
             role: role(query)?,
             is_every_v6_public: false,

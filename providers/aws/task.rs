@@ -1,12 +1,12 @@
-//! Finds the region of this program's ECS task, in the same way as go-discover.
+//! The ECS task that this program runs in, and the ARNs of tasks.
 //!
 //! API:
 //! <https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-metadata-endpoint-v4.html>,
-//! accessed in 2026. `GET $ECS_CONTAINER_METADATA_URI_V4/task` returns the task's ARN.
+//! accessed in 2026. `GET $ECS_CONTAINER_METADATA_URI_V4/task` returns the task's ARN and zone.
 
 use serde::Deserialize;
 
-use crate::{Kind, ResolveError};
+use crate::{Kind, MachineId, Place, ResolveError};
 
 use super::transport::Transport;
 
@@ -22,21 +22,61 @@ const TIMEOUT_DIVISOR: u32 = 3;
 struct Task {
     #[serde(rename = "TaskARN")]
     arn: String,
+    /// Absent before Fargate's platform version 1.4.
+    #[serde(rename = "AvailabilityZone", default)]
+    zone: String,
 }
 
-/// The region of the task; `None` outside of ECS.
-pub(super) async fn region(transport: &Transport) -> Result<Option<String>, ResolveError> {
+/// The parts of `arn:PARTITION:ecs:REGION:ACCOUNT:task/CLUSTER/ID`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Arn<'a> {
+    region: &'a str,
+    account: &'a str,
+    /// `None` in the old format of ARNs.
+    pub(super) cluster: Option<&'a str>,
+}
+
+impl<'a> Arn<'a> {
+    pub(super) fn parse(text: &'a str) -> Option<Self> {
+        let ["arn", _, _, region, account, task] = text.split(':').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let is_region = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        let cluster = task
+            .strip_prefix("task/")
+            .and_then(|rest| rest.split_once('/'));
+        (!region.is_empty() && region.chars().all(is_region)).then_some(Self {
+            region,
+            account,
+            cluster: cluster.map(|(cluster, _)| cluster),
+        })
+    }
+
+    /// The same as that of an instance in this account and region.
+    pub(super) fn scope(self) -> String {
+        format!("{}/{}", self.account, self.region)
+    }
+}
+
+/// The place of the task, with its ARN as the id, as in a lookup; `None` outside of ECS.
+pub(super) async fn place(transport: &Transport) -> Result<Option<Place>, ResolveError> {
     let Some(base) = transport.lookup().io.environment().value(VARIABLE) else {
         return Ok(None);
     };
     let rest = transport.rest(&base).await?.direct();
     let rest = rest.within(transport.left() / TIMEOUT_DIVISOR);
     let task: Task = rest.get(OPERATION, "task").json().await?;
-    let region = task.arn.split(':').nth(3).unwrap_or_default();
-    let is_region = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if !task.arn.starts_with("arn:") || region.is_empty() || !region.chars().all(is_region) {
+    let Some(arn) = Arn::parse(&task.arn) else {
         let error = rest.error(Kind::Answer, OPERATION);
         return Err(error.with("reply", "no ARN with a region"));
-    }
-    Ok(Some(region.to_owned()))
+    };
+    Ok(Some(Place {
+        region: arn.region.to_owned(),
+        machine: MachineId {
+            scope: arn.scope(),
+            id: task.arn,
+        },
+        zone: task.zone,
+        ..Place::default()
+    }))
 }

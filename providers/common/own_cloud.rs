@@ -55,13 +55,22 @@ impl OwnCloud {
                 facts.shown()
             ))
         })?;
+        // On EC2, an operator who names `aws` gets the task's host, which has notices.
+        let is_fargate =
+            io.environment().value("AWS_EXECUTION_ENV").as_deref() == Some("AWS_ECS_FARGATE");
+        let is_task = name == "ecs" || name == "aws" && is_fargate;
+        let name = if is_task { "aws" } else { name };
         // A replacement needs no provider, which this build may lack.
         let name = if io.machines.is_some() { "auto" } else { name };
         let provider = find(name, &providers);
-        let machines = io
-            .machines
-            .clone()
-            .or_else(|| provider.and_then(Provider::machines));
+        let machines = match &io.machines {
+            Some(machines) => Some(Arc::clone(machines)),
+            #[cfg(feature = "aws")]
+            None if is_task => {
+                Some::<Arc<dyn Machines>>(Arc::new(crate::aws::machines::Instances { is_task }))
+            }
+            None => provider.and_then(Provider::machines),
+        };
         let (provider, machines) = provider.zip(machines).ok_or_else(|| {
             refused(&format!(
                 "this build knows nothing about the machines of {name}, and no plug-in does"

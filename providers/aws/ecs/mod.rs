@@ -11,11 +11,12 @@ mod tasks;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::{Kind, ResolveError, Seen};
+use crate::{Instance, Kind, ResolveError, Seen};
 
 use super::search::RegionSearch;
 use super::settings::Settings;
 use api::{Api, List};
+pub(super) use tasks::OPERATION as DESCRIBE;
 
 /// The API's limit on ARNs per page, and on tasks per `DescribeTasks` call.
 const BATCH: usize = 100;
@@ -100,6 +101,37 @@ async fn cluster(
         }
     }
     let arns = api.all::<Tasks>(TASKS, wanted).await?;
+    let arns: Vec<&str> = arns.iter().map(String::as_str).collect();
+    add_tasks(api, name, &arns, settings, seen).await
+}
+
+/// Returns those of these tasks that the cluster has, in any state.
+pub(super) async fn describe(
+    search: &RegionSearch<'_>,
+    cluster: &str,
+    arns: &[&str],
+) -> Result<Vec<Instance>, ResolveError> {
+    let mut seen = Seen::default();
+    add_tasks(
+        &Api::open(search).await?,
+        cluster,
+        arns,
+        search.settings,
+        &mut seen,
+    )
+    .await?;
+    seen.gaps
+        .pop()
+        .map_or(Ok(seen.instances), |gap| Err(gap.error))
+}
+
+async fn add_tasks(
+    api: &Api<'_>,
+    name: &str,
+    arns: &[&str],
+    settings: &Settings,
+    seen: &mut Seen,
+) -> Result<(), ResolveError> {
     for batch in arns.chunks(BATCH) {
         let input = json!({"cluster": name, "tasks": batch, "include": ["TAGS"]});
         let described = api.request(tasks::OPERATION, &input).await?;

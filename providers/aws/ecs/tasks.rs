@@ -13,7 +13,7 @@ use crate::{Address, Instance, ResolveError, Seen};
 use super::super::failure;
 use super::super::settings::Settings;
 
-pub(super) const OPERATION: &str = "DescribeTasks";
+pub(in crate::aws) const OPERATION: &str = "DescribeTasks";
 
 /// The `desiredStatus` that an ECS task must have to be included in the result.
 pub(super) const RUNNING: &str = "RUNNING";
@@ -156,6 +156,8 @@ fn exclusion_reason(task: &Task, settings: &Settings, has_no_address: bool) -> O
     let state = task.last_status.as_deref().unwrap_or_default();
     match state {
         _ if !has_no_address => None,
+        // A restore has to know of every task that could yet run an agent.
+        state if STARTING.contains(&state) && settings.states.contains(&"pending") => None,
         state if STARTING.contains(&state) => Some(format!("is {state} and has no address yet")),
         _ => Some(NO_INTERFACE.to_owned()),
     }

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::cloud::{Cloud, FailureCase, Received, Response, error_response, good};
 use super::contact_list;
-use crate::{Answer, Fate, Kind, Retry};
+use crate::{
+    Answer, Environment, FakeDns, Fate, Io, Kind, MachineId, MachineState, OwnCloud, Place, Retry,
+};
 
 const QUERY: &str = "service=ecs region=eu-west-1";
 const ARNS_1: &str = include_str!("../testdata/task_arns_1.json");
@@ -332,4 +334,78 @@ async fn task_needs_every_tag() {
     let query = format!(r#"{QUERY} ecs_cluster=blue tags="cluster=prod""#);
     let answer = Cloud::new(blue).ask(&query).await.unwrap();
     assert_eq!(fates(&answer)[0].1, "is not tagged cluster=prod");
+}
+
+const TASK: &str = "arn:aws:ecs:eu-west-1:12:task";
+
+/// Task 1 runs, 2 is stopping, 3 has stopped, and all others are unknown. EC2 may not be asked.
+fn fargate(asked: &Received) -> Response {
+    if asked.url.ends_with("/task") {
+        return good(
+            &json!({"TaskARN": format!("{TASK}/blue/1"), "AvailabilityZone": "eu-west-1b"})
+                .to_string(),
+        );
+    }
+    if asked.action() != "DescribeTasks" {
+        return error_response(403, "UnauthorizedOperation");
+    }
+    let task = |number: u8, desired: &str, last: &str| json!({"taskArn": format!("{TASK}/blue/{number}"), "desiredStatus": desired, "lastStatus": last});
+    let tasks = [
+        task(1, "RUNNING", "RUNNING"),
+        task(2, "STOPPED", "RUNNING"),
+        task(3, "STOPPED", "STOPPED"),
+    ];
+    let missing = json!({"arn": format!("{TASK}/blue/4"), "reason": "MISSING"});
+    match body(asked)["cluster"].as_str().unwrap() {
+        "blue" => good(&json!({"tasks": tasks, "failures": [missing]}).to_string()),
+        "deleted" => error_response(400, "ClusterNotFoundException"),
+        _ => error_response(400, "AccessDeniedException"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn task_knows_its_place_and_which_tasks_have_stopped() {
+    let variables = Environment::fixed([
+        (
+            "ECS_CONTAINER_METADATA_URI_V4",
+            "http://metadata.example/v4",
+        ),
+        ("AWS_EXECUTION_ENV", "AWS_ECS_FARGATE"),
+        ("AWS_ACCESS_KEY_ID", "a"),
+        ("AWS_SECRET_ACCESS_KEY", "b"),
+    ]);
+    let io = Io::new(variables, FakeDns::default()).with_http(Cloud::new(fargate));
+    for named in [None, Some("aws")] {
+        let cloud = OwnCloud::find(&io, named, &[]).await.unwrap();
+        let mut place = Place::default();
+        cloud.place(&mut place).await.unwrap();
+        assert_eq!((cloud.name(), &*place.zone), ("aws", "eu-west-1b"));
+        assert_eq!(place.machine.id, format!("{TASK}/blue/1"));
+        assert_eq!(cloud.machines().notice_interval(), None);
+
+        let absent = Ok(MachineState::Absent {
+            lag: std::time::Duration::from_mins(5),
+        });
+        let rows = [
+            (format!("{TASK}/blue/1"), Ok(MachineState::Exists)),
+            (format!("{TASK}/blue/2"), Ok(MachineState::Exists)),
+            (format!("{TASK}/blue/3"), Ok(MachineState::Terminated)),
+            (format!("{TASK}/blue/4"), absent),
+            (format!("{TASK}/deleted/5"), absent),
+            (format!("{TASK}/forbidden/6"), Err(Kind::Denied)),
+            (
+                format!("{TASK}/blue/7").replace(":12:", ":99:"),
+                Err(Kind::Absent),
+            ),
+            ("i-1".to_owned(), Err(Kind::Denied)),
+        ];
+        let machines = rows.clone().map(|(id, _)| MachineId {
+            id,
+            ..MachineId::default()
+        });
+        let answers = cloud.states(&place.machine, &machines).await.unwrap();
+        for ((id, wanted), answer) in rows.into_iter().zip(answers) {
+            assert_eq!(answer.map_err(|error| error.kind()), wanted, "{id}");
+        }
+    }
 }

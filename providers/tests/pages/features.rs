@@ -16,7 +16,7 @@ const LIST: &str = "lasting token and list";
 /// The cells of the platforms with a signed identity. They are written out because a build may lack
 /// their providers, and are compared with those that it has.
 const PLATFORMS: [(&str, &str); 4] = [
-    ("aws", "EC2 only | EC2 only | EC2 only | EC2 only"),
+    ("aws", "yes | yes | EC2 only | yes"),
     ("azure", "yes | yes | if turned on | yes"),
     ("gce", "yes | yes | yes | yes"),
     ("k8s", "yes | yes | no | yes"),

@@ -117,7 +117,9 @@ async fn machines(cloud: &OwnCloud, own: &MachineId) -> CheckResult {
 /// this machine. Its names keep their form, which the APIs check.
 fn invented(cloud: &str, own: &MachineId) -> MachineId {
     let other_digit = |letter: char| if letter.is_ascii_digit() { '0' } else { letter };
-    let mut id: String = own.id.chars().map(other_digit).collect();
+    // The ARN of an ECS task begins with its account, region and cluster.
+    let (path, name) = own.id.split_at(own.id.rfind('/').unwrap_or_default());
+    let mut id: String = path.chars().chain(name.chars().map(other_digit)).collect();
     if PROVIDERS.iter().all(|provider| provider.name() != cloud) {
         // A plug-in's ids may be so short that a similar one exists. Its protocol names this one.
         "999999999".clone_into(&mut id);
