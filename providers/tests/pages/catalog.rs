@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::{About, PROVIDERS, Provider, Query, find};
+use crate::{About, Address, AddressPolicy, Fate, Instance, PROVIDERS, Provider, Query, find};
 
 const BEGIN: &str = "<!-- choice: made from what the providers say of themselves -->\n";
 const END: &str = "<!-- end of the choice -->\n";
@@ -82,7 +82,7 @@ const ROWS: [Row; 33] = [
     (
         "Linode",
         "linode",
-        "provider=linode tag_name=role:prod-server",
+        "provider=linode tag_name=role:prod-server addr=private_v4,public_v4",
     ),
     ("Nomad", "nomad", "provider=nomad service=quorate-prod"),
     (
@@ -108,7 +108,7 @@ const ROWS: [Row; 33] = [
     (
         "Scaleway",
         "scaleway",
-        "provider=scaleway region=fr-par tag_name=role:prod-server",
+        "provider=scaleway tag_name=role:prod-server addr=private_v4,public_v4",
     ),
     (
         "Tencent Cloud",
@@ -125,7 +125,11 @@ const ROWS: [Row; 33] = [
         "vsphere",
         "provider=vsphere host=vcenter.example.org category_name=role tag_name=prod-server",
     ),
-    ("Vultr", "vultr", "provider=vultr tag=role:prod-server"),
+    (
+        "Vultr",
+        "vultr",
+        "provider=vultr tag=role:prod-server addr=private_v4,public_v4",
+    ),
     ("Docker Swarm", "", "provider=dns name=tasks.quorate"),
     (
         "a network with DNS",
@@ -200,6 +204,7 @@ const LASTING_TOKEN: &str = "# To admit a group of clients for years, add the ru
 
 /// The lines that make an agent aware of its cloud.
 fn cloud_block(name: &str) -> String {
+    let name = if name == "ecs" { "aws" } else { name };
     let Some(machines) = find(name, PROVIDERS).and_then(Provider::machines) else {
         return CLOUD_BY_LIST.to_owned();
     };
@@ -239,12 +244,41 @@ fn admission(name: &str) -> String {
     )
 }
 
+/// The comment that says how to start a server with the file.
+fn start(name: &str) -> String {
+    if ["ecs", "k8s", "nomad"].contains(&name) {
+        return "# Mount this file into /consul/config of each server's container, and the secret file at the path below.".to_owned();
+    }
+    format!(
+        "# On each server, run:
+#   sudo quorate setup -config-file={name}.hcl -secret-file=cluster.secret
+# If the credentials are variables, first put them into /etc/consul.d/consul.env."
+    )
+}
+
+/// What an operator has to know about the cloud's defaults.
+fn caution(name: &str) -> &'static str {
+    match name {
+        "azure" => {
+            "# For a scale set, follow docs/azure.md: with the default settings, an update can replace all servers at once.\n"
+        }
+        "gce" => {
+            "# For an instance group, follow docs/google-cloud.md: the default update replaces all servers at once.\n"
+        }
+        "exoscale" | "hetzner" | "linode" | "ovh" | "scaleway" | "vultr" => {
+            "# Machines without a private network use their public addresses. Let only the cluster's machines reach\n# the ports 8300 and 8301.\n"
+        }
+        _ => "",
+    }
+}
+
 fn file((place, name, string): Row, about: &About) -> String {
     let string = string.replace('"', "\\\"");
     format!(
         "# One of three servers that find each other in {place}.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
-# Least permission: {}.
+{}
+# The guide is docs/bootstrap-by-tag.md.
+{}# Least permission: {}.
 # Credentials: {}.
 
 data_dir         = \"/opt/consul\"
@@ -255,12 +289,14 @@ retry_join       = [\"{string}\"]
 
 secure_join {{
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = \"/etc/consul.d/cluster.secret\"
 
   {}
 }}
 {}",
+        start(name),
+        caution(name),
         or_none(about.permissions),
         or_none(about.credentials),
         admission(name),
@@ -294,6 +330,22 @@ fn cloud_example_files_are_up_to_date() {
         let actual = std::fs::read_to_string(&path).unwrap_or_default();
         let hint = "is old: UPDATE=1 cargo test --lib catalog";
         assert_eq!(actual, wanted, "{} {hint}", path.display());
+    }
+}
+
+/// These clouds give a machine only public addresses, unless the operator adds a private network.
+#[test]
+fn example_strings_list_machines_without_a_private_network() {
+    let public = Address::public(std::net::IpAddr::from([198, 51, 100, 1]));
+    let machine = Instance::from_call("list").with_address(public);
+    for name in ["exoscale", "hetzner", "linode", "ovh", "scaleway", "vultr"] {
+        let (.., string) = ROWS.into_iter().find(|row| row.1 == name).unwrap();
+        let query = Query::parse(string).unwrap();
+        let order = find(query.provider(), PROVIDERS).unwrap().order(&query);
+        let fate = AddressPolicy::from_query(&query, order)
+            .unwrap()
+            .choose(&machine);
+        assert!(matches!(fate, Fate::Kept(_)), "{name}: {fate:?}");
     }
 }
 
