@@ -1,5 +1,8 @@
 # One of three servers that find each other in any cloud, one group of machines.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
+# On each server, run:
+#   sudo quorate setup -config-file=auto.hcl -secret-file=cluster.secret
+# If the credentials are variables, first put them into /etc/consul.d/consul.env.
+# The guide is docs/bootstrap-by-tag.md.
 # Least permission: those of the cloud's own provider.
 # Credentials: those of the cloud's own provider: the machine's identity in AWS, Azure, Google Cloud, Kubernetes, Oracle, Alibaba, Tencent and IBM; elsewhere a token, by that provider's variable.
 
@@ -11,7 +14,7 @@ retry_join       = ["provider=auto"]
 
 secure_join {
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = "/etc/consul.d/cluster.secret"
 
   # To admit a group of clients for years, add the rule that this command prints, and put web.token into

@@ -1,5 +1,10 @@
 # One of three servers that find each other in Hetzner Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
+# On each server, run:
+#   sudo quorate setup -config-file=hetzner.hcl -secret-file=cluster.secret
+# If the credentials are variables, first put them into /etc/consul.d/consul.env.
+# The guide is docs/bootstrap-by-tag.md.
+# Machines without a private network use their public addresses. Let only the cluster's machines reach
+# the ports 8300 and 8301.
 # Least permission: a token with `Read`; for `role=robot` a user of the web service.
 # Credentials: `api_token`, `api_token_file`, `HCLOUD_TOKEN`; for `role=robot` `robot_user` with `robot_password` or `robot_password_file`.
 
@@ -11,7 +16,7 @@ retry_join       = ["provider=hetzner label_selector=\"role=prod-server\""]
 
 secure_join {
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = "/etc/consul.d/cluster.secret"
 
   # To admit a group of clients for years, add the rule that this command prints, and put web.token into

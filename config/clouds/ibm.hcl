@@ -1,5 +1,8 @@
 # One of three servers that find each other in IBM Cloud VPC.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
+# On each server, run:
+#   sudo quorate setup -config-file=ibm.hcl -secret-file=cluster.secret
+# If the credentials are variables, first put them into /etc/consul.d/consul.env.
+# The guide is docs/bootstrap-by-tag.md.
 # Least permission: the role `Viewer` on VPC Infrastructure Services.
 # Credentials: `api_key`, `api_key_file`, `IBMCLOUD_API_KEY`; the default trusted profile of the instance.
 
@@ -11,7 +14,7 @@ retry_join       = ["provider=ibm tag_name=role:prod-server"]
 
 secure_join {
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = "/etc/consul.d/cluster.secret"
 
   # To admit a group of clients for years, add the rule that this command prints, and put web.token into

@@ -1,5 +1,10 @@
 # One of three servers that find each other in Linode.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
+# On each server, run:
+#   sudo quorate setup -config-file=linode.hcl -secret-file=cluster.secret
+# If the credentials are variables, first put them into /etc/consul.d/consul.env.
+# The guide is docs/bootstrap-by-tag.md.
+# Machines without a private network use their public addresses. Let only the cluster's machines reach
+# the ports 8300 and 8301.
 # Least permission: a token with the scope `linodes:read_only`; the optional `ips:read_only` reads all addresses in VPCs with one request.
 # Credentials: `api_token`, `api_token_file`, `LINODE_TOKEN`.
 
@@ -7,11 +12,11 @@ data_dir         = "/opt/consul"
 server           = true
 bootstrap_expect = 3
 # The query must find only this cluster, here called "prod". Give every other cluster its own tag or group.
-retry_join       = ["provider=linode tag_name=role:prod-server"]
+retry_join       = ["provider=linode tag_name=role:prod-server addr=private_v4,public_v4"]
 
 secure_join {
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = "/etc/consul.d/cluster.secret"
 
   # To admit a group of clients for years, add the rule that this command prints, and put web.token into

@@ -1,5 +1,6 @@
 # One of three servers that find each other in Nomad.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
+# Mount this file into /consul/config of each server's container, and the secret file at the path below.
+# The guide is docs/bootstrap-by-tag.md.
 # Least permission: `read-job` in the namespace.
 # Credentials: `token`, `token_file`, `NOMAD_TOKEN`; none without access control.
 
@@ -11,7 +12,7 @@ retry_join       = ["provider=nomad service=quorate-prod"]
 
 secure_join {
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = "/etc/consul.d/cluster.secret"
 
   # To admit a group of clients for years, add the rule that this command prints, and put web.token into

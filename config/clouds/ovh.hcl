@@ -1,5 +1,10 @@
 # One of three servers that find each other in OVH Public Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
+# On each server, run:
+#   sudo quorate setup -config-file=ovh.hcl -secret-file=cluster.secret
+# If the credentials are variables, first put them into /etc/consul.d/consul.env.
+# The guide is docs/bootstrap-by-tag.md.
+# Machines without a private network use their public addresses. Let only the cluster's machines reach
+# the ports 8300 and 8301.
 # Least permission: the role `reader` on the project.
 # Credentials: `application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables of an `openrc` file.
 
@@ -11,7 +16,7 @@ retry_join       = ["provider=os auth_url=https://auth.cloud.ovh.net/v3 region=G
 
 secure_join {
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = "/etc/consul.d/cluster.secret"
 
   # To admit a group of clients for years, add the rule that this command prints, and put web.token into

@@ -1,5 +1,8 @@
 # One of three servers that find each other in Tencent Cloud.
-# Copy this file to /etc/consul.d/consul.hcl on each server. The guide is docs/bootstrap-by-tag.md.
+# On each server, run:
+#   sudo quorate setup -config-file=tencentcloud.hcl -secret-file=cluster.secret
+# If the credentials are variables, first put them into /etc/consul.d/consul.env.
+# The guide is docs/bootstrap-by-tag.md.
 # Least permission: `cvm:DescribeInstances`; for a scaling group also `as:DescribeAutoScalingInstances`.
 # Credentials: `access_key_id` and `access_key_secret`, or `TENCENTCLOUD_SECRET_ID` and `TENCENTCLOUD_SECRET_KEY`; the role of the instance.
 
@@ -11,7 +14,7 @@ retry_join       = ["provider=tencentcloud tag_key=role tag_value=prod-server"]
 
 secure_join {
   # Turns on mutual TLS, gossip encryption and ACLs. Create the file once for the cluster with
-  # `quorate secure-join init cluster.secret`, and copy it to each server.
+  # `quorate secure-join init cluster.secret`.
   secret_file = "/etc/consul.d/cluster.secret"
 
   # To admit a group of clients for years, add the rule that this command prints, and put web.token into

@@ -211,7 +211,7 @@ fn cloud_block(name: &str) -> String {
     let events = "\n  # Polling them makes your own restarts wait for up to 15 minutes.\n  # azure_scheduled_events = true";
     format!(
         "
-# Learns the zone, acts on termination notices, and removes terminated machines. Set it on the clients too.
+# Learns the zone, acts on termination notices if the platform gives any, and removes terminated machines. Set it on the clients too.
 # Permission for this: {}.
 cloud {{
   enabled = true{}
