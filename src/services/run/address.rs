@@ -28,6 +28,14 @@ pub(super) fn server_name(host: &str) -> &str {
     if is_wildcard(host) { "localhost" } else { host }
 }
 
+/// [`server_name`] as it is written in a URL.
+pub(super) fn url_host(host: &str) -> String {
+    match server_name(host) {
+        ipv6 if ipv6.contains(':') => format!("[{ipv6}]"),
+        name => name.to_owned(),
+    }
+}
+
 /// The socket addresses of `address`, in the order in which to try them.
 pub(super) async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     let (host, port) = split(address);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::http::{cause, client_builder};
 use super::output::Tail;
 use super::tls::Connector;
-use super::{Outcome, script};
+use super::{Outcome, SOCKET_TIMEOUT, script};
 
 /// Where the daemon listens unless `DOCKER_HOST` is set.
 const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
@@ -49,7 +49,7 @@ struct Daemon {
 impl Daemon {
     fn new(host: &str, tls: &Connector) -> Result<Self, String> {
         let wrong = "DOCKER_HOST must be unix://PATH or tcp://HOST:PORT";
-        let builder = client_builder(tls, false)?.no_proxy();
+        let builder = client_builder(tls, false, SOCKET_TIMEOUT)?.no_proxy();
         let (builder, authority) = match host.split_once("://") {
             Some(("unix", path)) => (builder.unix_socket(path), "docker"),
             Some(("tcp" | "http", authority)) => (builder, authority),

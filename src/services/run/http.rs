@@ -14,7 +14,7 @@ use reqwest::{Client, ClientBuilder, Method, Proxy, RequestBuilder, Url};
 use tokio::time::{Instant, timeout};
 
 use super::output::Tail;
-use super::socket::describe_error;
+use super::socket::{HEAD_START, describe_error};
 use super::tls::Connector;
 use super::{Outcome, address};
 
@@ -61,10 +61,16 @@ async fn exchange(http: &HttpProbe, tls: &Connector, time_limit: Duration, max: 
         &http.method
     };
     let shown = shown(&http.url);
-    let failed = |error: reqwest::Error| format!("{method} {shown:?}: {}", cause(&error));
+    let failed = |error: reqwest::Error| {
+        if error.is_timeout() {
+            return Outcome::timed_out(time_limit);
+        }
+        Outcome::critical(format!("{method} {shown:?}: {}", cause(&error)))
+    };
     let sending = async {
-        request(http, method, tls)
-            .await?
+        let request = request(http, method, tls, time_limit).await;
+        request
+            .map_err(Outcome::critical)?
             .send()
             .await
             .map_err(failed)
@@ -72,7 +78,7 @@ async fn exchange(http: &HttpProbe, tls: &Connector, time_limit: Duration, max: 
     let started = Instant::now();
     let mut response = match timeout(time_limit, sending).await {
         Ok(Ok(response)) => response,
-        Ok(Err(error)) => return Outcome::critical(error),
+        Ok(Err(outcome)) => return outcome,
         Err(_elapsed) => return Outcome::timed_out(time_limit),
     };
     let status = response.status();
@@ -94,10 +100,17 @@ async fn exchange(http: &HttpProbe, tls: &Connector, time_limit: Duration, max: 
 }
 
 /// A client that writes header names in Go's case, and accepts the malformed headers that Go does.
-pub(super) fn client_builder(tls: &Connector, skips_verify: bool) -> Result<ClientBuilder, String> {
+pub(super) fn client_builder(
+    tls: &Connector,
+    skips_verify: bool,
+    time_limit: Duration,
+) -> Result<ClientBuilder, String> {
     let config = tls.config(skips_verify);
     Ok(Client::builder()
         .tls_backend_preconfigured(config.map_err(|error| error.to_string())?)
+        // The addresses of a family share this time, so a silent one cannot take it all. Names of
+        // cloud services have up to eight, and a short limit must not leave each too little.
+        .connect_timeout(time_limit.max(HEAD_START * 8))
         .pool_max_idle_per_host(0)
         .http1_max_headers(HEADERS_MAX)
         .http1_title_case_headers()
@@ -112,10 +125,10 @@ fn parse_url(text: &str) -> Result<(Url, &str), String> {
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
     let host_and_port = authority.rsplit('@').next().unwrap_or_default();
     let (host, port) = address::split(host_and_port);
-    let name = address::server_name(host);
-    let url = if scheme.is_empty() || authority.is_empty() || name.contains(':') {
+    let url = if scheme.is_empty() || authority.is_empty() {
         Url::parse(text)
     } else {
+        let name = address::url_host(host);
         let user = authority.strip_suffix(host_and_port).unwrap_or_default();
         let path = rest.strip_prefix(authority).unwrap_or_default();
         Url::parse(&format!("{scheme}://{user}{name}:{port}{path}"))
@@ -130,11 +143,12 @@ async fn request(
     http: &HttpProbe,
     method: &str,
     tls: &Connector,
+    time_limit: Duration,
 ) -> Result<RequestBuilder, String> {
     let wrong = |what: &str| format!("{what} of the check is invalid");
     let (mut url, host) = parse_url(&http.url)?;
     let method = Method::from_bytes(method.as_bytes()).map_err(|_no_token| wrong("the method"))?;
-    let mut builder = client_builder(tls, http.tls.skips_verify)?;
+    let mut builder = client_builder(tls, http.tls.skips_verify, time_limit)?;
     if http.keeps_redirects {
         builder = builder.redirect(Policy::none());
     }

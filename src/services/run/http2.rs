@@ -83,7 +83,6 @@ fn describe(error: h2::Error) -> String {
 
 fn request(address: &str, with: Option<&ProbeTls>) -> Result<Request<()>, String> {
     let (host, port) = address::split(address);
-    let host = address::server_name(host);
     let port = port.parse::<u16>().map(|port| format!(":{port}"));
     let port = port.unwrap_or_default();
     // Proxies route by the authority, so it is the name that the handshake asked for.
@@ -91,8 +90,7 @@ fn request(address: &str, with: Option<&ProbeTls>) -> Result<Request<()>, String
         Some(with) if !with.server_name.is_empty() && !with.server_name.contains(':') => {
             with.server_name.clone()
         }
-        _ if host.contains(':') => format!("[{host}]{port}"),
-        _ => format!("{host}{port}"),
+        _ => format!("{}{port}", address::url_host(host)),
     };
     let scheme = if with.is_some() { "https" } else { "http" };
     let url = format!("{scheme}://{authority}/grpc.health.v1.Health/Check");

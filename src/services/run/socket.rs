@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use quorate_base::definition::ProbeTls;
 use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
 use rustls::Error::AlertReceived;
@@ -13,6 +14,9 @@ use tokio::time::timeout;
 use super::address::{resolve, server_name, split};
 use super::tls::{Connector, Stream};
 use super::{Outcome, SOCKET_TIMEOUT};
+
+/// The time that one address of a name has before the next is tried too, as in Go's `net.Dial`.
+pub(super) const HEAD_START: Duration = Duration::from_millis(300);
 
 /// Opens a TCP connection to `address`. If TLS options are given, also performs a TLS handshake and
 /// offers the protocol `alpn`. The server may abort the handshake if it does not support that
@@ -28,13 +32,28 @@ pub(super) async fn dial(
 ) -> Result<Stream, String> {
     let refused = |error: io::Error| format!("dial tcp {address}: {}", describe_error(&error));
     let addresses = resolve(address).await.map_err(refused)?;
-    let stream = TcpStream::connect(&*addresses).await.map_err(refused)?;
+    let stream = connect(&addresses).await.map_err(refused)?;
     match with {
         None => Ok(Stream::Left(stream)),
         Some(with) => {
             let host = server_name(split(address).0);
             let secured = connector.secure(stream, host, with, alpn).await;
             secured.map_err(|error| format!("tls: {}", describe_error(&error)))
+        }
+    }
+}
+
+/// Connects to the first address that answers. A slow one keeps its chance while later ones are tried.
+pub(super) async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    let (mut untried, mut attempts) = (addresses.iter().copied(), FuturesUnordered::new());
+    let mut failure = io::Error::other("no such host");
+    loop {
+        attempts.extend(untried.next().map(TcpStream::connect));
+        match timeout(HEAD_START, attempts.next()).await {
+            Ok(Some(Ok(stream))) => return Ok(stream),
+            Ok(Some(Err(error))) => failure = error,
+            Ok(None) => return Err(failure),
+            Err(_elapsed) => {}
         }
     }
 }

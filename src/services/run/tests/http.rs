@@ -13,7 +13,15 @@ fn probe(url: String) -> HttpProbe {
 async fn local_addresses_in_go_s_forms_reach_an_ipv4_listener() {
     let tls = Connector::default();
     let port = |address: String| address.rsplit(':').next().unwrap().to_owned();
-    for host in ["", "[]", "[::]", "0.0.0.0", "[127.0.0.1]", "[localhost]"] {
+    for host in [
+        "",
+        "[]",
+        "[::]",
+        "0.0.0.0",
+        "[127.0.0.1]",
+        "[localhost]",
+        "::ffff:127.0.0.1",
+    ] {
         let local = |address| format!("{host}:{}", port(address));
         let web = local(answering(b"HTTP/1.1 204 No Content\r\n\r\n".to_vec()).await);
         let web = probe(format!("http://u:p@{web}/a?b=c:d"));
@@ -32,6 +40,37 @@ async fn local_addresses_in_go_s_forms_reach_an_ipv4_listener() {
             assert!(!outcome.output.contains(":p@"), "{outcome:?}");
         }
     }
+}
+
+/// Linux ignores a connection request while the listener's queue is full, as a firewall would.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn silent_address_does_not_hide_the_next() {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let full = socket.listen(0).unwrap();
+    let silent = full.local_addr().unwrap();
+    let _queued = socket::connect(&[silent]).await.unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let open = listener.local_addr().unwrap();
+    let stream = timeout(LIMIT, socket::connect(&[silent, open])).await;
+    assert_eq!(stream.unwrap().unwrap().peer_addr().unwrap(), open);
+
+    let web = answering(b"HTTP/1.1 204 No Content\r\n\r\n".to_vec()).await;
+    let client =
+        super::super::http::client_builder(&Connector::default(), false, Duration::from_secs(4))
+            .unwrap();
+    let client = client.resolve_to_addrs("web.test", &[silent, web.parse().unwrap()]);
+    let sending = client
+        .no_proxy()
+        .build()
+        .unwrap()
+        .get("http://web.test")
+        .send();
+    assert_eq!(
+        timeout(LIMIT, sending).await.unwrap().unwrap().status(),
+        204
+    );
 }
 
 #[tokio::test]
