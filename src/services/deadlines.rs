@@ -65,11 +65,11 @@ impl Table {
             return;
         };
         row.expires = None;
-        let last = row.check.output.clone();
-        let output = if last.is_empty() {
-            "TTL expired".to_owned()
-        } else {
-            format!("TTL expired (last output before timeout follows): {last}")
+        let output = match row.check.output.as_str() {
+            "" => "TTL expired".to_owned(),
+            // It had expired before a restart.
+            last if last.starts_with("TTL expired") => last.to_owned(),
+            last => format!("TTL expired (last output before timeout follows): {last}"),
         };
         self.update(id, Health::Critical, &output, at);
     }

@@ -22,6 +22,7 @@ impl Table {
     ///
     /// Pending removals stay, because ACLs may have hidden their entries from `found`.
     pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
+        self.lacks_tags = false;
         let Some(found) = found else {
             self.mark_all_unsynced();
             return;

@@ -21,7 +21,7 @@ pub(super) const STATES: &str = "checks/state";
 /// The file in [`STATES`] that holds [`Runs`]. Consul has no such file, and ignores it.
 pub(super) const RUNS: &str = "last-runs";
 
-/// When the checks with an interval last ran.
+/// When the checks last ran, or got a report.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Runs {
     /// Identifies the machine's boot; empty if that is unknown.

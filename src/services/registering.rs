@@ -154,6 +154,7 @@ impl Services {
         };
         let output = self.truncate_output(text, definition.output_max);
         let needs_sync = self.change(|table, at| table.update_ttl(id, status, &output, at));
+        self.note_run(id);
         let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
         let expires_ms = self.0.file_store.now_ms().saturating_add(ttl_ms);
         let file = FileChange::state(id, status, &output, expires_ms);
@@ -262,12 +263,13 @@ impl Services {
         let rules = self.read(|table| table.rules);
         let text = match origin {
             Origin::File if !rules.files_run_scripts => {
-                "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or \
+                "Scripts are disabled on this agent; to enable, configure \
                  'enable_local_script_checks' to true"
             }
             Origin::Api if !rules.api_runs_scripts => {
-                "Scripts are disabled on this agent from remote calls; to enable, configure \
-                 'enable_script_checks' to true"
+                "Scripts are disabled on this agent from remote calls; define the check in a \
+                 configuration file, and set 'enable_local_script_checks' to true. Avoid \
+                 'enable_script_checks', which lets callers of the API run any program"
             }
             Origin::File | Origin::Api => return Ok(()),
         };

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::definition::{
-    CheckDefinition, DefinitionError, ServiceDefinition, StoredCheck, read_check, read_service,
+    CheckDefinition, DefinitionError, Probe, ServiceDefinition, StoredCheck, read_check,
+    read_service,
 };
 use quorate_base::log::{debug, warn};
 use quorate_base::types::{Health, Loose};
@@ -17,14 +18,11 @@ use super::Services;
 use super::files::{self, CHECKS, FileChange, RUNS, Runs, SERVICES, STATES};
 use super::table::{Moment, Origin, Table};
 
-/// For how many intervals a check's last result counts after a restart. Chosen: one until the next
-/// run was due, and two for the restart.
+/// For how many intervals, or TTLs, a check's last result counts after a restart. Chosen: one until
+/// the next was due, and two for the restart.
 const INTERVALS_MAX: u32 = 3;
 /// Minimum pause between two writes of [`Runs`]. Chosen: many checks must not keep the disk busy.
 const STORE_PAUSE: Duration = Duration::from_secs(1);
-/// What a restart adds to a TTL, because nobody could report while the API was away. Chosen: one
-/// second for the rounding of the stored expiry, and two for the service's next attempt.
-const TTL_GRACE: Duration = Duration::from_secs(3);
 
 impl Services {
     /// Loads the services and checks from the configuration files, replacing those loaded earlier.
@@ -62,6 +60,7 @@ impl Services {
                     overridden.push(FileChange::no_service(&service.id));
                 }
                 of_services.extend(checks.into_iter().map(|check| (check, caller.clone())));
+                table.lacks_tags |= service.enable_tag_override;
                 table.set_service(service, (Origin::File, caller));
             }
             for (check, caller) in of_services.into_iter().chain(checks) {
@@ -181,9 +180,13 @@ impl Services {
         self.change(|table, at| {
             for (id, row) in &mut table.checks {
                 let age = runs.get(id).and_then(|ended| now_ms.checked_sub(*ended));
-                let known = row.definition.as_ref().zip(age.map(Duration::from_millis));
-                row.is_restored =
-                    known.is_some_and(|(it, age)| age < it.interval.saturating_mul(INTERVALS_MAX));
+                let interval = row.definition.as_ref().map(|check| match check.probe {
+                    Probe::Ttl(ttl) => ttl,
+                    _ => check.interval,
+                });
+                let known = interval.zip(age.map(Duration::from_millis));
+                row.is_restored = known
+                    .is_some_and(|(interval, age)| age < interval.saturating_mul(INTERVALS_MAX));
             }
             for state in &states {
                 table.restore_ttl(state, now_ms, at);
@@ -209,7 +212,7 @@ impl Services {
         }
     }
 
-    /// Notes that a check has just finished a run.
+    /// Notes that a check has just finished a run, or got a report.
     pub(super) fn note_run(&self, id: &str) {
         let run = [(id.to_owned(), self.0.file_store.now_ms())];
         self.0.runs.send_modify(|runs| runs.ended_ms.extend(run));
@@ -291,22 +294,22 @@ impl Services {
 }
 
 impl Table {
-    /// Gives a TTL check its last report, for the time that the report has left.
+    /// Gives a TTL check its last report, unless that has expired. The TTL itself begins anew, as in
+    /// Consul, because the restart may have swallowed a report.
     fn restore_ttl(&mut self, state: &Value, now_ms: u64, at: Moment) -> Option<()> {
         let text = |field: &str| state.get(field).and_then(Value::as_str);
         let (id, status) = (text("CheckID")?, text("Status")?.parse().ok()?);
         let expiry = Duration::from_secs(state.get("Expires")?.as_u64()?);
-        let left = expiry.saturating_sub(Duration::from_millis(now_ms));
-        let row = self.checks.get_mut(id)?;
-        let whole = row.expires?.saturating_duration_since(at.now);
-        if left.is_zero() {
-            // The definition's `status` holds only until the first report.
+        let row = self
+            .checks
+            .get_mut(id)
+            .filter(|row| row.expires.is_some())?;
+        if expiry <= Duration::from_millis(now_ms) {
+            // The definition's `status` holds only until the first report. After a quick restart,
+            // the catalog will tell whether the report was still valid when the agent stopped.
             Arc::make_mut(&mut row.check).status = Health::Critical;
             return None;
         }
-        let expires = Some(at.now + left.saturating_add(TTL_GRACE).min(whole));
-        row.expires = expires;
-        self.wake_at(expires);
         self.set_state(id, status, text("Output").unwrap_or_default(), at);
         Some(())
     }

@@ -287,8 +287,9 @@ impl Services {
         } else if state.retries.take_health() {
             self.change(|table, _| table.retry_health());
         }
-        let Rejections { mut lines, denied } =
-            self.write_all(catalog_for, &mut state.retries).await?;
+        let Rejections { mut lines, denied } = self
+            .write_all(&*catalog, catalog_for, &mut state.retries)
+            .await?;
         let refused = (!lines.is_empty()).then(|| summary(&lines));
         if refused != state.refused
             && let Some(error) = &refused
@@ -325,19 +326,27 @@ impl Services {
                 "the catalog still lists another node with this name as alive, at {address}"
             ));
         }
-        self.change(|table, _| table.compare(found.as_ref()));
+        self.change(|table, at| {
+            table.compare(found.as_ref());
+            table.refresh_aliases(at);
+        });
         Ok(())
     }
 
     /// Writes all pending local changes to the catalog.
     async fn write_all(
         &self,
+        as_agent: &dyn Catalogue,
         catalog_for: &CatalogFor,
         retries: &mut Retries,
     ) -> Result<Rejections, String> {
         let (mut one_at_a_time, mut budgets) = (false, Budgets::default());
         let mut rejections = Rejections::default();
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
+            if self.read(|table| table.lacks_tags) {
+                self.compare(as_agent).await?;
+                continue;
+            }
             let caller = self.read(|table| table.tokens.identify(&batch.caller));
             let (token, catalog) = (caller.token.clone(), catalog_for(caller));
             let (why, kind) = match catalog.write(batch.command.clone()).await {

@@ -151,6 +151,9 @@ pub(super) struct Table {
     pub(super) refused_otherwise: Vec<String>,
     /// The address of another node that has this node's name in the catalog, and counts as alive.
     pub(super) name_holder: Option<String>,
+    /// Whether a file has defined a service whose tags the catalog owns. Nothing is written until
+    /// a comparison has fetched them.
+    pub(super) lacks_tags: bool,
     pub(super) tokens: AgentTokens,
     /// What `tokens.issued` may do, once that is known.
     pub(super) node_rights: Option<Arc<Authorizer>>,
@@ -179,6 +182,7 @@ impl Table {
             refused: None,
             refused_otherwise: Vec::new(),
             name_holder: None,
+            lacks_tags: false,
             denied: Vec::new(),
             tokens: AgentTokens::default(),
             node_rights: None,

@@ -12,7 +12,7 @@ use crate::ScriptChecks;
 
 /// The error message for a script check that is configured while script checks are disabled.
 const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \
-                          'enable_script_checks' or 'enable_local_script_checks' to true";
+                          'enable_local_script_checks' to true";
 
 /// Watch types that only Consul's service mesh uses.
 const MESH_WATCHES: [&str; 3] = ["agent_service", "connect_leaf", "connect_roots"];

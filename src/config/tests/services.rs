@@ -96,7 +96,7 @@ fn invalid_definition_is_explained() {
         ),
         (
             "check { name = \"a\" args = [\"true\"] interval = \"5s\" }",
-            "scripts are disabled on this agent",
+            "scripts are disabled on this agent; to enable, configure 'enable_local_script_checks'",
         ),
     ];
     for (text, why) in rows {

@@ -75,6 +75,17 @@ impl World {
         Some((found.check.status, found.check.output.clone()))
     }
 
+    fn tag_in_catalog(&self, id: &str, tag: &str) {
+        let mut changed = (*self.services.service(id).unwrap()).clone();
+        changed.tags = vec![tag.to_owned()];
+        self.catalog.apply(&Command::Register(vec![Registration {
+            node: node("n1"),
+            skip_node_update: true,
+            service: Some(changed),
+            checks: Vec::new(),
+        }]));
+    }
+
     async fn update_ttl(&self, id: &str, status: Health, text: &str) {
         if self.services.update_ttl(id, status, text).await.unwrap() {
             self.services.synced().await.unwrap();
@@ -274,14 +285,7 @@ async fn tag_override_keeps_catalog_tags() {
         world
             .register(json!({"Name": name, "Tags": ["own"], "EnableTagOverride": is_kept}))
             .await;
-        let mut changed = (*world.services.service(name).unwrap()).clone();
-        changed.tags = vec!["other".to_owned()];
-        world.catalog.apply(&Command::Register(vec![Registration {
-            node: node("n1"),
-            skip_node_update: true,
-            service: Some(changed),
-            checks: Vec::new(),
-        }]));
+        world.tag_in_catalog(name, "other");
     }
     world.services.look_again();
     sleep(Duration::from_secs(1)).await;
@@ -292,6 +296,19 @@ async fn tag_override_keeps_catalog_tags() {
         .collect();
     assert_eq!(tags, ["own", "other"]);
     assert_eq!(world.services.service("yours").unwrap().tags, ["other"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reload_keeps_tags_that_the_catalog_owns() {
+    let file = |port| [json!({"name": "db", "port": port, "enable_tag_override": true})];
+    let world = World::on(Arc::default(), Arc::default(), &file(1)).await;
+    for (port, tag) in [(2, "active"), (2, "standby")] {
+        world.tag_in_catalog("db", tag);
+        world.services.take_files(&file(port), &[]).await;
+        world.services.synced().await.unwrap();
+        let listed = &world.items().services[0].service;
+        assert_eq!((listed.port, listed.tags.concat()), (port, tag.to_owned()));
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -351,14 +368,14 @@ async fn concurrent_registrations_are_batched() {
 async fn restart_keeps_services_and_check_status() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
-    world
-        .update_ttl("service:web", Health::Passing, "fine")
-        .await;
     let mut run = with_ttl("run");
     // No process listens there, and the first run comes within a second.
     run["Check"] = json!({"TCP": "127.0.0.1:1", "Interval": "1h", "Status": "passing"});
     world.register(run).await;
     world.services.note_run("service:run");
+    world
+        .update_ttl("service:web", Health::Passing, "fine")
+        .await;
     world.services.maintain(None, true, "work").await.unwrap();
     let passing = Some(Health::Passing);
     let state = |world: &World, id: &str| world.health(id).map(|(status, _)| status);
@@ -369,10 +386,6 @@ async fn restart_keeps_services_and_check_status() {
     assert_eq!(state(&world, "service:web"), passing);
     assert_eq!(state(&world, "service:run"), passing);
     assert_eq!(state(&world, NODE_MAINTENANCE), Some(Health::Critical));
-    // The reported state is valid for its TTL only, whether the agent runs or not.
-    *world.file_store.now_ms.lock().unwrap() = 31_000;
-    let world = world.restarted(&[]).await;
-    assert_eq!(state(&world, "service:web"), Some(Health::Critical));
     world.services.deregister("web").await.unwrap();
     let world = world.restarted(&[]).await;
     assert_eq!(world.service_ids(), ["run"]);
@@ -433,19 +446,31 @@ async fn result_of_consul_counts_until_the_first_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn restart_does_not_renew_a_ttl() {
-    let files = [json!({"name": "web", "check": {"ttl": "30s", "status": "passing"}})];
-    let status = |world: &World| world.health("service:web").unwrap().0;
-    let world = World::on(Arc::default(), Arc::default(), &files).await;
-    world.update_ttl("service:web", Health::Passing, "").await;
-    *world.file_store.now_ms.lock().unwrap() = 20_000;
-    let world = world.restarted(&files).await;
-    sleep(Duration::from_secs(11)).await;
-    assert_eq!(status(&world), Health::Passing);
-    sleep(Duration::from_secs(3)).await;
-    assert_eq!(status(&world), Health::Critical);
-    *world.file_store.now_ms.lock().unwrap() = 34_000;
-    assert_eq!(status(&world.restarted(&files).await), Health::Critical);
+async fn quick_restart_gives_a_report_that_was_valid_a_whole_ttl() {
+    let files = [
+        json!({"name": "web", "check": {"ttl": "30s", "status": "passing"}}),
+        json!({"name": "proxy", "check": {"alias_service": "web"}}),
+    ];
+    // The agent stops and starts so many seconds after the report.
+    for (stop, start, expected) in [
+        (19, 20, Health::Passing),
+        (29, 32, Health::Passing),
+        (31, 32, Health::Critical),
+        (29, 91, Health::Critical),
+    ] {
+        let world = World::on(Arc::default(), Arc::default(), &files).await;
+        world.update_ttl("service:web", Health::Passing, "").await;
+        sleep(Duration::from_secs(stop)).await;
+        *world.file_store.now_ms.lock().unwrap() = start * 1000;
+        let world = world.restarted(&files).await;
+        sleep(Duration::from_secs(29)).await;
+        for id in ["service:web", "service:proxy"] {
+            assert_eq!(world.health(id).unwrap().0, expected, "{id} {stop} {start}");
+        }
+        sleep(Duration::from_secs(2)).await;
+        let expired = (Health::Critical, "TTL expired".to_owned());
+        assert_eq!(world.health("service:web"), Some(expired));
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -509,10 +534,9 @@ async fn remote_script_checks_need_permission() {
         Services::new(rules, node("n1"), Arc::new(MemoryFiles::default()))
     };
     let told = with(false).register_check(check()).await.unwrap_err();
-    assert!(
-        told.to_string()
-            .contains("disabled on this agent from remote calls")
-    );
+    let advice =
+        "from remote calls; define the check in a configuration file, and set 'enable_local";
+    assert!(told.to_string().contains(advice), "{told}");
     with(true).register_check(check()).await.unwrap();
 }
 
