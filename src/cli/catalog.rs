@@ -7,12 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use super::connect::{AgentOptions, ReadOptions};
 use super::format::{Format, print_json};
+use super::kv::read_data;
 use super::table::columns;
 use super::{Failure, World};
 
 /// Printed if a list is empty.
 const NO_NODES: &str = "No nodes match the given query - try expanding your search.";
 const NO_SERVICES: &str = "No services match the given query - try expanding your search.";
+
+/// Maximum size of a filter that is read from a file; more than the URL of a request may hold.
+const FILTER_BYTES_MAX: u64 = 1 << 20;
 
 /// How many characters of a node ID are shown without `-detailed`.
 const ID_SHOWN: usize = 8;
@@ -46,7 +50,8 @@ pub(super) struct Nodes {
     #[arg(long)]
     detailed: bool,
 
-    /// Show only nodes that match this expression, such as 'Meta.rack == a'
+    /// Show only nodes that match this expression, such as 'Meta.rack == a'; @FILE reads it from a
+    /// file, and - from standard input
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
 
@@ -156,11 +161,14 @@ impl Nodes {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let meta = with_colons(&self.node_meta);
+        let filter = self.filter.as_deref().unwrap_or_default();
+        let filter = read_data(filter, FILTER_BYTES_MAX, world)?;
+        let filter = String::from_utf8(filter).map_err(Failure::context("Invalid filter"))?;
         let mut params = self.read.params();
-        params.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
+        params.extend((!filter.is_empty()).then_some(("filter", filter.as_str())));
         params.extend(self.near.as_deref().map(|node| ("near", node)));
         params.extend(meta.iter().map(|pair| ("node-meta", pair.as_str())));
-        let got = match &self.service {
+        let got = match self.service.as_ref().filter(|name| !name.is_empty()) {
             Some(name) => client.get("/v1/catalog/service/", name, &params).await,
             None => client.get("/v1/catalog/nodes", "", &params).await,
         };
@@ -227,7 +235,7 @@ impl Services {
 
     async fn find(&self, client: &Client) -> Result<BTreeMap<String, Vec<String>>, Failure> {
         let mut params = self.read.params();
-        let Some(node) = &self.node else {
+        let Some(node) = self.node.as_ref().filter(|name| !name.is_empty()) else {
             let meta = with_colons(&self.node_meta);
             params.extend(meta.iter().map(|pair| ("node-meta", pair.as_str())));
             let got = client.get("/v1/catalog/services", "", &params).await;

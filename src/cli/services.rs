@@ -103,7 +103,7 @@ impl Services {
 
 impl Register {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let from_flags = self.name.map(|name| {
+        let from_flags = self.name.filter(|name| !name.is_empty()).map(|name| {
             json!({
                 "Name": name, "ID": self.id, "Kind": self.kind, "Tags": self.tag,
                 "Address": self.address, "Port": self.port, "SocketPath": self.socket,
@@ -131,7 +131,8 @@ impl Register {
 
 impl Deregister {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let services = definitions(self.id.map(|id| json!({"ID": id})), "-id", &self.files)?;
+        let id = self.id.filter(|id| !id.is_empty());
+        let services = definitions(id.map(|id| json!({"ID": id})), "-id", &self.files)?;
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
         for service in services {
             let id = field(&service, "ID")

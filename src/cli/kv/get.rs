@@ -39,11 +39,11 @@ pub(in crate::cli) struct Get {
     #[arg(long)]
     keys: bool,
 
-    /// List all keys below the prefix with their values
+    /// List all keys below the prefix with their values; with -keys, without them
     #[arg(long)]
     recurse: bool,
 
-    /// With -keys, truncate each key after this separator and remove duplicates
+    /// With -keys alone, truncate each key after this separator and remove duplicates
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
 
@@ -63,7 +63,7 @@ impl Get {
             return Err(missing_key());
         }
         let client = self.agent.client(&world.env)?;
-        if self.keys {
+        if self.keys && !self.recurse {
             return self.print_keys(key, &client, world).await;
         }
         let shape = self.recurse.then_some(("recurse", ""));
@@ -111,21 +111,22 @@ impl Get {
 
     fn print_all(&self, entries: &[LockedKvJson], world: &mut World) -> Result<(), Failure> {
         for (number, entry) in entries.iter().enumerate() {
-            if !self.detailed {
+            if self.detailed {
+                if number > 0 {
+                    world.out.line("");
+                }
+                self.print_detailed(entry, world)?;
+            } else if self.keys {
+                world.out.line(&entry.kv.key);
+            } else {
                 world.out.raw(format!("{}:", entry.kv.key));
                 world.out.raw_line(self.value(entry)?);
-                continue;
             }
-            if number > 0 {
-                world.out.line("");
-            }
-            self.print_detailed(entry, world)?;
         }
         Ok(())
     }
 
     fn print_detailed(&self, entry: &LockedKvJson, world: &mut World) -> Result<(), Failure> {
-        let value = self.value(entry)?;
         let rows = [
             ("CreateIndex", entry.kv.create_index.to_string()),
             ("Flags", entry.kv.flags.to_string()),
@@ -140,8 +141,12 @@ impl Get {
         for (name, text) in rows {
             world.out.line(format!("{name:<NAME_WIDTH$}{text}"));
         }
-        world.out.raw(format!("{:<NAME_WIDTH$}", "Value"));
-        world.out.raw_line(value);
+        if self.keys {
+            world.out.line("");
+        } else {
+            world.out.raw(format!("{:<NAME_WIDTH$}", "Value"));
+            world.out.raw_line(self.value(entry)?);
+        }
         Ok(())
     }
 

@@ -9,6 +9,12 @@ async fn nodes_and_services_are_listed_in_columns() {
     let agent = DevAgent::start().await;
     let short = "Node    ID        Address    DC\nserver  00000000  127.0.0.1  dc1\n";
     assert_eq!(run(&agent, &["catalog", "nodes"]).await, done(short));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "Node == server\n").unwrap();
+    let filter = format!("-filter=@{}", file.path().display());
+    for flag in [&filter, "-service="] {
+        assert_eq!(run(&agent, &["catalog", "nodes", flag]).await, done(short));
+    }
     let detailed = run(&agent, &["catalog", "nodes", "-detailed"]).await.stdout;
     assert!(
         detailed.contains("00000000-0000-0000-0000-000000000001"),
@@ -19,7 +25,7 @@ async fn nodes_and_services_are_listed_in_columns() {
     let text = "No nodes match the given query - try expanding your search.\n";
     assert_eq!((none.code, none.stderr.as_str()), (0, text));
     assert_eq!(
-        run(&agent, &["catalog", "services"]).await,
+        run(&agent, &["catalog", "services", "-node="]).await,
         done("consul\n")
     );
     let none = run(&agent, &["catalog", "services", "-node-meta=rack=b"]).await;

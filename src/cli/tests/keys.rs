@@ -28,6 +28,7 @@ Value            {value}
     };
     let mode = detailed("app/mode", "blue", agent.set("app/mode", b"blue").await);
     let none = detailed("app/none", "", agent.set("app/none", b"").await);
+    let bare = mode.replace("Value            blue", "");
     let both = format!("{mode}\n{none}");
     for (args, stdout) in [
         (&["get", "app/mode"][..], "blue\n"),
@@ -43,6 +44,8 @@ Value            {value}
         (&["get", "-recurse", "-detailed", "app"], &both),
         (&["get", "-keys"], "app/\n"),
         (&["get", "-keys", "app/"], "app/mode\napp/none\n"),
+        (&["get", "-keys", "-recurse", "app"], "app/mode\napp/none\n"),
+        (&["get", "-keys", "-recurse", "-detailed", "app/m"], &bare),
         (&["get", "-keys", "gone"], ""),
         (&["get", "-recurse", "gone"], ""),
     ] {
