@@ -197,17 +197,19 @@ impl Detector {
     }
 
     /// Applies states from a member list. If this agent has had to rejoin, for these or for a
-    /// datagram, it forgets whom it suspected.
-    pub(crate) fn feed(&mut self, table: &mut Table, now: Instant, updates: &[Member]) {
+    /// datagram, it forgets whom it suspected, and the result is true.
+    pub(crate) fn feed(&mut self, table: &mut Table, now: Instant, updates: &[Member]) -> bool {
         for update in updates {
             self.swim.apply(table, update);
         }
-        if std::mem::take(&mut self.swim.has_rejoined) {
+        let has_rejoined = std::mem::take(&mut self.swim.has_rejoined);
+        if has_rejoined {
             self.rejoined_at = Some(now);
             self.suspicions.clear();
             self.suspected.clear();
             self.reconnect_servers(table);
         }
+        has_rejoined
     }
 
     /// An agent that has to rejoin was probably cut off, and may have declared healthy servers

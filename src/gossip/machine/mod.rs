@@ -162,7 +162,10 @@ impl Machine {
         if pending.refute {
             self.detector.swim.rejoin(&mut self.table);
         }
-        self.detector.feed(&mut self.table, now, &pending.feed);
+        if self.detector.feed(&mut self.table, now, &pending.feed) {
+            // Nobody gossips to a member that is down.
+            self.schedule.note_behind(now);
+        }
         for accusation in &pending.accusations {
             self.detector.judge(&mut self.table, now, accusation);
         }

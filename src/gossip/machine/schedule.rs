@@ -69,7 +69,7 @@ pub(super) struct Schedule {
     /// How many new broadcasts have arrived since this agent last began an exchange.
     heard: usize,
     last_heard: Instant,
-    /// Whether a member list has taught this agent many members since then.
+    /// Whether this agent has rejoined since then, or a list has taught it many members.
     was_behind: bool,
     /// Whether the exchange after a burst in a large cluster has yet to bring a list.
     is_catching_up: bool,
@@ -136,6 +136,12 @@ impl Schedule {
         }
     }
 
+    /// Notes that this agent has probably missed news, which calls for an exchange.
+    pub(super) fn note_behind(&mut self, now: Instant) {
+        self.was_behind = true;
+        self.hear(now, 1);
+    }
+
     /// Records a merged list of `listed` members, of which `taught` were new.
     ///
     /// After a burst, both sides of an exchange can lack the same member. So the exchange is repeated
@@ -145,8 +151,7 @@ impl Schedule {
         // The short list of a ping or of a new agent cannot show that no member is missing.
         let is_catching_up = listed > size / 2 && std::mem::take(&mut self.is_catching_up);
         if taught > if is_catching_up { 0 } else { TAUGHT_MAX } {
-            self.was_behind = true;
-            self.hear(now, 1);
+            self.note_behind(now);
         } else if is_catching_up {
             // All agents see a burst end together, hence the wide jitter.
             let jitter = self.rng.random_range(0.5..1.5);
@@ -164,7 +169,8 @@ impl Schedule {
         self.was_behind || self.heard >= BURST + size / BURST
     }
 
-    /// Requests an exchange after a burst of joins, or after its own. Call this when gossip has calmed down.
+    /// Requests an exchange after a burst of joins, or after its own join or rejoin. Call this when
+    /// gossip has calmed down.
     ///
     /// Only those who were members before it gossip a join. If the cluster has grown fast since,
     /// they were too few to reach everybody. And news that was on its way when this agent joined is
@@ -177,9 +183,10 @@ impl Schedule {
         if is_lull || !self.is_in_burst(list.size()) {
             return None;
         }
+        let partner = self.random_alive(list)?;
         self.is_catching_up = list.size() >= LARGE_CLUSTER;
         (self.heard, self.was_behind) = (0, false);
-        self.random_alive(list).map(Call::Exchange)
+        Some(Call::Exchange(partner))
     }
 
     /// Takes the follow-ups that are due. An unknown sender may have to wait.

@@ -30,10 +30,6 @@ const SURVEY_MS: u64 = 250;
 pub const LARGE_CLUSTER: usize = 64;
 /// In that mode a client may lack a member until its next exchange of lists, in milliseconds.
 pub const NEXT_EXCHANGE_MS: u64 = 120_000;
-/// From this many members on, agents exchange their lists every minute instead of every 30 s.
-const MEDIUM_CLUSTER: usize = 33;
-/// That minute with its jitter and the exchange itself, in milliseconds.
-const MEDIUM_EXCHANGE_MS: u64 = 70_000;
 const LISTS_DIFFER: &str = "the member lists differ";
 
 /// The whole state of a simulation.
@@ -381,7 +377,6 @@ impl World {
             let lists_differ = lack.starts_with(LISTS_DIFFER);
             let limit_ms = match self.computers.iter().map(alive).max() {
                 Some(LARGE_CLUSTER..) if lists_differ => NEXT_EXCHANGE_MS,
-                Some(MEDIUM_CLUSTER..) if lists_differ => limit_ms.max(MEDIUM_EXCHANGE_MS),
                 _ => limit_ms,
             };
             if self.now >= began + limit_ms {

@@ -217,6 +217,32 @@ fn partitioned_member_rejoins_without_restart() {
 }
 
 #[test]
+fn member_that_rejoins_learns_at_once_what_it_has_missed() {
+    let mut world = World::new();
+    let tuning = Tuning {
+        push_pull: Duration::from_hours(1),
+        ..Tuning::default()
+    };
+    for number in 1..=5 {
+        world.start_with(says(&format!("s{number}"), number), tuning);
+        world.exchange(addr(number), addr(1)).unwrap();
+    }
+    world.pass(Duration::from_secs(5));
+    let paused = world.machines.remove(&addr(5)).unwrap();
+    world.step(1, |it, now| {
+        it.announce(now, |own| own.build.push('1')).unwrap();
+    });
+    world.pass(Duration::from_secs(20));
+    world.machines.insert(addr(5), paused);
+    let news = world.machines[&addr(1)].own();
+    let has_learnt = |world: &World| {
+        let list = &world.machines[&addr(5)].table.list;
+        list.get(news.node_id).unwrap().says == news
+    };
+    assert!(world.until(Duration::from_secs(3), has_learnt).is_some());
+}
+
+#[test]
 fn forced_leave_of_a_living_member_has_no_lasting_effect() {
     let mut world = World::of(3);
     let life = world.machines[&addr(3)].detector.swim.identity().life;
