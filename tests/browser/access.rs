@@ -192,4 +192,14 @@ async fn on_a_narrow_screen_only_tables_scroll_sideways() {
             .await;
         assert_eq!(over, 0, "{path}");
     }
+    tab.open(&agent.page("dc1/services")).await;
+    let cell = "document.querySelector('[data-label=\"Instances by health\"]')";
+    tab.until(cell).await;
+    let gap = format!(
+        "parseFloat(getComputedStyle({cell}).paddingLeft) - parseFloat(getComputedStyle({cell}, '::before').width)"
+    );
+    assert!(
+        tab.run(&gap).await.as_f64().unwrap() > 0.0,
+        "the label covers its value"
+    );
 }

@@ -43,9 +43,28 @@ async fn policy_role_and_token_are_created_and_deleted() {
         assert_eq!(tab.run(marked).await, line);
     }
     tab.keep_screenshot("policy-error").await;
+    // The first letter is Cyrillic.
+    tab.enter("textarea", "\u{43a}ey \"job\" { policy = \"read\" }")
+        .await;
+    tab.click("Create").await;
+    let warning = "line 1: \"?ey\" is no kind of rule, and has no effect";
+    tab.shows(&format!("Saved with a warning: {warning}")).await;
+    assert_eq!(
+        tab.run("document.querySelector('.done')").await,
+        Value::Null
+    );
+    tab.keep_screenshot("policy-warning").await;
+    tab.open(tab.run("location.href").await.as_str().unwrap())
+        .await;
+    tab.shows(&format!("Warning: {warning}")).await;
+    tab.click("Edit").await;
     tab.enter("textarea", "key \"job\" { policy = \"read\" }")
         .await;
-    submit(&tab, "Create").await;
+    submit(&tab, "Save").await;
+    assert_eq!(
+        tab.run("document.querySelector('[role=alert]')").await,
+        Value::Null
+    );
 
     tab.click("Access").await;
     tab.click("New role").await;

@@ -1,22 +1,32 @@
-// Who may do what: enrolled nodes, tokens, roles and policies. A token's secret is shown only to
+// Who may do what: policies, roles, tokens and enrolled nodes. A token's secret is shown only to
 // the reader who has just created it.
 
 const ACCESS_MOST = 500;
+const ENROLLED = "secure-join/nodes";
 
-pages.access = (at) => ({
-  title: "Access",
-  body: [
-    serviceToken(at),
-    h("div", { key: "tools", class: "tools" }, search("Filter")),
-    listing("Enrolled nodes", "secure-join/nodes", ["Node", "State", "Method", "Instance", "Renewed"], (node) =>
-      [node.Node, node.Revoked ? "revoked" : "enrolled", node.Method, node.Instance, node.RenewTime]),
-    listing("Tokens", "acl/tokens", ["Description", "Accessor", "Grants", "Scope", "Expires"], (one) =>
-      [one.Description || "(none)", one.AccessorID, grantsText(one), one.Local ? "local" : "global", one.ExpirationTime ?? "never"], "token"),
-    listing("Roles", "acl/roles", ["Name", "Description", "Grants"], (role) => [role.Name, role.Description, grantsText(role)], "role"),
-    listing("Policies", "acl/policies", ["Name", "Description", "Datacenters"], (policy) =>
-      [policy.Name, policy.Description, policy.Datacenters?.join(", ") || "all"], "policy"),
-  ],
-});
+/** The accessors of the tokens of enrolled nodes. */
+const nodeTokens = () => new Set((ask(ENROLLED, { isState: true, isOptional: true }).value ?? []).map((node) => node.AccessorID));
+
+pages.access = (at) => {
+  // A fleet has far more nodes than people have tokens, so they are shown only when asked for.
+  const showsNodes = Boolean(query("enrolled") || query("filter"));
+  const hidden = showsNodes ? new Set() : nodeTokens();
+  return {
+    title: "Access",
+    body: [
+      serviceToken(at),
+      h("div", { key: "tools", class: "tools" }, search("Filter"), choice("Enrolled nodes and their tokens", "enrolled", [["", "hide"], ["show", "show"]])),
+      listing("Policies", "acl/policies", ["Name", "Description", "Datacenters"], (policy) =>
+        [policy.Name, policy.Description, policy.Datacenters?.join(", ") || "all"], { kind: "policy" }),
+      listing("Roles", "acl/roles", ["Name", "Description", "Grants"], (role) => [role.Name, role.Description, grantsText(role)], { kind: "role" }),
+      listing("Tokens", "acl/tokens", ["Description", "Accessor", "Grants", "Scope", "Expires"], (one) =>
+        [one.Description || "(none)", one.AccessorID, grantsText(one), one.Local ? "local" : "global", one.ExpirationTime ?? "never"],
+      { kind: "token", isHidden: (one) => hidden.has(one.AccessorID) }),
+      listing("Enrolled nodes", ENROLLED, ["Node", "State", "Method", "Instance", "Renewed"], (node) =>
+        [node.Node, node.Revoked ? "revoked" : "enrolled", node.Method, node.Instance, node.RenewTime], { isHidden: () => !showsNodes }),
+    ],
+  };
+};
 
 /** Creates a token with a service's identity. The secret is gone from the page when the reader leaves it. */
 function serviceToken(at) {
@@ -42,17 +52,21 @@ function serviceToken(at) {
       : [`The token for ${at.made.name}, which this page shows only now: `, command(at.made.secret, "token")]));
 }
 
-/** A panel with one row of texts for each entry of a list. Entries with a `kind` have their own pages. */
-function listing(title, path, columns, textsOf, kind) {
+/** A panel with one row of texts for each entry of a list, ordered by name. Entries with a `kind` have their own pages. */
+function listing(title, path, columns, textsOf, { kind, isHidden = () => false }) {
   const answer = askState(path);
   const text = query("filter").toLowerCase();
-  const rows = (answer.value ?? []).map((entry) => [entry, ...textsOf(entry)])
-    .filter(([, ...texts]) => texts.join(" ").toLowerCase().includes(text));
+  const all = answer.value ?? [];
+  const kept = all.filter((entry) => !isHidden(entry));
+  const rows = kept.map((entry) => [entry, ...textsOf(entry)])
+    .filter(([, ...texts]) => texts.join(" ").toLowerCase().includes(text))
+    .sort(([, a], [, b]) => order(a.toLowerCase(), b.toLowerCase()));
   return panel(title, path,
     // These lists are whole or refused, so nothing is hidden in an answer.
     (answer.error || answer.value === undefined) && trouble(answer),
     answer.value && h("p", { key: "count", class: "tools faint" },
-      kind && h("a", { class: "button", href: links.acl(kind, "create") }, `New ${kind}`), count(rows.length, "entry", "entries")),
+      kind && h("a", { class: "button", href: links.acl(kind, "create") }, `New ${kind}`), count(rows.length, "entry", "entries"),
+      kept.length < all.length && ` shown, ${(all.length - kept.length).toLocaleString("en")} hidden`),
     rows.length > 0 && table(title, columns, cut(rows, ACCESS_MOST, columns.length, ([entry, name, ...rest]) => h("tr", { key: entry.AccessorID ?? name },
       h("th", { scope: "row" }, kind ? h("a", { href: links.acl(kind, aclId(entry)) }, name) : name),
       ...rest.map((cell) => h("td", {}, cell))))));

@@ -34,6 +34,8 @@ pages.acl = (at) => {
       at.secret && h("p", { key: "secret", role: "status" }, "The secret, which this page shows only now: ", command(at.secret, "token")),
       // The API calls a token filtered if it hides the secret, which is not shown anyway.
       isGone ? h("p", { key: "gone" }, `There is no such ${kind} in this datacenter.`) : trouble({ ...answer, isFiltered: false }),
+      object && answer.warning && h("p", { key: "warning", class: "trouble", role: "alert" },
+        state("warn", at.isSaved && !at.edit ? "Saved with a warning" : "Warning"), ": ", answer.warning),
       at.edit ? aclForm(at) : object && aclViewer(at, object)),
   };
 };
@@ -52,9 +54,14 @@ const aclViewer = (at, object) => h("div", { key: "viewer" },
   at.kind === "policy" && h("pre", { tabindex: "0", "aria-label": "Rules" }, object.Rules.replaceAll("\r\n", "\n")),
   at.failure && h("p", { key: "failure", class: "trouble", role: "alert" }, at.failure),
   h("div", { key: "actions", class: "actions" },
-    h("button", { type: "button", class: "main", onclick: () => { beginAclEdit(at, object); draw(); } }, "Edit"),
+    isManaged(object)
+      ? h("p", { class: "faint" }, "This token belongs to an enrolled node. Its grants follow the rule or join token that admitted the node.")
+      : h("button", { type: "button", class: "main", onclick: () => { beginAclEdit(at, object); draw(); } }, "Edit"),
     at.kind !== "token" && h("a", { class: "button", href: `${links.acl("token", "create")}?${at.kind}=${part(object.Name)}` }, `New token with this ${at.kind}`),
     !isBuiltIn(object) && h("button", { type: "button", class: "danger quiet", onclick: () => askAclDelete(at, object) }, "Delete")));
+
+/** Whether enrolment sets a token's grants. A node without any gets a node identity, to which an operator may add. */
+const isManaged = (object) => object.Local && !object.NodeIdentities?.length && nodeTokens().has(object.AccessorID);
 
 function beginAclEdit(at, base) {
   at.edit = { base, draft: { ...base }, adding: { field: "Policies", name: "" } };
@@ -87,8 +94,8 @@ async function saveAcl(at) {
     if (conflicts.some((field) => !edit.theirs || !(field in edit.theirs) || differ(stored, edit.theirs, field))) {
       edit.theirs = pick(stored, conflicts);
     } else {
-      const { text } = await send(path, { method: "PUT", body: JSON.stringify({ ...stored, ...pick(draft, edited) }) });
-      if (here === at) showSaved(at, text);
+      const { text, headers } = await send(path, { method: "PUT", body: JSON.stringify({ ...stored, ...pick(draft, edited) }) });
+      if (here === at) showSaved(at, text, warningIn(headers));
     }
   } catch (error) {
     edit.error = error;
@@ -100,15 +107,16 @@ async function saveAcl(at) {
 
 const pick = (object, fields) => Object.fromEntries(fields.map((field) => [field, object[field]]));
 
-function showSaved(at, text) {
+function showSaved(at, text, warning) {
   const saved = withoutSecret(text);
   at.edit = null;
   if (at.id === "create") {
     go(links.acl(at.kind, aclId(saved)));
     here.secret = JSON.parse(text).SecretID;
   }
-  done = "Saved.";
-  answers.set(aclPath(at.kind, here.id), { ...NONE, value: saved, at: now(), until: now() + CALM });
+  here.isSaved = true;
+  done = warning ? "" : "Saved.";
+  answers.set(aclPath(at.kind, here.id), { ...NONE, value: saved, warning, at: now(), until: now() + CALM });
 }
 
 function askAclDelete(at, object) {

@@ -117,9 +117,9 @@ function sources() {
     h("td", { class: "some" }, doing(source)),
     h("td", { class: "some" }, found(source.Found)),
     h("td", { class: "wide" }, failure(source))));
-  const all = table("Entries of retry_join", ["Entry", "Now", "Last answer", "Last error"], rows);
+  const all = table("Sources of addresses", ["Source", "Now", "Last answer", "Last error"], rows);
   // Once the agent serves, how it found the others is of little interest.
-  return panel("Auto-join", "agent/why", isLed() ? h("details", {}, h("summary", {}, count(list.length, "retry_join entry", "retry_join entries")), all) : all);
+  return panel("Auto-join", "agent/why", isLed() ? h("details", {}, h("summary", {}, count(list.length, "source of addresses", "sources of addresses")), all) : all);
 }
 
 const DOING = {

@@ -58,6 +58,8 @@ async function send(path, { method = "GET", body, signal, patience = PATIENCE, s
   return { text, headers: response.headers };
 }
 
+const warningIn = (headers) => headers.get("x-quorate-warning");
+
 async function load(path, { read, every, isState, body }) {
   const answer = answers.get(path) ?? { ...NONE };
   answers.set(path, answer);
@@ -71,6 +73,7 @@ async function load(path, { read, every, isState, body }) {
     answer.isDenied = false;
     answer.isState = isState;
     answer.isFiltered = headers.get("x-consul-results-filtered-by-acls") === "true";
+    answer.warning = warningIn(headers);
     answer.until = now() + Math.max(every, text.length / BYTES_PER_MS);
   } catch (error) {
     answer.error = error instanceof Refused ? error.message : "the agent is not responding";

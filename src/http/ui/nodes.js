@@ -10,13 +10,13 @@ const NODE_RANKS = {
   version: (node) => node.build,
 };
 
-/** `ordered` keeps one order for each object of ranks. This one serves until the catalog has answered. */
+/** `ordered` keeps one order for each object of ranks. This one serves until the catalog and the leader have answered. */
 const EARLY_NODE_RANKS = { ...NODE_RANKS };
 
 function urgency(node) {
   if (node.state === "failed") return 0;
   if (node.failing.some((check) => check.Status === "critical")) return 1;
-  return node.failing.length ? 2 : 3;
+  return node.failing.length || node.warnings.length ? 2 : 3;
 }
 
 /** This agent's gossip says nothing about another datacenter. */
@@ -26,13 +26,17 @@ pages.nodes = () => {
   const members = askMembers();
   const entries = askState("catalog/nodes");
   const failing = askFailing();
+  const fleet = askFleet();
+  const warnings = fleet.value?.Warnings ?? [];
   const checks = failing.value && Map.groupBy(failing.value, (check) => check.Node);
   // The first rows fix the order, and only gossip knows which nodes have failed.
-  const all = members.value || members.error ? nodesOf(members.value ?? [], entries.value, checks) : [];
+  const all = members.value || members.error ? nodesOf(members.value ?? [], entries.value, checks, warnings) : [];
   const text = query("filter").toLowerCase();
   const wanted = query("status");
-  const kept = ordered(all, (node) => node.id, checks && entries.value ? NODE_RANKS : EARLY_NODE_RANKS)
-    .filter((node) => (!wanted || node.state === wanted) && (!text || node.text.includes(text)));
+  // Scaling groups leave many members behind, so those are shown only when asked for.
+  const isWanted = (node) => (wanted ? [node.state, "any"].includes(wanted) : text || node.state !== "left");
+  const kept = ordered(all, (node) => node.id, checks && entries.value && (fleet.value || fleet.error) ? NODE_RANKS : EARLY_NODE_RANKS)
+    .filter((node) => isWanted(node) && (!text || node.text.includes(text)));
   const ofCloud = cloudColumns(all);
   const columns = [{ name: "Name", sort: "name" }, "Address", "Checks", ...ofCloud];
   if (!isRemote()) columns.splice(1, 1, { name: "State", sort: "state" }, { name: "Role", sort: "role" }, "Address", { name: "Version", sort: "version" }, "Catalog");
@@ -40,9 +44,12 @@ pages.nodes = () => {
     title: "Nodes",
     body: panel("All nodes", isRemote() ? "catalog/nodes" : "agent/members",
       h("div", { key: "tools", class: "tools" }, search("Filter"),
-        !isRemote() && choice("State", "status", [["", "any"], ["alive", "alive"], ["failed", "failed"], ["left", "left"], ["not in gossip", "not in gossip"]]),
+        !isRemote() && choice("State", "status", [["", "all but left"], ["any", "any"], ["alive", "alive"], ["failed", "failed"], ["left", "left"], ["not in gossip", "not in gossip"]]),
         (members.value || entries.value) && tally(kept.length === all.length ? count(all.length, "node") : `${kept.length.toLocaleString("en")} of ${count(all.length, "node")}`, members, entries)),
       trouble(members, entries),
+      // The leader names only a few nodes for each warning, so not every row can show it.
+      warnings.filter((warning) => warning.Count > warning.Nodes.length).map((warning) =>
+        h("p", { key: warning.Code, class: "error" }, state("warn", warning.Code), " on ", someNodes(warning))),
       table("Nodes", columns, cut(kept, NODES_MOST, columns.length, (node) => nodeRow(node, checks, mayHide(failing), ofCloud)))),
   };
 };
@@ -50,7 +57,8 @@ pages.nodes = () => {
 const STATE_KINDS = { alive: "good", failed: "bad" };
 
 const nodeRow = (node, checks, isPartial, ofCloud) => h("tr", { key: node.id },
-  h("th", { scope: "row" }, h("a", { href: links.page("nodes", node.name) }, node.name)),
+  h("th", { scope: "row" }, h("a", { href: links.page("nodes", node.name) }, node.name),
+    node.warnings.map((code) => h("div", {}, state("warn", code)))),
   ...(isRemote() ? [node.address] : [state(STATE_KINDS[node.state] ?? "idle", node.state), node.role, node.address, node.build, node.listed])
     .map((cell) => h("td", {}, cell)),
   h("td", {}, checks && node.listed === "listed" && failures(node.failing, isPartial)),
@@ -65,7 +73,7 @@ function failures(checks, isPartial) {
 }
 
 /** Every node that gossip or the catalog knows. */
-function nodesOf(members, entries, checks) {
+function nodesOf(members, entries, checks, warnings) {
   const byName = new Map((entries ?? []).map((entry) => [entry.Node, entry]));
   const listed = new Map(byName);
   const all = members.map((member) => {
@@ -85,6 +93,7 @@ function nodesOf(members, entries, checks) {
   }
   for (const node of all) {
     node.failing = checks?.get(node.name) ?? [];
+    node.warnings = warnings.filter((warning) => warning.Nodes.includes(node.name)).map((warning) => warning.Code);
     node.cloud = cloudOf(byName.get(node.name), node.failing);
     node.text = [node.name, node.address, node.build, node.role, node.cloud.zone, node.cloud.instance].join(" ").toLowerCase();
   }

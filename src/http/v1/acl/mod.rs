@@ -8,8 +8,9 @@ use axum::http::Method;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use quorate_api::{Edit, ErrorKind, ReadResult, Replication, query};
-use quorate_base::acl::{Kind, NOT_FOUND, Object, TokenSetting};
+use quorate_base::acl::{Body, Kind, NOT_FOUND, Object, TokenSetting};
 use quorate_base::types::{NodeId, parse_switch};
+use quorate_config::AclRules;
 use quorate_state::acl::{ListFilter, Lookup};
 use serde_json::Value;
 
@@ -19,6 +20,9 @@ use crate::server::endpoint::Context;
 use crate::server::endpoints::Handler;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
 use crate::server::request::ApiRequest;
+
+/// Maximum length of a warning. By default, nginx passes on only 4 KiB of headers.
+const WARNING_CHARS_MAX: usize = 1_000;
 
 /// Lists the objects of a kind.
 pub(crate) struct List(pub(crate) Kind);
@@ -149,13 +153,22 @@ async fn show(
     lookup: Lookup,
 ) -> HandlerResult {
     let found = read(context, request, lookup).await?;
-    if found.value()?.is_empty() {
-        return Err(absent);
-    }
-    listing::reply(context, request, &found, |all, json| {
+    let warning = warning_about(found.value()?.first().ok_or(absent)?);
+    let reply = listing::reply(context, request, &found, |all, json| {
         json.value(&all.first().map(|it| encode(it, false)))
-    })
-    .await
+    });
+    Ok(reply.await?.with_warning(warning))
+}
+
+/// Names the rules of a policy that have no effect, in characters that a header can hold.
+fn warning_about(object: &Object) -> Option<String> {
+    let Body::Policy(policy) = &object.body else {
+        return None;
+    };
+    let text = AclRules::parse(&policy.text).ok()?.warnings.join("; ");
+    let kept = text.chars().take(WARNING_CHARS_MAX);
+    let ascii = kept.map(|char| if char.is_ascii() { char } else { '?' });
+    (!text.is_empty()).then(|| ascii.collect())
 }
 
 fn absent(kind: Kind) -> Refusal {
@@ -207,7 +220,8 @@ async fn put(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult
             ttl,
         }
     };
-    Reply::json(&params, &encode(&write(&context, edit).await?, false))
+    let written = write(&context, edit).await?;
+    Ok(Reply::json(&params, &encode(&written, false))?.with_warning(warning_about(&written)))
 }
 
 async fn write(context: &Context, edit: Edit) -> Result<Object, Refusal> {
