@@ -178,7 +178,12 @@ book:
     config/release/manual "${CARGO_TARGET_DIR:-target}/book"
     mdbook build "${CARGO_TARGET_DIR:-target}/book"
 
-# Operate the Helm chart on five real kubelets, for about 40 minutes; needs root, `nft` and micromamba: just kubernetes [drain scale]
+# Run the guides and `setup` on machines with real systemd; needs root and mmdebstrap: just machines [quick]
+machines *SCENARIOS:
+    cargo build --bin quorate
+    tests/machines/run "${CARGO_TARGET_DIR:-target}/debug/quorate" {{SCENARIOS}}
+
+# Operate the Helm chart on five real kubelets, for most of an hour; needs root, `nft` and micromamba: just kubernetes [drain scale]
 kubernetes *STEPS:
     cargo build --profile ci --bin quorate
     tests/kubernetes/run "${CARGO_TARGET_DIR:-target}/ci/quorate" "$(tests/released/build 21413b87)" {{STEPS}}
