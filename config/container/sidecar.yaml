@@ -1,5 +1,6 @@
 # A program with a client beside it, which registers the service `web`. Set the images, your program's
 # port, the CA's digest, and the servers' namespace and -datacenter. Give the servers the rule in docs/kubernetes.md.
+# Services have no namespaces: copies in staging and production both join web.service.consul, unless you rename one.
 
 apiVersion: v1
 kind: ServiceAccount

@@ -18,7 +18,7 @@ global:
   image: quorate:latest
   imagePullPolicy: IfNotPresent
   imagePullSecrets: []
-  # By default dc1. It cannot change after the installation.
+  # By default dc1. Servers cannot change it after the installation. With client.join, state that of those servers.
   datacenter: ""
   # The Secret that you create. The servers also read settings from its *.hcl and *.json files,
   # which override those given here.
@@ -37,6 +37,9 @@ global:
 server:
   # With false, the release has only clients, which need client.join.
   enabled: true
+  # Makes ACLs deny by default, whatever extraConfig and the Secret's settings say. It needs the secret file,
+  # and a change restarts the servers. Without it those settings apply again, and may open the API.
+  enforceACLs: false
   # 1, or 3 to 5. 0 stops the servers, and keeps their volumes.
   replicas: 3
   # The manual's page "Kubernetes" shows how to grow the volumes. Their class cannot change.
@@ -44,9 +47,9 @@ server:
   storageClass: ""
   resources:
     requests: {cpu: 100m, memory: 128Mi}
-  # With null, each server needs a node of its own. {} lets them share one, as null does in Consul's chart.
+  # With null, each server needs a node of its own. {} or "" lets them share one, as null does in Consul's chart.
   affinity: null
-  # By default the servers spread over the zones where they can.
+  # By default the servers spread over the zones where they can. [] or "" turns that off.
   topologySpreadConstraints: null
   nodeSelector: null
   tolerations: []
@@ -106,22 +109,26 @@ dns:
   enabled: true
   # ClusterIP, NodePort or LoadBalancer.
   type: ClusterIP
+  # The nodes' port for both UDP and TCP, such as 30053. The type NodePort needs it.
+  nodePort: null
   clusterIP: null
   annotations: null
   # Further fields of the Service's spec, such as loadBalancerIP or loadBalancerSourceRanges.
   additionalSpec: null
 
 ui:
-  # Serves the web page at /ui/ on the servers.
+  # Serves the web page at /ui/ on the servers. As in Consul's chart, false also removes the Service and the Ingress below.
   enabled: true
   # The Service NAME-ui is the way in from outside, to the web page and to the whole API. The chart refuses it
-  # unless ACLs deny by default. It restarts the servers with a flag that keeps the Secret from overriding that.
+  # until all servers run with server.enforceACLs, so an existing installation needs two upgrades.
+  # A rollback, `helm template` and Argo CD cannot see what runs: keep that order yourself, and never roll back
+  # from a revision without server.enforceACLs to one with this Service.
   service:
     # By default the Service exists if one of its values is set, or the Ingress is enabled.
     enabled: null
     # ClusterIP (the default), NodePort or LoadBalancer.
     type: null
-    # By default {http: 80, https: 443}.
+    # By default {http: 80, https: 443}. HTTPS needs the cluster's own CA, and the server name server.DATACENTER.consul.
     port: {}
     # Such as {http: 30080, https: 30443}. By default Kubernetes chooses them.
     nodePort: {}

@@ -1,5 +1,6 @@
 # Every value of the Services and the Ingress, partly as structures and partly as strings.
 server:
+  enforceACLs: true
   service: {annotations: {for: servers}}
 service:
   clusterIP: 10.96.0.50
@@ -7,6 +8,7 @@ service:
 dns:
   type: LoadBalancer
   clusterIP: 10.96.0.53
+  nodePort: 30054
   annotations: "for: resolvers"
   additionalSpec: "loadBalancerIP: 10.0.0.53"
 ui:

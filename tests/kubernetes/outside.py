@@ -16,12 +16,17 @@ def put_anonymously(site: Installation, address: str) -> str:
 
 
 def expose(site: Installation) -> None:
-    site.set_values(example("From outside", "ui:"))
+    site.set_values(example("From outside", "server:"))
     site.set_values("server:\n  extraConfig: {node_meta: {place: HOSTNAME POD_IP HOST_IP, text: $(POD_NAMESPACE) $$ $HOST_IP}}")
     with site.writing():
         site.apply()
         site.await_voters()
+        site.set_values(example("From outside", "ui:"))
+        site.set_values("dns:\n  type: NodePort\n  nodePort: 30053")
+        site.apply()
+    wait_until("the node's port answers", lambda: put_anonymously(site, NODE_PORT) != "000")
     assert put_anonymously(site, NODE_PORT) == "403"
+    assert site.run("kubectl get service quorate-dns -o jsonpath={..nodePort}") == "30053 30053"
     https_port = site.run("kubectl get service quorate-ui -o jsonpath={.spec.ports[1].nodePort}")
     site.run(f"""
         curl -fsS {NODE_PORT}/ui/
@@ -37,7 +42,8 @@ def expose(site: Installation) -> None:
     upgrade = "helm upgrade quorate config/helm -f values.yaml --set"
     assert "cannot change" in site.run(f"! {upgrade} dns.clusterIP=10.96.0.54 2>&1")
     site.run(f"{upgrade} service.clusterIP={site.address}")
-    # Later steps make other releases from these values, and the node's port is taken.
+    # Later steps make other releases from these values, and the nodes' ports are taken.
+    site.set_values("dns:\n  type: ClusterIP\n  nodePort: null")
     site.set_values("ui:\n  service: {type: NodePort}")
 
 
@@ -51,8 +57,17 @@ def expose_unprotected(_production: Installation) -> None:
     site.apply()
     wait_until("the API is open inside", lambda: put_anonymously(site, f"{site.address}:8500") == "200")
 
-    site.set_values("ui:\n  service: {type: NodePort, nodePort: {http: 30081}}")
-    site.run("helm upgrade quorate config/helm -f values.yaml")
+    upgrade = "helm upgrade quorate config/helm -f values.yaml"
+    way_in = "--set ui.service.type=NodePort,ui.service.nodePort.http=30081"
+    site.set_values(example("From outside", "server:"))
+    assert "quorate-0 runs without" in site.run(f"! {upgrade} {way_in} 2>&1")
+
+    # A rollout that has stalled leaves the open pod, although the StatefulSet has the value.
+    partition = """kubectl patch statefulset quorate --field-manager=test -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":%d}}}}'"""
+    site.run(f"{partition % 1}; {upgrade}")
+    assert "quorate-0 runs without" in site.run(f"! {upgrade} {way_in} 2>&1")
+    site.run(f"{partition % 0}; kubectl rollout status statefulset/quorate")
+    site.run(f"{upgrade} {way_in}")
 
     def is_refused() -> bool:
         status = put_anonymously(site, "10.10.0.12:30081")
@@ -60,6 +75,7 @@ def expose_unprotected(_production: Installation) -> None:
         return status == "403"
 
     wait_until("the node's port refuses a write without a token", is_refused)
+    assert site.run("curl -s -o /dev/null -w '%{http_code}' -X PUT 10.10.0.12:30081/v1/acl/bootstrap") == "403"
     site.follow("Uninstall", "helm uninstall")
 
 

@@ -16,8 +16,9 @@ CHART = ROOT / "config/helm"
 HERE = Path(__file__).parent
 CLIENTS = f"client: {{enabled: true, caDigest: 'sha256:{'0' * 64}'}}"
 NO_SECRET_FILE = "global: {secretFile: {secretKey: ''}}"
-NODE_PORT = "ui: {service: {type: NodePort}}"
-INGRESS = "ui: {ingress: {enabled: true, hosts: [{host: a.example.com}]}}"
+ENFORCED = "server: {enforceACLs: true}"
+NODE_PORT = ENFORCED + "\nui: {service: {type: NodePort}}"
+INGRESS = ENFORCED + "\nui: {ingress: {enabled: true, hosts: [{host: a.example.com}]}}"
 
 
 def run(*command: str | Path, text: str = "") -> str:
@@ -100,15 +101,21 @@ class Mistakes(Case):
 
     def test_null_in_a_key_without_a_default_is_refused(self) -> None:
         self.assert_refused("backup/url", "server: {backup: {url: null}}")
-        self.assert_refused("NAME", "server: {extraEnvironmentVars: {NAME: null}}")
+        self.assert_refused("NAME.*got null, want", "server: {extraEnvironmentVars: {NAME: null}}")
         self.assert_refused("join/0", "client: {join: [null]}")
 
     def test_unknown_value_is_refused(self) -> None:
         self.assert_refused("exposeService", "server: {exposeService: {enabled: true}}")
-        self.assert_refused("global.tls", "global: {tls: {enabled: true}}")
+        self.assert_refused("no value global.domain", "global: {domain: example}")
+        self.assert_refused("resources/requests", "server: {resources: {requests: ''}}")
         self.assert_refused("typ", "ui: {service: {typ: NodePort}}")
         self.assert_refused("dns/type", "dns: {type: Loadbalancer}")
         self.assert_refused("JSON object", "server: {extraConfig: '[1]'}")
+
+    def test_value_of_consul_is_refused_with_advice(self) -> None:
+        self.assert_refused("remove global.tls; the secret file", "global: {tls: {enabled: true}}")
+        self.assert_refused("remove global.acls; the secret file", "global: {acls: {manageSystemACLs: true}}")
+        self.assert_refused("client.join", "externalServers: {enabled: true}")
 
     def test_name_that_kubernetes_cannot_use_is_refused(self) -> None:
         for name in ("a" * 45, "2024-infra", "shop.prod"):
@@ -124,8 +131,10 @@ class Mistakes(Case):
         self.assertIn("{{ GetPrivateIP }}", render("server: {extraConfig: {advertise_addr: '{{ GetPrivateIP }}'}}").manifest)
 
     def test_incomplete_way_in_is_refused(self) -> None:
-        self.assert_refused("needs ui.service.type", "ui: {service: {nodePort: {http: 30080}}}")
-        self.assert_refused("needs hosts", "ui: {ingress: {enabled: true}}")
+        self.assert_refused("needs ui.service.type", ENFORCED, "ui: {service: {nodePort: {http: 30080}}}")
+        self.assert_refused("needs hosts", ENFORCED, "ui: {ingress: {enabled: true}}")
+        self.assert_refused("needs dns.nodePort", "dns: {type: NodePort}")
+        self.assert_refused("needs dns.type", "dns: {nodePort: 30053}")
         self.assert_refused("needs the Service", INGRESS, "ui: {service: {enabled: false}}")
         self.assert_refused("client.join", "server: {enabled: false}", CLIENTS)
         self.assert_refused("client.join", "server: {enabled: false}", "client: {join: [a]}")
@@ -133,9 +142,11 @@ class Mistakes(Case):
 
 
 class OpenApi(Case):
+    DENY = "server: {extraConfig: {acl: {enabled: true, default_policy: deny}}}"
     OPEN = (
         NO_SECRET_FILE,
         "server: {extraConfig: {acl: {enabled: false}}}",
+        "server: {extraConfig: {ACL: {Enabled: false}}}",
         "server: {extraConfig: {acl: [{default_policy: allow}]}}",
         """server: {extraConfig: '{"acl_default_policy": "allow"}'}""",
     )
@@ -145,20 +156,32 @@ class OpenApi(Case):
         for values in self.OPEN:
             self.assertIn("THE API IS OPEN", render(values).notes, values)
 
+    def test_notes_ask_for_the_bootstrap(self) -> None:
+        self.assertNotIn("acl bootstrap", render().notes)
+        self.assertIn("acl bootstrap", render(NO_SECRET_FILE, self.DENY).notes)
+
     def test_it_is_not_exposed(self) -> None:
-        for values in self.OPEN:
-            self.assert_refused("without ACLs", values, NODE_PORT)
-        for way_in in (INGRESS, "ui: {service: {type: LoadBalancer}}", "ui: {service: {additionalSpec: 'externalIPs: [10.0.0.1]'}}"):
-            self.assert_refused("without ACLs", NO_SECRET_FILE, way_in)
+        for way_in in (
+            "ui: {ingress: {enabled: true, hosts: [{host: a.example.com}]}}",
+            "ui: {service: {type: LoadBalancer}}",
+            "ui: {service: {port: {http: 8080}}}",
+            "ui: {service: {additionalSpec: 'externalIPs: [10.0.0.1]'}}",
+        ):
+            self.assert_refused("set server.enforceACLs", way_in)
+        self.assert_refused("needs a secret file", NO_SECRET_FILE, self.DENY, NODE_PORT)
         self.assert_refused("may not have ports", "dns: {additionalSpec: 'ports: [{port: 8500}]'}")
-        self.assert_refused("may not have ports", "ui: {service: {additionalSpec: {selector: {a: b}}}}")
+        self.assert_refused("may not have ports", ENFORCED, "ui: {service: {additionalSpec: {selector: {a: b}}}}")
 
     def test_way_in_leads_only_to_pods_that_deny(self) -> None:
-        release = render(NO_SECRET_FILE, "server: {extraConfig: {acl: {default_policy: deny}}}", NODE_PORT)
+        release = render("server: {extraConfig: {acl: {default_policy: allow}}}", NODE_PORT)
+        self.assertNotIn("IS OPEN", release.notes)
         self.assertIn('-hcl=acl { enabled = true, default_policy = "deny" }', release.arguments())
         selector = release.objects()["Service/quorate-ui"]["spec"]["selector"]
         self.assertEqual(selector, release.pod()["metadata"]["labels"])
         self.assertNotEqual(selector, render().pod()["metadata"]["labels"])
+
+    def test_way_in_does_not_change_the_servers(self) -> None:
+        self.assertEqual(render(NODE_PORT).pod(), render(ENFORCED).pod())
 
 
 class Values(Case):
@@ -178,6 +201,7 @@ class Values(Case):
         self.assertEqual(objects["Service/quorate"]["spec"]["clusterIP"], "10.96.0.50")
         dns = objects["Service/quorate-dns"]["spec"]
         self.assertEqual([dns["type"], dns["clusterIP"], dns["loadBalancerIP"]], ["LoadBalancer", "10.96.0.53", "10.0.0.53"])
+        self.assertEqual([port["nodePort"] for port in dns["ports"]], [30054, 30054])
         ui = objects["Service/quorate-ui"]["spec"]
         self.assertEqual([ui["type"], ui["loadBalancerSourceRanges"]], ["LoadBalancer", ["10.0.0.0/8"]])
         ports = [[port["port"], port["targetPort"], port["nodePort"]] for port in ui["ports"]]
@@ -193,10 +217,14 @@ class Values(Case):
 
     def test_services_follow_their_switches(self) -> None:
         self.assertEqual(render(INGRESS).objects()["Service/quorate-ui"]["spec"]["type"], "ClusterIP")
-        self.assertIn("quorate-ui", render("ui: {service: {enabled: true}}").manifest)
+        self.assertIn("quorate-ui", render(ENFORCED, "ui: {service: {enabled: true}}").manifest)
         self.assertNotIn("quorate-ui", render(NODE_PORT, "ui: {service: {enabled: false}}").manifest)
         self.assertNotIn("quorate-ui", render(NODE_PORT, INGRESS, "ui: {enabled: false}").manifest)
         self.assertNotIn("quorate-dns", render("dns: {enabled: false}").manifest)
+
+    def test_defaults_of_consul_change_nothing(self) -> None:
+        values = "{server: {enabled: '-'}, dns: {enabled: '-'}, ui: {enabled: '-', service: {nodePort: {http: null, https: null}}}}"
+        self.assertEqual(render(values).manifest, render().manifest)
 
     def test_clients_join_other_servers(self) -> None:
         join = """client: {join: [10.0.0.1, 'provider=aws tag_key=role tag_value="a: #$(b)"']}"""
@@ -237,6 +265,7 @@ class Released(Case):
             [],
             [CLIENTS, (HERE / "all-values.yaml").read_text()],
             [NO_SECRET_FILE, "global: {execProbes: true}"],
+            ["server: {affinity: '', topologySpreadConstraints: '', resources: {requests: null}}"],
             ["server: {affinity: null, resources: null, replicas: 0, backup: {url: 's3://a/b', retain: 0}}"],
             ["server: {replicas: 1, annotations: {vault: '{{ with secret \"a\" }}{{ .Data.b }}{{ end }}'}}"],
             [CLIENTS, "client: {extraConfig: {retry_join: [a], limits: {kv_max_value_size: 10485760}}}"],

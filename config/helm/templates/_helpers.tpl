@@ -25,20 +25,21 @@
 {{/* Whether the Service NAME-ui is asked for. */}}
 {{- define "quorate.isExposed" }}
 {{- $service := .Values.ui.service | default dict }}
-{{- $isWanted := or (values $service | compact) (.Values.ui.ingress).enabled }}
+{{- $hasPort := or ($service.port).http ($service.port).https ($service.nodePort).http ($service.nodePort).https }}
+{{- $isWanted := or $hasPort (omit $service "port" "nodePort" | values | compact) (.Values.ui.ingress).enabled }}
 {{- if and .Values.ui.enabled $isWanted (ne (toString $service.enabled) "false") }}true{{ end }}
 {{- end }}
 
 {{/*
-Whether the values make the servers' ACLs deny by default. The chart cannot read the Secret's settings.
-This searches the JSON, because the agent also takes a block as a list, and a boolean as a string.
+Whether the values make the servers' ACLs deny by default, for the notes. The chart cannot read the Secret's settings.
+This searches the JSON, because the agent also takes capitals, a block as a list, and a boolean as a string.
 */}}
 {{- define "quorate.deniesByDefault" }}
-{{- $extra := include "quorate.extraConfig" .Values.server | fromJson }}
+{{- $extra := include "quorate.extraConfig" .Values.server | lower | fromJson }}
 {{- $acl := pick $extra "acl" "acl_default_policy" | toJson }}
 {{- $isOn := or .Values.global.secretFile.secretKey (contains `default_policy":"deny"` $acl) }}
 {{- $isOff := regexMatch `default_policy":"allow"|"enabled":"?false` $acl }}
-{{- if and $isOn (not $isOff) }}true{{ end }}
+{{- if or .Values.server.enforceACLs (and $isOn (not $isOff)) }}true{{ end }}
 {{- end }}
 
 {{/* The extraConfig of the servers' or the clients' values, as JSON. */}}

@@ -9,7 +9,14 @@
 {{- /* A parent chart shares all its global values, so only a chart of its own can refuse some. */}}
 {{- $unknown := omit .Values.global "name" "image" "imagePullPolicy" "imagePullSecrets" "datacenter" "secretFile" "execProbes" "metrics" }}
 {{- if and .Chart.IsRoot $unknown }}
+  {{- range pick $unknown "acls" "tls" "gossipEncryption" | keys | sortAlpha }}
+    {{- fail (printf "remove global.%s; the secret file turns on ACLs, TLS and gossip encryption" .) }}
+  {{- end }}
   {{- fail (printf "this chart has no value global.%s; settings of the agent belong into server.extraConfig and client.extraConfig" (keys $unknown | sortAlpha | first)) }}
+{{- end }}
+
+{{- if hasKey .Values "externalServers" }}
+  {{- fail "remove externalServers; for servers elsewhere, set server.enabled to false, and list them in client.join" }}
 {{- end }}
 
 {{- /* Templates for other programs, such as the agent's {{ GetPrivateIP }}, pass as text. */}}
@@ -27,14 +34,19 @@
   {{- fail "without servers the release needs clients that join others; set client.enabled and client.join" }}
 {{- end }}
 
+{{- /* Without a secret file, the first caller of /v1/acl/bootstrap may get the management token. */}}
+{{- if and .Values.server.enforceACLs (not .Values.global.secretFile.secretKey) }}
+  {{- fail "server.enforceACLs needs a secret file; name it in global.secretFile.secretKey" }}
+{{- end }}
+
 {{- $service := .Values.ui.service | default dict }}
 {{- $ingress := .Values.ui.ingress | default dict }}
 {{- if include "quorate.isExposed" . }}
   {{- if not $hasServers }}
     {{- fail "ui.service and ui.ingress lead to the servers, and this release has none; remove those values" }}
   {{- end }}
-  {{- if not (include "quorate.deniesByDefault" .) }}
-    {{- fail "ui.service and ui.ingress would expose an API without ACLs; name the secret file in global.secretFile.secretKey, and do not turn ACLs off in server.extraConfig. If the Secret turns them on, state acl.default_policy: deny in server.extraConfig too" }}
+  {{- if not .Values.server.enforceACLs }}
+    {{- fail "ui.service and ui.ingress could expose an API without ACLs; set server.enforceACLs to true. If the servers already run, apply that first, without those values" }}
   {{- end }}
   {{- if and ($service.nodePort | default dict | values | compact) (not (has $service.type (list "NodePort" "LoadBalancer"))) }}
     {{- fail "ui.service.nodePort needs ui.service.type NodePort or LoadBalancer" }}
@@ -44,6 +56,14 @@
   {{- end }}
 {{- else if and .Values.ui.enabled $ingress.enabled }}
   {{- fail "ui.ingress needs the Service that ui.service.enabled turns off" }}
+{{- end }}
+
+{{- $dns := .Values.dns | default dict }}
+{{- if and (eq (toString $dns.type) "NodePort") (not $dns.nodePort) }}
+  {{- fail "dns.type NodePort needs dns.nodePort, such as 30053, because Kubernetes may choose different ports for UDP and TCP" }}
+{{- end }}
+{{- if and $dns.nodePort (not (has $dns.type (list "NodePort" "LoadBalancer"))) }}
+  {{- fail "dns.nodePort needs dns.type NodePort or LoadBalancer" }}
 {{- end }}
 
 {{- /* Other ports or another selector could expose an open API. */}}

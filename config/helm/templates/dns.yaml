@@ -21,7 +21,7 @@ spec:
   selector: {app.kubernetes.io/name: {{ $name }}-client}
   {{- end }}
   ports:
-    - {name: dns, port: 53, targetPort: 8600}
-    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
+    - {name: dns, port: 53, targetPort: 8600{{ with $dns.nodePort }}, nodePort: {{ . }}{{ end }}}
+    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP{{ with $dns.nodePort }}, nodePort: {{ . }}{{ end }}}
   {{- with $dns.additionalSpec }}{{ include "quorate.yaml" . | nindent 2 }}{{ end }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{- $server := .Values.server }}
 {{- $replicas := int $server.replicas }}
 
-{{- $settings := dict "auto_reload_config" true "ui_config" (pick .Values.ui "enabled") }}
+{{- $settings := dict "auto_reload_config" true "ui_config" (dict "enabled" (ne (toString .Values.ui.enabled) "false")) }}
 {{- $join := dict }}
 {{- with .Values.global.secretFile.secretKey }}
   {{- $_ := set $join "secret_file" (print "/consul/config/" .) }}
@@ -18,7 +18,7 @@
 {{- with $join }}{{ $_ := set $settings "secure_join" . }}{{ end }}
 {{- with $server.backup }}{{ $_ := set $settings "backup" . }}{{ end }}
 {{- $labels := dict }}
-{{- if include "quorate.isExposed" . }}{{ $_ := set $labels "quorate/default-policy" "deny" }}{{ end }}
+{{- if $server.enforceACLs }}{{ $_ := set $labels "quorate/default-policy" "deny" }}{{ end }}
 {{- $pod := dict "name" $name "global" .Values.global "values" $server "settings" $settings "labels" $labels -}}
 
 apiVersion: policy/v1
@@ -78,8 +78,8 @@ spec:
             # The API lists a pod before DNS does.
             - -retry-join=provider=k8s namespace=$(POD_NAMESPACE) include_not_ready=true label_selector="app.kubernetes.io/name={{ $name }}"
             {{- include "quorate.commonArguments" $pod | nindent 12 }}
-            {{- if include "quorate.isExposed" . }}
-            # A flag overrides all files, so no setting in the Secret can open the API to the outside.
+            {{- if $server.enforceACLs }}
+            # A flag overrides all files, so no setting in the Secret can open the API.
             - -hcl=acl { enabled = true, default_policy = "deny" }
             {{- end }}
           {{- include "quorate.container" $pod | nindent 10 }}

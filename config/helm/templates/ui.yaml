@@ -12,7 +12,7 @@ metadata:
   {{- include "quorate.fields" (list 2 (pick $service "annotations")) }}
 spec:
   type: {{ $service.type | default "ClusterIP" }}
-  # During a rollout, the second label leaves out older pods, which may have an open API.
+  # The second label leaves out pods without server.enforceACLs, because a rollback and `helm template` cannot check for them.
   selector: {app.kubernetes.io/name: {{ $name }}, quorate/default-policy: deny}
   ports:
     - name: http
