@@ -98,7 +98,10 @@ impl Machine {
     pub fn choose_without_lookup(&self) -> Option<Choice> {
         let kept = self.kept.as_ref();
         if let Some(kept) = kept.and_then(|kept| kept.find_in(&self.addresses)) {
-            return Some(choice(kept.ip, "the agent had it in its last run"));
+            return Some(choice(
+                kept.ip,
+                "the agent used that interface in its last run",
+            ));
         }
         let ip = self.only_private?;
         let is_bridge = |own: &LocalAddress| own.ip == ip && own.is_on_bridge();

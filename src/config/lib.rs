@@ -259,7 +259,7 @@ impl Unchecked {
         Self::read(CommandLine::from_matches(matches))
     }
 
-    fn read(given: CommandLine) -> Result<Self, ConfigErrors> {
+    pub fn read(given: CommandLine) -> Result<Self, ConfigErrors> {
         // A stray positional argument stops flag parsing, so any flags after it were not read. Report
         // the stray argument and stop. Validating without those flags could give misleading errors.
         if let Some(error) = given.extra_error() {

@@ -15,6 +15,8 @@ pub(super) enum Change {
     User,
     DataDir(PathBuf),
     File(File),
+    /// A copy from an earlier run, which the command no longer names.
+    Removal(PathBuf),
 }
 
 pub(super) struct File {
@@ -92,6 +94,7 @@ impl Change {
         let agent = Owner::named(USER).ok();
         match self {
             Self::User => agent.is_none(),
+            Self::Removal(_) => true,
             // A folder with content keeps its owner, because the setting may name the wrong one.
             Self::DataDir(path) => {
                 let owner = path.metadata().ok().map(|found| found.uid());
@@ -107,6 +110,7 @@ impl Change {
         match self {
             Self::User => format!("create the user {USER}"),
             Self::DataDir(path) => format!("create the data directory {}", path.display()),
+            Self::Removal(path) => format!("remove {}", path.display()),
             Self::File(file) => format!("write {}", file.path.display()),
         }
     }
@@ -114,6 +118,7 @@ impl Change {
     pub(super) fn apply(&self) -> io::Result<()> {
         match self {
             Self::User => create_user(),
+            Self::Removal(path) => fs::remove_file(path),
             Self::DataDir(path) => {
                 let agent = Owner::named(USER)?;
                 create_folder(path)?;

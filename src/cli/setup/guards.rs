@@ -1,7 +1,7 @@
 //! What `setup` refuses, because a slip in its flags would cost a cluster its data or its protection.
 
 use quorate_agent::is_member;
-use quorate_base::tls::ClusterSecret;
+use quorate_base::tls::{ClusterSecret, Stage};
 use quorate_config::{AgentConfig, Mode};
 
 use super::change::{File, Kind};
@@ -61,7 +61,8 @@ pub(super) fn same_cluster(
     })
 }
 
-/// Two steps of a rotation share a CA, and the files of two clusters do not.
+/// Only the next step of a rotation may replace a secret file. An earlier one would bring back
+/// credentials that were dropped, perhaps because they were stolen.
 fn same_secret(
     current: Option<&AgentConfig>,
     next: &AgentConfig,
@@ -75,7 +76,7 @@ fn same_secret(
             .as_deref()
             .and_then(|path| read_secret(path).ok()),
     };
-    let Some(new) = new.map(|secret| secret.stage().cas) else {
+    let Some(new) = new.map(|secret| secret.stage()) else {
         return Ok(());
     };
     let in_use = current.and_then(|current| current.secret.file.as_deref());
@@ -83,14 +84,22 @@ fn same_secret(
         .into_iter()
         .chain(given.map(|file| file.path.as_path()))
     {
-        if read_secret(path).is_ok_and(|old| !old.stage().cas.iter().any(|ca| new.contains(ca))) {
+        if read_secret(path).is_ok_and(|old| old.stage() != new && !follows(&old.stage(), &new)) {
             return Err(format!(
-                "{} belongs to another cluster than the given secret file, or a step of a rotation \
-                 lies between the two. To move this machine to another cluster, stop the agent, and \
-                 move that file and the data directory aside",
+                "the given secret file is neither the same as {0} nor the next step of its rotation. \
+                 If your copy is outdated, use -secret-file={0}. If that file belongs to another \
+                 cluster, stop the agent, and move the file and the data directory aside",
                 path.display()
             ));
         }
     }
     Ok(())
+}
+
+fn follows(old: &Stage, new: &Stage) -> bool {
+    let steps = (old.step.as_str(), new.step.as_str());
+    matches!(
+        steps,
+        ("none", "add") | ("add", "switch") | ("switch", "none")
+    ) && old.works_with(new)
 }

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use quorate_base::host::open_regular;
 use quorate_base::tls::ClusterSecret;
-use quorate_config::{AgentConfig, CommandLine, Setting};
+use quorate_config::{AgentConfig, CommandLine, Setting, Unchecked};
 use quorate_server::enrol::Rules;
+use serde_json::json;
 
 use super::change::{Change, File, Kind};
 use super::{CONFIG_DIR, USER, guards};
@@ -20,6 +21,8 @@ use crate::cli::lasting_token::read_token;
 pub(super) const OWN_FILE: &str = "zz-setup.hcl";
 /// Begins the files that the next run may replace.
 const HEADER: &str = "# Written by `quorate setup`, which replaces this file at each run.";
+/// Begins the line of that file which lists the copies of the given configuration files.
+const COPIED: &str = "# Copied by that command, and removed once it no longer names them: ";
 const DATA_DIR: &str = "/opt/consul";
 const PACKAGE_PROGRAM: &str = "/usr/bin/quorate";
 const PACKAGE_UNIT: &str = include_str!("../../../config/debian/quorate.service");
@@ -52,27 +55,29 @@ impl Plan {
             CommandLine::of_paths(Vec::from_iter(folder.exists().then(|| folder.clone())));
         let mut kept = by_name(&installed)?;
         kept.retain(|(name, _)| !named.iter().any(|(other, _)| other == name));
+        let copied_before = copied_files(&folder);
+        let was_copied =
+            |name: &OsString| copied_before.iter().any(|copied| name == copied.as_str());
+        let dropped: Vec<Named> = kept.extract_if(.., |(name, _)| was_copied(name)).collect();
         let next = settings(&mut given, &kept, &named)?;
 
-        let current = installed
-            .check_anywhere(check_query)
-            .ok()
-            .map(|(config, _warnings)| config);
+        let current = load(&installed).ok();
         guards::same_cluster(current.as_ref(), &next, &files)?;
+        let mut copied = Vec::new();
         for (name, source) in named {
-            let content =
-                fs::read(&source).map_err(|error| format!("{}: {error}", source.display()))?;
-            files.push(file(folder.join(name), content, Kind::Settings));
+            let path = folder.join(&name);
+            if was_copied(&name) || source.canonicalize().ok() != path.canonicalize().ok() {
+                copied.push(name.to_string_lossy().into_owned());
+            }
+            files.push(copy(&source, path)?);
         }
-        let own = format!(
-            "{HEADER}\n# Settings that have no flag belong in other files of this folder.\n\n{}",
-            given.to_hcl()
-        );
+        let own = format!("{HEADER}\n{COPIED}{}\n\n{}", json!(copied), given.to_hcl());
         files.push(file(folder.join(OWN_FILE), own.into(), Kind::Settings));
         let program = service_files(root, &mut files)?;
 
         let mut changes = vec![Change::User];
         changes.extend(next.data_dir.clone().map(Change::DataDir));
+        changes.extend(dropped.into_iter().map(|(_, path)| Change::Removal(path)));
         changes.extend(files.into_iter().map(Change::File));
         changes.retain(Change::is_needed);
         Ok(Self {
@@ -92,7 +97,15 @@ impl Plan {
     pub(super) fn files(&self) -> impl Iterator<Item = &File> {
         self.changes.iter().filter_map(|change| match change {
             Change::File(file) => Some(file),
-            Change::User | Change::DataDir(_) => None,
+            Change::User | Change::DataDir(_) | Change::Removal(_) => None,
+        })
+    }
+
+    /// Whether the file at `path` is written or removed.
+    pub(super) fn touches(&self, path: &Path) -> bool {
+        self.changes.iter().any(|change| match change {
+            Change::File(File { path: touched, .. }) | Change::Removal(touched) => touched == path,
+            Change::User | Change::DataDir(_) => false,
         })
     }
 
@@ -137,6 +150,36 @@ const fn file(path: PathBuf, content: Vec<u8>, kind: Kind) -> File {
         content,
         kind,
     }
+}
+
+/// The names of the configuration files that the last run has copied into the folder.
+fn copied_files(folder: &Path) -> Vec<String> {
+    let own = fs::read_to_string(folder.join(OWN_FILE)).unwrap_or_default();
+    let list = own.lines().find_map(|line| line.strip_prefix(COPIED));
+    list.and_then(|list| serde_json::from_str(list).ok())
+        .unwrap_or_default()
+}
+
+fn copy(source: &Path, path: PathBuf) -> Result<File, String> {
+    let content = fs::read(source).map_err(|error| format!("{}: {error}", source.display()))?;
+    // A shell leaves an empty file if the command that should fill it fails.
+    if content.is_empty() && path.metadata().is_ok_and(|found| found.len() > 0) {
+        return Err(format!(
+            "{} is empty, and would replace {}",
+            source.display(),
+            path.display()
+        ));
+    }
+    Ok(file(path, content, Kind::Settings))
+}
+
+/// Loads settings with this machine's name and addresses. If an interface is missing, a made-up one
+/// stands for it, and `preflight` reports that.
+fn load(given: &CommandLine) -> Result<AgentConfig, String> {
+    let anywhere = given.clone().check_anywhere(check_query);
+    let (config, _warnings) = anywhere.map_err(|errors| errors.to_string())?;
+    let here = Unchecked::read(given.clone()).and_then(|read| read.check(check_query));
+    Ok(here.map_or(config, |loaded| loaded.config))
 }
 
 /// Reads the secret file and the token, and points their flags to the installed copies.
@@ -215,18 +258,12 @@ fn settings(
     if !given.states("data_dir") {
         given.set_flag("data_dir", DATA_DIR.to_owned());
     }
-    let check = |given: &CommandLine| {
-        let checked = given.clone().check_anywhere(check_query);
-        checked
-            .map(|(config, _warnings)| config)
-            .map_err(|errors| errors.to_string())
-    };
-    let meant = check(given)?;
+    let meant = load(given)?;
     given.paths = in_given_order()
         .collect::<BTreeMap<_, _>>()
         .into_values()
         .collect();
-    let next = check(given)?;
+    let next = load(given)?;
     let mut overridden = meant.differences(&next).into_iter();
     if let Some(setting) = overridden.find(|setting| setting.kind != quorate_config::Kind::List) {
         return Err(format!(

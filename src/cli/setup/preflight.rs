@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
 use std::path::Path;
 use std::process::Stdio;
 
+use quorate_agent::is_member;
 use quorate_agent::preflight::{Check, Outcome};
 use serde::Deserialize;
 
@@ -54,7 +55,14 @@ pub(super) async fn run(plan: &Plan, waits: bool, world: &mut World) -> Result<(
             .is_empty()
             .then_some(Check::Secret),
     );
-    let failed = || rows.iter().filter(|row| has(row, Outcome::Failed));
+    // A single peer may be restarting, and a member has to be changeable while its peers are down.
+    let is_peer = |row: &Row| row.check == Check::Peer.as_str();
+    let excuses_peers = plan.next.data_dir.as_deref().is_some_and(is_member)
+        || rows
+            .iter()
+            .any(|row| is_peer(row) && has(row, Outcome::Passed));
+    let counts = |row: &&Row| has(row, Outcome::Failed) && !(is_peer(row) && excuses_peers);
+    let failed = || rows.iter().filter(counts);
     if failed().any(|row| local.iter().any(|check| row.check == check.as_str())) {
         return Err("a check has failed".to_owned());
     }
@@ -96,9 +104,8 @@ fn stage(plan: &Plan, copy: &Path, user: Owner) -> io::Result<Vec<String>> {
     chown(copy, None, Some(user.gid))?;
     fs::set_permissions(copy, Permissions::from_mode(0o750))?;
     for entry in fs::read_dir(CONFIG_DIR).into_iter().flatten().flatten() {
-        let is_replaced = plan.files().any(|file| file.path == entry.path());
         // This process passes on the variables of consul.env.
-        if !is_replaced && entry.file_name() != "consul.env" {
+        if !plan.touches(&entry.path()) && entry.file_name() != "consul.env" {
             symlink(entry.path(), copy.join(entry.file_name()))?;
         }
     }

@@ -102,6 +102,21 @@ fn repeated_plan_changes_only_what_differs() {
 }
 
 #[test]
+fn only_an_earlier_copy_is_removed_when_the_command_drops_its_file() {
+    let machine = Machine::with_package();
+    machine.write("web.hcl", "services { name = \"web\" }");
+    machine.write("etc/consul.d/own.hcl", "");
+    machine.install("--config-file=~/web.hcl --config-file=~/etc/consul.d/own.hcl");
+    let plan = machine.plan("").unwrap();
+    let is_touched = |name| plan.touches(&machine.path("etc/consul.d").join(name));
+    assert!(is_touched("web.hcl") && !is_touched("own.hcl") && !is_touched("consul.hcl"));
+    assert!(plan.next.definitions.services.is_empty());
+
+    machine.write("web.hcl", "");
+    machine.refuses("--config-file=~/web.hcl", "is empty");
+}
+
+#[test]
 fn bad_input_is_refused_with_its_own_name() {
     let machine = Machine::with_package();
     machine.write("typo.hcl", "\nsevrer = true");
@@ -125,7 +140,7 @@ fn bad_input_is_refused_with_its_own_name() {
 }
 
 #[test]
-fn secret_is_replaced_only_by_a_step_of_its_rotation() {
+fn secret_is_replaced_only_by_the_next_step_of_its_rotation() {
     let machine = Machine::with_package();
     let mut secret = ClusterSecret::new().unwrap();
     machine.write("given.secret", &secret.reveal());
@@ -133,9 +148,12 @@ fn secret_is_replaced_only_by_a_step_of_its_rotation() {
     machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
     machine.refuses(SERVER, "belongs to another cluster");
     for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
+        let before = secret.reveal();
         secret.rotate(step).unwrap();
         machine.write("given.secret", &secret.reveal());
         assert_eq!(machine.install(SERVER), ["cluster.secret"]);
+        machine.write("given.secret", &before);
+        machine.refuses(SERVER, "your copy is outdated");
     }
 }
 
