@@ -22,7 +22,7 @@ data "aws_ami_ids" "debian" {
 
   filter {
     name   = "name"
-    values = ["debian-13-${var.architecture}-*"]
+    values = ["debian-13-${var.architecture}-20*"]
   }
 }
 

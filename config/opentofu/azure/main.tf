@@ -28,19 +28,16 @@ locals {
   backup_url = "azure://${azurerm_storage_container.backups.name}?account=${azurerm_storage_account.backups.name}"
   secret_url = "${azurerm_key_vault.cluster.vault_uri}secrets/cluster"
 
-  groups = {
-    server = {
-      size          = var.server_count
-      type          = coalesce(var.server_instance_type, local.is_arm ? "Standard_D2ps_v5" : "Standard_D2s_v5")
-      image         = var.image_id
-      backend_pools = null
-    }
-    client = {
-      size          = var.client_count
-      type          = coalesce(var.client_instance_type, local.is_arm ? "Standard_B2pls_v2" : "Standard_B2ls_v2")
-      image         = var.client_image_id == null ? var.image_id : var.client_image_id
-      backend_pools = var.client_backend_pool_ids
-    }
+  # What both scale sets have in common.
+  machines = {
+    resource_group_name           = azurerm_resource_group.cluster.name
+    location                      = var.location
+    subnet_id                     = var.subnet_id
+    application_security_group_id = azurerm_application_security_group.agents.id
+    stock_sku                     = local.is_arm ? "13-arm64" : "13-gen2"
+    ssh_public_key                = var.ssh_public_key
+    disk_gib                      = var.disk_gib
+    ready_port                    = module.agent.ready_port
   }
 }
 
@@ -93,120 +90,18 @@ module "agent" {
   client_waits_for_services = var.client_waits_for_services
 }
 
-# The sets are uniform, because a flexible one takes a new image only with a feature flag of the subscription.
-resource "azurerm_linux_virtual_machine_scale_set" "agent" {
-  for_each = local.groups
+module "server" {
+  source = "./scale-set"
 
-  name                = "${var.name}-${each.key}"
-  resource_group_name = azurerm_resource_group.cluster.name
-  location            = var.location
-  sku                 = each.value.type
-  instances           = coalesce(each.value.size, 0)
-  zones               = ["1", "2", "3"]
-  admin_username      = "azureuser"
-  source_image_id     = each.value.image
-  custom_data         = base64encode(module.agent.scripts[each.key])
-
-  # Otherwise Azure starts extra machines and deletes some, which may have founded the cluster by then.
-  overprovision = false
-
-  # Otherwise the set ends at 100 machines.
-  single_placement_group = false
-
-  dynamic "source_image_reference" {
-    for_each = each.value.image == null ? [local.is_arm ? "13-arm64" : "13-gen2"] : []
-
-    content {
-      publisher = "Debian"
-      offer     = "debian-13"
-      sku       = source_image_reference.value
-      version   = "latest"
-    }
-  }
-
-  admin_ssh_key {
-    username   = "azureuser"
-    public_key = var.ssh_public_key
-  }
-
-  identity {
-    type         = "UserAssigned"
-    identity_ids = [local.identities[each.key].id]
-  }
-
-  # With a write cache, a host's crash could lose what Raft has stored.
-  os_disk {
-    caching              = "ReadOnly"
-    disk_size_gb         = var.disk_gib
-    storage_account_type = "Premium_LRS"
-  }
-
-  network_interface {
-    name                      = "primary"
-    primary                   = true
-    network_security_group_id = azurerm_network_security_group.agent[each.key].id
-
-    ip_configuration {
-      name                                   = "primary"
-      primary                                = true
-      subnet_id                              = var.subnet_id
-      application_security_group_ids         = [azurerm_application_security_group.agents.id]
-      load_balancer_backend_address_pool_ids = each.value.backend_pools
-    }
-  }
-
-  # Keeps the console, where the boot script says why it waits.
-  boot_diagnostics {}
-
-  extension {
-    name                 = "ready"
-    publisher            = "Microsoft.ManagedServices"
-    type                 = "ApplicationHealthLinux"
-    type_handler_version = "1.0"
-    settings             = jsonencode({ protocol = "tcp", port = module.agent.ready_port })
-
-    # Running machines do not get new custom data. A change of the extension makes Azure replace them.
-    force_update_tag = substr(sha256(module.agent.scripts[each.key]), 0, 32)
-  }
-
-  # An old machine is deleted only once its replacement is healthy, and the first that is not stops the upgrade.
-  # A change of the policy would replace the set, and end all its machines at once.
-  upgrade_mode = "Rolling"
-
-  rolling_upgrade_policy {
-    maximum_surge_instances_enabled         = true
-    max_batch_instance_percent              = each.key == "server" ? 5 : 20
-    max_unhealthy_upgraded_instance_percent = 0
-    cross_zone_upgrades_enabled             = false
-    pause_time_between_batches              = "PT30S"
-
-    # What a broken image has left behind must not block the way back.
-    max_unhealthy_instance_percent         = 100
-    prioritize_unhealthy_instances_enabled = true
-  }
-
-  # The time covers a boot, a restore, and the ten minutes that a new role may take to work.
-  automatic_instance_repair {
-    enabled      = true
-    action       = "Replace"
-    grace_period = "PT30M"
-  }
-
-  # Gives an agent the time to leave before its machine ends.
-  termination_notification {
-    enabled = true
-    timeout = "PT5M"
-  }
-
-  # An apply waits for the upgrade, in which each batch waits for that notice.
-  timeouts {
-    update = "4h"
-  }
-
-  lifecycle {
-    # The autoscale setting keeps the size.
-    ignore_changes = [instances, rolling_upgrade_policy]
-  }
+  name              = "${var.name}-server"
+  is_server         = true
+  size              = var.server_count
+  instance_type     = coalesce(var.server_instance_type, local.is_arm ? "Standard_D2ps_v5" : "Standard_D2s_v5")
+  image_id          = var.image_id
+  script            = module.agent.scripts.server
+  identity_id       = azurerm_user_assigned_identity.server.id
+  security_group_id = azurerm_network_security_group.agent["server"].id
+  common            = local.machines
 
   # `tofu destroy` must keep these until the agents have left.
   depends_on = [
@@ -218,22 +113,20 @@ resource "azurerm_linux_virtual_machine_scale_set" "agent" {
   ]
 }
 
-# Deleting a machine shrinks its set. This brings the set back to its size.
-resource "azurerm_monitor_autoscale_setting" "size" {
-  for_each = { for role, group in local.groups : role => group.size if group.size != null }
+module "client" {
+  source = "./scale-set"
 
-  name                = "${var.name}-${each.key}"
-  resource_group_name = azurerm_resource_group.cluster.name
-  location            = var.location
-  target_resource_id  = azurerm_linux_virtual_machine_scale_set.agent[each.key].id
+  name              = "${var.name}-client"
+  is_server         = false
+  size              = var.client_count
+  instance_type     = coalesce(var.client_instance_type, local.is_arm ? "Standard_B2pls_v2" : "Standard_B2ls_v2")
+  image_id          = var.client_image_id == null ? var.image_id : var.client_image_id
+  script            = module.agent.scripts.client
+  identity_id       = azurerm_user_assigned_identity.client.id
+  security_group_id = azurerm_network_security_group.agent["client"].id
+  backend_pool_ids  = var.client_backend_pool_ids
+  common            = local.machines
 
-  profile {
-    name = "fixed"
-
-    capacity {
-      minimum = each.value
-      default = each.value
-      maximum = each.value
-    }
-  }
+  # A new client may need the servers' new rule, and Azure gives up an upgrade within minutes.
+  depends_on = [module.server]
 }

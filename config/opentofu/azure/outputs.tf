@@ -20,12 +20,12 @@ output "resource_group_name" {
 
 output "client_group_name" {
   description = "The name of the clients' scale set, and of their security group."
-  value       = azurerm_linux_virtual_machine_scale_set.agent["client"].name
+  value       = module.client.set.name
 }
 
 output "client_group_id" {
   description = "The clients' scale set. With `client_count = null`, attach your autoscale setting to it."
-  value       = azurerm_linux_virtual_machine_scale_set.agent["client"].id
+  value       = module.client.set.id
 }
 
 output "client_role" {

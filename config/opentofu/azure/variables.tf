@@ -130,7 +130,7 @@ variable "client_instance_type" {
 }
 
 variable "client_count" {
-  description = "How many clients run. With null, the module leaves the number to an autoscaler of your own."
+  description = "How many clients run, at most 1,000. With null, the module leaves the number to an autoscaler of your own."
   type        = number
   default     = 1
 }

@@ -17,9 +17,10 @@ resource "google_service_account" "client" {
   display_name = "Quorate clients of ${var.name}"
 }
 
+# The id of a deleted role stays blocked for weeks, so each creation gets a new one.
 resource "google_project_iam_custom_role" "find_servers" {
   project     = var.project
-  role_id     = "${replace(var.name, "-", "_")}_find_servers"
+  role_id     = "${replace(var.name, "-", "_")}_find_servers_${google_service_account.server.unique_id}"
   title       = "Find the Quorate servers of ${var.name}"
   permissions = ["compute.instances.get", "compute.instances.list", "compute.zones.list"]
 }

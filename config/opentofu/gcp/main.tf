@@ -147,7 +147,7 @@ resource "google_compute_region_instance_group_manager" "agent" {
     type                  = "PROACTIVE"
     minimal_action        = "REPLACE"
     replacement_method    = "SUBSTITUTE"
-    max_surge_fixed       = 3
+    max_surge_fixed       = each.key == "server" ? 3 : max(3, ceil(coalesce(var.client_count, 0) / 10))
     max_unavailable_fixed = 0
 
     # To even out the zones, the group would delete a server without waiting for its replacement.

@@ -28,7 +28,7 @@ source "amazon-ebs" "debian" {
   ssh_clear_authorized_keys = true
 
   source_ami_filter {
-    filters     = { name = "debian-13-${var.architecture}-*" }
+    filters     = { name = "debian-13-${var.architecture}-20*" }
     owners      = ["136693071363"] # Debian
     most_recent = true
   }

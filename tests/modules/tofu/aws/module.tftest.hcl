@@ -72,7 +72,7 @@ run "arm_image_gets_graviton" {
   }
 
   assert {
-    condition     = one(data.aws_ami_ids.debian.filter).values == toset(["debian-13-arm64-*"])
+    condition     = one(data.aws_ami_ids.debian.filter).values == toset(["debian-13-arm64-20*"])
     error_message = "The image is not for ARM."
   }
 

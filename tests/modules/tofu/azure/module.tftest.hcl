@@ -41,7 +41,7 @@ mock_provider "azuread" {
   mock_resource "azuread_application_registration" {
     defaults = {
       id        = "/applications/00000000-0000-0000-0000-0000000000a0"
-      client_id = "00000000-0000-0000-0000-0000000000a1"
+      client_id = "6f1c2b7e-53a4-4d19-9c60-2e8b7a41d0a1"
     }
   }
 }
@@ -75,17 +75,17 @@ variables {
 
 run "stock_debian_installs_the_package" {
   assert {
-    condition     = azurerm_linux_virtual_machine_scale_set.agent["server"].source_image_reference[0].sku == "13-gen2"
+    condition     = module.server.set.stock_sku == "13-gen2"
     error_message = "The servers do not start Debian."
   }
 
   assert {
-    condition     = strcontains(base64decode(azurerm_linux_virtual_machine_scale_set.agent["client"].custom_data), var.package.url)
+    condition     = strcontains(module.agent.scripts.client, var.package.url)
     error_message = "The clients do not install the package."
   }
 
   assert {
-    condition     = !azurerm_linux_virtual_machine_scale_set.agent["server"].overprovision
+    condition     = !module.server.set.overprovisions
     error_message = "Azure may delete servers that have founded the cluster."
   }
 }
@@ -97,7 +97,7 @@ run "arm_gets_its_image_and_sizes" {
 
   assert {
     condition = [
-      for set in azurerm_linux_virtual_machine_scale_set.agent : "${set.sku} ${set.source_image_reference[0].sku}"
+      for set in [module.client.set, module.server.set] : "${set.instance_type} ${set.stock_sku}"
     ] == ["Standard_B2pls_v2 13-arm64", "Standard_D2ps_v5 13-arm64"]
     error_message = "The machines are not for ARM."
   }
@@ -110,12 +110,12 @@ run "clients_can_have_their_own_image_and_autoscaler" {
   }
 
   assert {
-    condition     = [for set in azurerm_linux_virtual_machine_scale_set.agent : length(set.source_image_reference)] == [0, 1]
+    condition     = module.client.set.stock_sku == null && module.server.set.stock_sku != null
     error_message = "client_image_id is not for the clients alone."
   }
 
   assert {
-    condition     = keys(azurerm_monitor_autoscale_setting.size) == ["server"]
+    condition     = module.server.set.keeps_size && !module.client.set.keeps_size
     error_message = "A scale set can have only one autoscale setting."
   }
 }

@@ -8,8 +8,9 @@ mock_provider "google" {
 override_resource {
   target = google_service_account.server
   values = {
-    email  = "quorate-server@shop-prod.iam.gserviceaccount.com"
-    member = "serviceAccount:quorate-server@shop-prod.iam.gserviceaccount.com"
+    unique_id = "112233445566778899001"
+    email     = "quorate-server@shop-prod.iam.gserviceaccount.com"
+    member    = "serviceAccount:quorate-server@shop-prod.iam.gserviceaccount.com"
   }
 }
 
