@@ -25,9 +25,6 @@ const MEMORY_DIVISOR: usize = 8;
 /// An estimate for an entry's tasks and its blocking read.
 const ENTRY_BYTES: usize = 4 << 10;
 
-/// A refresh that has failed for this long raises a warning. An election takes less.
-const WARN_AFTER: Duration = Duration::from_secs(10);
-
 /// An entry that has not been requested for this long is dropped, unless no server could replace it.
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
@@ -186,7 +183,6 @@ impl Cache {
         let oldest = lock(&self.entries)
             .values()
             .filter_map(|entry| entry.latest.borrow().failure.clone())
-            .filter(|failure| failure.since.elapsed() >= WARN_AFTER)
             .min_by_key(|failure| failure.since)?;
         Some(Warning::new(
             format!(

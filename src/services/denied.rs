@@ -199,7 +199,7 @@ impl Services {
 
     /// The distinct tokens that checks were registered with, each with a description for the operator.
     #[doc(hidden)]
-    pub fn tokens_of_checks(&self) -> Vec<(String, Secret)> {
+    pub fn tokens_in_use(&self) -> Vec<(String, Secret)> {
         self.read(|table| {
             let mut seen = HashSet::new();
             let mut tokens = Vec::new();

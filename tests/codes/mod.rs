@@ -1,16 +1,18 @@
-//! Generates the page about reason codes from the list of reasons. `UPDATE=1 cargo test codes`
-//! writes it.
+//! Generates the page about reason codes from the tables of reasons and warnings.
+//! `UPDATE=1 cargo test codes` writes it.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
 
 use quorate::types::{Reason, Stage};
+use quorate_autojoin::why::WarningCode;
 
 /// The text before the codes: how to read them.
 const BEFORE: &str = include_str!("before.md");
-/// The text after the codes: causes and warnings.
-const AFTER: &str = include_str!("after.md");
+const CAUSES: &str = "These tell apart the mistakes that share a reason.";
+const WARNINGS: &str = "A warning changes neither the probes nor an exit code. It begins and ends with \
+    its cause, unless its entry gives a time. The log has `warning raised` and `warning cleared`.";
 
 /// The chapters in their order.
 const STAGES: [Stage; 5] = [
@@ -37,7 +39,26 @@ fn page() -> String {
             .unwrap();
         }
     }
-    write!(text, "\n{AFTER}").unwrap();
+    let (causes, warnings) = WarningCode::MANUAL.split_first().unwrap();
+    write!(text, "\n## Causes\n\n{CAUSES}\n\n{}", list(causes.1)).unwrap();
+    write!(text, "\n## Warnings\n\n{WARNINGS}\n").unwrap();
+    for (subject, entries) in warnings {
+        write!(text, "\n### {subject}\n\n{}", list(entries)).unwrap();
+    }
+    text
+}
+
+fn list(entries: &[(WarningCode, &str)]) -> String {
+    let mut text = String::new();
+    for (code, entry) in entries {
+        let time = match (code.raise_after().as_secs(), code.clear_after().as_secs()) {
+            (0, 0) => String::new(),
+            (0, kept @ 86_400..) => format!(" (for {} days)", kept / 86_400),
+            (0, kept) => format!(" (for {kept} s)"),
+            (delay, _) => format!(" (after {delay} s)"),
+        };
+        writeln!(text, "- `{}`{time}: {entry}", code.as_str()).unwrap();
+    }
     text
 }
 

@@ -1,16 +1,12 @@
 //! Remembers the DNS lookups that were refused, so that a warning can say why.
 
 use std::sync::Mutex;
-use std::time::Duration;
 
 use quorate_api::{ErrorKind, NodeError, Outcome, Selection};
-use quorate_autojoin::why::Warning;
+use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::host::lock;
 use tokio::time::Instant;
-
-/// How long a DNS lookup that ACLs have emptied, or that a rate has refused, is reported.
-const DNS_TTL: Duration = Duration::from_mins(1);
 
 /// The last DNS lookups that were refused. A DNS response cannot say why.
 #[derive(Debug, Default)]
@@ -59,12 +55,13 @@ impl DeniedLookup {
     /// The last lookup that ACLs have emptied, while it is still reported.
     pub(crate) fn recently_emptied(&self) -> Option<Selection> {
         let (at, selection) = lock(&self.by_acls).clone()?;
-        (at.elapsed() <= DNS_TTL).then_some(selection)
+        (at.elapsed() <= WarningCode::AclDnsDenied.clear_after()).then_some(selection)
     }
 
     pub(crate) fn rate_warning(&self) -> Option<Warning> {
+        let counts_for = WarningCode::DnsRateLimited.clear_after();
         let last = lock(&self.by_rate).clone();
-        let (_, error) = last.filter(|(at, _)| at.elapsed() <= DNS_TTL)?;
+        let (_, error) = last.filter(|(at, _)| at.elapsed() <= counts_for)?;
         Some(Warning::new(
             format!("a DNS lookup failed: {error}"),
             "Raise or remove that limit. `quorate operator limits set -node=NAME` removes the \

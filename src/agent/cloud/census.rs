@@ -1,25 +1,22 @@
 //! On a leader that knows its cloud, counts the clients whose machines it could not ask about.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
+use quorate_api::fleet::REPORT_INTERVAL;
 use quorate_autojoin::cloud::{META_CLOUD, META_RECONNECT, META_ZONE};
 use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::host::every;
 use quorate_base::types::{Member, MemberStatus, NodeName, short_list};
 use quorate_state::State;
+use tokio::time::sleep;
 
 use super::Components;
 
-/// A client is reported at its second count, because a new one first has to learn its place.
-const INTERVAL: Duration = Duration::from_secs(10);
-
-/// Runs until the agent stops. Returns at once on a client.
+/// Runs until the agent stops, and returns at once on a client. A client is reported at its second
+/// count, because a new one first has to learn its place.
 pub(super) async fn run(components: &Components) {
-    let mut tick = every(INTERVAL);
+    let warnings = &components.why.warnings;
     let mut earlier = BTreeSet::new();
     while let Some(raft) = components.raft() {
-        tick.tick().await;
         let mut lacking = BTreeSet::new();
         if raft.status().is_leader() {
             let state = raft.shared_state();
@@ -29,11 +26,9 @@ pub(super) async fn run(components: &Components) {
         }
         let lasting: Vec<&NodeName> = lacking.intersection(&earlier).collect();
         let warning = (!lasting.is_empty()).then(|| warning(&lasting));
-        components
-            .why
-            .warnings
-            .set(WarningCode::ClientsWithoutCloud, warning);
+        warnings.set(WarningCode::ClientsWithoutCloud, warning);
         earlier = lacking;
+        sleep(REPORT_INTERVAL.least).await;
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_api::Reader;
 use quorate_server::serve::backups::Backups;
 use quorate_server::serve::{limits, session_timers};
 use tokio::sync::watch;
@@ -207,8 +208,13 @@ fn datacenters(components: &Components, tasks: &Tasks, table: Arc<Datacenters>) 
 }
 
 /// Starts the tasks that determine whether the agent is ready, and that raise and report warnings.
-pub(super) fn why(components: &Arc<Components>, tasks: &Tasks, publisher: Publisher) {
-    tasks.spawn("monitor", warnings::run(Arc::clone(components)));
+pub(super) fn why(
+    components: &Arc<Components>,
+    tasks: &Tasks,
+    publisher: Publisher,
+    reader: Reader,
+) {
+    tasks.spawn("monitor", warnings::run(Arc::clone(components), reader));
     tasks.spawn("reporter", warnings::reporter::run(Arc::clone(components)));
     tasks.spawn("why", why::run(Arc::clone(components), publisher));
 }
@@ -225,11 +231,6 @@ fn limits(components: &Components, tasks: &Tasks) {
             limiter.configure(settings.borrow_and_update().rates);
         }
     });
-    let refusals = components.router.workers().refusals().clone();
-    tasks.spawn(
-        "refusals",
-        limits::warn_of_refusals(refusals, components.why.warnings.clone()),
-    );
 }
 
 /// Starts the tasks that run health checks and sync this agent's services to the catalog.

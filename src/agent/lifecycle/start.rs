@@ -254,7 +254,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         None => spawn::client(&components, &tasks, prober),
     }
     spawn::common(&components, &tasks);
-    spawn::why(&components, &tasks, publisher);
+    spawn::why(&components, &tasks, publisher, reader.clone());
     let queries = sources.queries().cloned().collect();
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&components, &tasks, sources, evidence, source_statuses);

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use std::{fs, io};
 
 use nix::unistd::{Group, User};
@@ -19,7 +18,6 @@ use quorate_config::{AgentConfig, ApiPlace, UnixSockets};
 use quorate_http::{Api, Listener};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::components::Components;
 use crate::error::AgentError;
@@ -184,11 +182,6 @@ pub(crate) fn serve(
     let first = opened.iter().find_map(|one| one.plain);
     let node = AgentNode::new(Arc::clone(components));
     tasks.spawn("statsd", statsd::run(node.clone()));
-    let warnings = components.why.warnings.clone();
-    tasks.spawn(
-        "cache",
-        warn_of_stale_cache(reader.clone(), warnings.clone()),
-    );
     let api = Api::with_backend(
         reader,
         Box::new(move |caller| Arc::new(node.for_caller(caller))),
@@ -206,6 +199,7 @@ pub(crate) fn serve(
             drop(one.socket);
         });
     }
+    let warnings = components.why.warnings.clone();
     tasks.spawn("http limits", warn_of_refusals(api.refusals(), warnings));
     tasks.spawn(
         "watches",
@@ -218,23 +212,11 @@ pub(crate) fn serve(
     (api, first)
 }
 
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-async fn warn_of_stale_cache(reader: Reader, warnings: Warnings) {
-    loop {
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        warnings.set(WarningCode::CacheStale, reader.cache_warning());
-    }
-}
-
-/// Keeps a warning raised until no connection has been turned away for a minute.
 async fn warn_of_refusals(mut refusals: watch::Receiver<Option<Warning>>, warnings: Warnings) {
     while refusals.changed().await.is_ok() {
-        refusals.mark_changed();
-        while let Ok(Ok(())) = timeout(Duration::from_mins(1), refusals.changed()).await {
-            let latest = refusals.borrow().clone();
-            warnings.set(WarningCode::ConnectionLimit, latest);
+        if let Some(latest) = refusals.borrow().clone() {
+            warnings.note(WarningCode::ConnectionLimit, latest);
         }
-        warnings.set(WarningCode::ConnectionLimit, None);
     }
 }
 

@@ -49,7 +49,8 @@ const SHARE_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the server that took the operator's command checks whether the others have it.
 const SHARED_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// A client looks for its leader twice, this far apart, so that it does not leave during an election.
+/// Longer than an election. A client looks for its leader twice, this far apart, before it leaves. A
+/// server that has no leader for this long counts as a survivor.
 const ELECTION: Duration = Duration::from_secs(3);
 
 /// Runs until the agent stops.

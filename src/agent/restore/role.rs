@@ -1,7 +1,5 @@
 //! Finds out from raft whether a member leads, follows, or has outlived its quorum.
 
-use std::time::Duration;
-
 use quorate_autojoin::backup::observed::{Leader, Member, Peer, Role};
 use quorate_autojoin::backup::{Machine, Manifest, Server};
 use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
@@ -12,11 +10,10 @@ use quorate_server::serve::backups::upload::position;
 use quorate_state::State;
 use tokio::time::Instant;
 
+use super::ELECTION;
 use super::cloud::NEW_MACHINE_TIME;
 use crate::components::Components;
 
-/// How long a server has no leader before it counts as a survivor. An election takes less.
-const ELECTION: Duration = Duration::from_secs(3);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// What a member remembers about its roles.

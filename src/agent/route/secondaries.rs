@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_api::warnings::Warnings;
+use quorate_api::warnings::{PROBE_INTERVAL, Warnings};
 use quorate_api::{ApiCaller, Replication, ReplicationStatus};
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::every;
@@ -18,10 +18,9 @@ use tokio::time::Instant;
 
 use super::Router;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
-
-/// For how long a secondary may show no new success. An idle one has one every 30 s.
-const LAG_MAX: Duration = Duration::from_mins(1);
+/// For how long a secondary may show no new success. An idle one has one every 30 s. With the
+/// delay of the warning, this is a minute.
+const LAG_MAX: Duration = Duration::from_secs(50);
 
 /// A datacenter and its status; `None` if it has not answered.
 type Answer = (Datacenter, Option<ReplicationStatus>);
@@ -104,7 +103,7 @@ pub(crate) async fn watch(router: Arc<Router>, warnings: Warnings) {
              `quorate force-leave -wan '*.NAME'`.",
         )
     };
-    let mut tick = every(POLL_INTERVAL);
+    let mut tick = every(PROBE_INTERVAL);
     loop {
         tick.tick().await;
         // In a secondary, the replication raises these warnings about itself.

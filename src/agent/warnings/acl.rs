@@ -3,10 +3,10 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_api::fleet::REPORT_INTERVAL;
-use quorate_api::{AccessControl as _, ErrorKind, Resolution};
+use quorate_api::warnings::TICK;
+use quorate_api::{AccessControl as _, ErrorKind, NodeError, Resolution};
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, Secret, TokenSetting};
 use quorate_base::host::every;
@@ -19,104 +19,91 @@ use tokio::time::sleep;
 use crate::components::Components;
 use crate::error::{AgentError, End};
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>) {
-    let mut tick = every(POLL_INTERVAL);
+    let mut tick = every(TICK);
     tick.reset();
     loop {
         tick.tick().await;
         let warnings = &components.why.warnings;
-        let sync = Box::pin(sync_denied(&components)).await;
-        warnings.set(WarningCode::AclSyncDenied, sync);
-        let advice = "Remove that cause on a server. This agent tries again by itself.";
-        let refused = components
-            .services
-            .refused()
-            .map(|it| Warning::new(it, advice));
-        warnings.set(WarningCode::SyncRefused, refused);
-        warnings.set(WarningCode::NodeNameHeld, name_held(&components));
-        warnings.set(WarningCode::AclDnsDenied, dns(&components).await);
-        warnings.set(
-            WarningCode::DnsRateLimited,
-            components.denied_lookup.rate_warning(),
-        );
-        let is_waiting = components
-            .router
-            .local()
-            .is_some_and(|it| it.guard().awaits_bootstrap());
-        let waiting = is_waiting.then(|| {
-            Warning::new(
-                "acl.enabled is set, but tokens are ignored, as they were in this cluster before",
-                "Run `quorate acl bootstrap`, or set `acl.default_policy` to deny.",
-            )
-        });
-        warnings.set(WarningCode::AclNotEnforced, waiting);
-        let replication = components.router.local().map(|it| it.replica().warnings());
-        for (code, warning) in replication.into_iter().flatten() {
-            warnings.set(code, warning);
+        if let Ok(warning) = Box::pin(sync_denied(&components)).await {
+            warnings.set(WarningCode::AclSyncDenied, warning);
+        }
+        if let Ok(warning) = dns(&components).await {
+            warnings.set(WarningCode::AclDnsDenied, warning);
         }
         compare_policies(&components).await;
     }
 }
 
+pub(super) fn sync_refused(components: &Components) -> Option<Warning> {
+    let advice = "Remove that cause on a server. This agent tries again by itself.";
+    Some(Warning::new(components.services.refused()?, advice))
+}
+
+pub(super) fn not_enforced(components: &Components) -> Option<Warning> {
+    let guard = components.router.local()?.guard();
+    guard.awaits_bootstrap().then(|| {
+        Warning::new(
+            "acl.enabled is set, but tokens are ignored, as they were in this cluster before",
+            "Run `quorate acl bootstrap`, or set `acl.default_policy` to deny.",
+        )
+    })
+}
+
 /// A service that has lost its grant stays in the catalog until it changes. So this also asks what the
 /// next write would need.
-async fn sync_denied(components: &Components) -> Option<Warning> {
-    let tokens = &components.access.tokens;
+async fn sync_denied(components: &Components) -> Result<Option<Warning>, NodeError> {
+    let (access, tokens) = (&components.access, &components.access.tokens);
     let issued = tokens.issued();
     let of_files = tokens.now().config_file.clone();
     let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
     let joiner = components.joiner.as_ref().filter(|_| has_grant);
     let mut ungranted = components.services.ungranted();
     if !ungranted.is_empty() {
-        let caller = components
-            .access
-            .identify(&ApiCaller::of(TokenSetting::ConfigFile));
-        let rights = components
-            .access
-            .authorizer(caller, Resolution::Quick)
-            .await;
-        ungranted.retain(|rule| {
-            rights
-                .as_ref()
-                .is_ok_and(|it| !it.allows(rule.resource, rule.level, &rule.name))
-        });
+        let caller = access.identify(&ApiCaller::of(TokenSetting::ConfigFile));
+        match access.authorizer(caller, Resolution::Quick).await {
+            Ok(rights) => {
+                ungranted.retain(|rule| !rights.allows(rule.resource, rule.level, &rule.name))
+            }
+            Err(error) if error.is_refusal() => ungranted.clear(),
+            Err(no_server) => return Err(no_server),
+        }
     }
-    let (line, advice) = components.services.denied(&ungranted, |services| {
+    let denied = components.services.denied(&ungranted, |services| {
         let flags = join_with(services.iter().map(|name| format!("-service={name}")), " ");
         joiner?.grant_advice(&format!("services = {services:?}"), &flags)
-    })?;
-    Some(Warning::new(line, advice))
+    });
+    Ok(denied.map(|(line, advice)| Warning::new(line, advice)))
 }
 
-/// Warns of tokens that this agent will need, but that the servers do not know. It asks about one
-/// token at a time, so that the load on the servers does not grow with the number of services.
+/// Warns of tokens that this agent will need, but that the servers do not know. The pause grows with
+/// the number of tokens, so that the load on the servers does not.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn watch_tokens(components: Arc<Components>) {
+    let Components { access, why, .. } = &*components;
     let mut unknown: HashSet<Secret> = HashSet::new();
-    for turn in 0_usize.. {
-        sleep(REPORT_INTERVAL.at(components.peers.fleet())).await;
-        let default = components.access.tokens.now().default.clone();
-        let default = default.map(|token| ("acl.tokens.default".to_owned(), token));
-        let mut in_use = components.services.tokens_of_checks();
-        in_use.extend(default);
-
-        // Without a leader, the question would only add to the load.
-        if components.why.said().reason == Reason::Ready
-            && let Some((_, token)) = in_use.get(turn % in_use.len().max(1))
-        {
-            let caller = ApiCaller::with_token(token.expose());
-            let rights = components
-                .access
-                .authorizer(caller, Resolution::Confirmed)
-                .await;
-            if rights.is_err_and(|error| error.kind() == ErrorKind::UnknownToken) {
-                unknown.insert(token.clone());
-            } else {
-                unknown.remove(token);
+    let mut count = 1;
+    loop {
+        sleep(REPORT_INTERVAL.at(components.peers.fleet().saturating_mul(count))).await;
+        let default = access.tokens.now().default.clone();
+        let mut in_use = components.services.tokens_in_use();
+        in_use.extend(default.map(|token| ("acl.tokens.default".to_owned(), token)));
+        count = in_use.len().max(1);
+        for (_, token) in &in_use {
+            // Without a leader, the questions would only add to the load.
+            if why.said().reason != Reason::Ready {
+                break;
             }
+            let caller = ApiCaller::with_token(token.expose());
+            match access.authorizer(caller, Resolution::Confirmed).await {
+                Ok(_) => unknown.remove(token),
+                Err(error) if error.kind() == ErrorKind::UnknownToken => {
+                    unknown.insert(token.clone())
+                }
+                Err(_no_answer) => break,
+            };
         }
         in_use.retain(|(_, token)| unknown.contains(token));
         let warning = (!in_use.is_empty()).then(|| {
@@ -129,15 +116,12 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
                  `quorate acl set-agent-token default`.",
             )
         });
-        components
-            .why
-            .warnings
-            .set(WarningCode::AclTokenUnknown, warning);
+        why.warnings.set(WarningCode::AclTokenUnknown, warning);
         unknown = in_use.into_iter().map(|(_, token)| token).collect();
     }
 }
 
-fn name_held(components: &Components) -> Option<Warning> {
+pub(super) fn name_held(components: &Components) -> Option<Warning> {
     let address = components.services.name_holder()?;
     let name = components.gossip.own().name;
     Some(Warning::new(
@@ -198,7 +182,7 @@ async fn hand_over(components: &Components) -> Option<()> {
     let (raft, guard) = (components.raft()?, components.router.local()?.guard());
     let status = Some(raft.status()).filter(Status::is_leader)?;
     let to = status.voters().find(|it| {
-        it.last_answer.is_some_and(|ago| ago < POLL_INTERVAL)
+        it.last_answer.is_some_and(|ago| ago < TICK)
             && guard.is_enforced_at(it.peer.node_id) == Some(true)
     })?;
     warn!(target: "agent.acl", to = to.peer.name,
@@ -206,12 +190,12 @@ async fn hand_over(components: &Components) -> Option<()> {
     raft.transfer_leader(Some(to.id)).await.ok()
 }
 
-async fn dns(components: &Components) -> Option<Warning> {
-    let selection = components.denied_lookup.recently_emptied()?;
-    let caller = components
-        .access
-        .identify(&ApiCaller::of(TokenSetting::Dns));
-    let tokens = &components.access.tokens;
+async fn dns(components: &Components) -> Result<Option<Warning>, NodeError> {
+    let Some(selection) = components.denied_lookup.recently_emptied() else {
+        return Ok(None);
+    };
+    let (access, tokens) = (&components.access, &components.access.tokens);
+    let caller = access.identify(&ApiCaller::of(TokenSetting::Dns));
     let is_enrolled = components.joiner.is_some() && tokens.issued().is_some();
     let token = if is_enrolled && tokens.now().dns.is_none() {
         "this node's token is not used, because it may not read `node_prefix \"\"` and \
@@ -219,33 +203,29 @@ async fn dns(components: &Components) -> Option<Warning> {
     } else {
         "acl.tokens.dns"
     };
-    let why = match components
-        .access
-        .authorizer(caller, Resolution::Confirmed)
-        .await
-    {
+    let why = match access.authorizer(caller, Resolution::Confirmed).await {
         Err(error) if error.is_refusal() => format!("{token} is refused: {error}"),
-        Err(_no_server) => return None,
+        Err(no_server) => return Err(no_server),
         Ok(authorizer) => {
             // With access to the service, what is missing is access to its nodes.
             let nodes = || {
                 (!authorizer.reads_all(Resource::Node))
                     .then(|| Rule::new(Resource::Node, "", Level::Read))
             };
-            let missing = selection
-                .check_visible(&authorizer)
-                .err()
-                .map(|denial| denial.missing);
-            format!("{token} needs the rule {}", missing.or_else(nodes)?)
+            let denial = selection.check_visible(&authorizer).err();
+            let Some(missing) = denial.map(|denial| denial.missing).or_else(nodes) else {
+                return Ok(None);
+            };
+            format!("{token} needs the rule {missing}")
         }
     };
     let joiner = components.joiner.as_ref().filter(|_| is_enrolled);
     let advice = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
-    Some(Warning::new(
+    Ok(Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),
         advice.as_deref().unwrap_or(
             "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
              it with `quorate acl set-agent-token dns`, and as `acl.tokens.dns` for the next start.",
         ),
-    ))
+    )))
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_api::warnings::PROBE_INTERVAL;
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::CLOCK_TOLERANCE_MS;
 use quorate_base::log::warn;
@@ -16,8 +17,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::components::Components;
 
-/// How often an agent looks at its own clock, and a server asks the other voters.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// A client asks its own server this rarely, because there may be thousands. It also asks when its own
 /// clock has jumped.
 const CLIENT_EVERY: Duration = Duration::from_mins(5);
@@ -26,6 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>) {
+    let warnings = &components.why.warnings;
     let (mut last, mut due) = (components.own_origin(), Instant::now());
     loop {
         let own = components.own_origin();
@@ -33,24 +33,19 @@ pub(crate) async fn run(components: Arc<Components>) {
             warn!(target: "agent", detail = format!("it is {detail} where it was"), "the clock has jumped");
             due = Instant::now();
         }
-        let warn = |warning| {
-            components
-                .why
-                .warnings
-                .set(WarningCode::WrongClock, warning);
-        };
         if let Some(raft) = components.raft() {
-            warn(components.compare_with_voters(&raft.status()).await);
+            let warning = components.compare_with_voters(&raft.status()).await;
+            warnings.set(WarningCode::WrongClock, warning);
         } else if Instant::now() >= due
             && let Some(server) = components.peers.table(|table, _| table.servers().next())
         {
-            let agreed = components
-                .ask_origin(server.addr, |time| time.agreed_ms)
-                .await;
-            warn(agreed.and_then(|agreed| components.check_own_clock(agreed)));
+            let asking = components.ask_origin(server.addr, |time| time.agreed_ms);
+            if let Some(agreed) = asking.await {
+                warnings.set(WarningCode::WrongClock, components.check_own_clock(agreed));
+            }
             due = Instant::now() + CLIENT_EVERY.mul_f64(rand::random_range(0.75..=1.0));
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(PROBE_INTERVAL).await;
     }
 }
 
@@ -63,7 +58,7 @@ impl Components {
         let asked = Instant::now();
         let time = call::time().send(self.router.pool(), server, TIMEOUT).await;
         // If this process was paused meanwhile, the answer is old.
-        let time = time.ok().filter(|_| asked.elapsed() < POLL_INTERVAL)?;
+        let time = time.ok().filter(|_| asked.elapsed() < PROBE_INTERVAL)?;
         Some(self.clock.origin(of(time)))
     }
 

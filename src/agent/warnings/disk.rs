@@ -1,108 +1,103 @@
 //! Warns when the disk of the data directory is slow, and before it is full.
 
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_api::warnings::Warnings;
+use quorate_api::warnings::PROBE_INTERVAL;
 use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::datadir::DataDir;
+use quorate_base::host::every;
 use quorate_base::telemetry::series;
 use quorate_raft::Raft;
+use tokio::time::Instant;
 
-use super::every;
 use crate::components::Components;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MIB: u64 = 1 << 20;
 /// The free space that an agent with little data needs: the fixed part of the manual's allowance.
 const FREE_MIN: u64 = 64 * MIB;
 /// A server creates a few files at a time, but other programs on the disk may create many.
 const INODES_MIN: u64 = 1_000;
 
-/// The interval at which the times of syncs are read.
-const SYNC_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A sync is slow from this time on: thirty times as long as on a hard disk.
 const SLOW: Duration = Duration::from_millis(300);
 /// One slow sync shows in up to six polls. It raises a warning only if it took a second or more.
 const POLLS_OF_ONE_SYNC: u32 = 6;
-/// The warning ends after this many polls without a slow sync. An idle agent seldom writes, and the
-/// warning should not come and go with each write.
-const QUIET_POLLS: u32 = 20;
 /// The times that the warning names, in seconds. Each change of its text wakes blocking requests.
 const STEPS: [u64; 7] = [1, 2, 5, 10, 30, 60, 600];
 
-/// The slow syncs since the disk was last fast for a while.
+/// The slow syncs since the disk was last fast for a while. An idle agent seldom writes.
 #[derive(Debug, Default)]
-struct SlowSyncs {
+pub(super) struct SlowSyncs {
     longest: Duration,
     slow_polls: u32,
-    quiet_polls: u32,
+    last: Option<Instant>,
 }
 
 impl SlowSyncs {
+    /// Warns of slow syncs of the raft log, of snapshots and of records, including unfinished ones.
+    pub(super) fn sample(&mut self, components: &Components) {
+        let Components { dir, why, .. } = components;
+        let of_raft = components.raft().map(Raft::slowest_sync);
+        let slowest = dir.sync_times().slowest().max(of_raft.unwrap_or_default());
+        if !slowest.is_zero() {
+            series::DISK_SLOWEST_SYNC.record(slowest);
+        }
+        if let Some(time) = self.record(slowest) {
+            let place = dir
+                .path()
+                .unwrap_or_else(|| Path::new("the data directory"));
+            let (name, place) = (&components.gossip.own().name, place.display());
+            let warning = Warning::new(
+                format!("a write to the disk of {place} has waited {time:?} or more for its fsync"),
+                format!(
+                    "Repair or replace the disk of {name}, or take other load off it. On a cloud \
+                     volume, check its limit of operations per second."
+                ),
+            );
+            why.warnings.note(WarningCode::DiskSlow, warning);
+        }
+    }
+
     /// Records one poll. Returns the time to warn of, if any.
     fn record(&mut self, slowest: Duration) -> Option<Duration> {
-        if slowest >= SLOW {
-            self.longest = self.longest.max(slowest);
-            (self.slow_polls, self.quiet_polls) = (self.slow_polls.saturating_add(1), 0);
-        } else if self.quiet_polls < QUIET_POLLS {
-            self.quiet_polls += 1;
-        } else {
+        if slowest < SLOW {
+            return None;
+        }
+        let counts_for = WarningCode::DiskSlow.clear_after();
+        if self.last.is_some_and(|at| at.elapsed() > counts_for) {
             *self = Self::default();
         }
+        self.longest = self.longest.max(slowest);
+        self.slow_polls = self.slow_polls.saturating_add(1);
+        self.last = Some(Instant::now());
         let mut steps = STEPS.into_iter().map(Duration::from_secs);
         let step = steps.rfind(|step| *step <= self.longest);
         step.or_else(|| (self.slow_polls > POLLS_OF_ONE_SYNC).then_some(SLOW))
     }
 }
 
-/// Warns of slow syncs of the raft log, of snapshots and of records, including unfinished ones.
-#[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
-pub(super) async fn watch_syncs(dir: &DataDir, components: &Components) {
-    let (mut tick, mut slow) = (every(SYNC_POLL_INTERVAL), SlowSyncs::default());
-    let place = dir
-        .path()
-        .unwrap_or_else(|| Path::new("the data directory"));
-    loop {
-        tick.tick().await;
-        let of_raft = components.raft().map(Raft::slowest_sync);
-        let slowest = dir.sync_times().slowest().max(of_raft.unwrap_or_default());
-        if !slowest.is_zero() {
-            series::DISK_SLOWEST_SYNC.record(slowest);
-        }
-        let warning = slow.record(slowest).map(|time| {
-            let (name, place) = (&components.gossip.own().name, place.display());
-            Warning::new(
-                format!("a write to the disk of {place} has waited {time:?} or more for its fsync"),
-                format!(
-                    "Repair or replace the disk of {name}, or take other load off it. On a cloud \
-                     volume, check its limit of operations per second."
-                ),
-            )
-        });
-        components.why.warnings.set(WarningCode::DiskSlow, warning);
-    }
-}
-
 /// Runs until the agent stops. Returns at once if the data directory is not on a disk.
-pub(super) async fn run(dir: &DataDir, warnings: &Warnings) {
-    let mut tick = every(POLL_INTERVAL);
+pub(super) async fn watch_space(Components { dir, why, .. }: &Components) {
+    let mut tick = every(PROBE_INTERVAL);
     while dir.path().is_some() {
         tick.tick().await;
-        let warning = dir.work(|dir| measure(dir.path()?)).await;
-        warnings.set(WarningCode::DiskNearlyFull, warning);
+        if let Some(Ok(warning)) = dir.work(|dir| dir.path().map(measure)).await {
+            why.warnings.set(WarningCode::DiskNearlyFull, warning);
+        }
     }
 }
 
-fn measure(dir: &Path) -> Option<Warning> {
-    let disk = rustix::fs::statvfs(dir).ok()?;
-    // Some network file systems report no sizes.
-    let free = (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))?;
+fn measure(dir: &Path) -> io::Result<Option<Warning>> {
+    let disk = rustix::fs::statvfs(dir)?;
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     let snapshots = std::fs::read_dir(dir.join("raft/snapshots"));
     let files = snapshots.into_iter().flatten().flatten();
     let sizes = files.filter_map(|file| Some(file.metadata().ok()?.len()));
-    nearly_full(dir, free, sizes.max().unwrap_or(0))
-        .or_else(|| few_inodes(dir, disk.f_favail, disk.f_files))
+    let warning = nearly_full(dir, free, sizes.max().unwrap_or(0))
+        .or_else(|| few_inodes(dir, disk.f_favail, disk.f_files));
+    // Some network file systems report no sizes.
+    Ok(warning.filter(|_| disk.f_blocks > 0))
 }
 
 /// File systems that create inodes as they need them, such as Btrfs, report a total of zero.
@@ -133,18 +128,17 @@ fn nearly_full(dir: &Path, free: u64, snapshot: u64) -> Option<Warning> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn long_or_repeated_slow_syncs_warn_until_the_disk_has_been_fast_for_a_while() {
+    #[tokio::test(start_paused = true)]
+    async fn long_or_repeated_slow_syncs_warn_until_the_disk_has_been_fast_for_a_while() {
         let (mut slow, millis) = (SlowSyncs::default(), Duration::from_millis);
         for _ in 0..POLLS_OF_ONE_SYNC {
             assert_eq!(slow.record(millis(400)), None);
         }
         assert_eq!(slow.record(millis(400)), Some(SLOW));
         assert_eq!(slow.record(millis(2_600)), Some(millis(2_000)));
-        for _ in 0..QUIET_POLLS {
-            assert_eq!(slow.record(millis(5)), Some(millis(2_000)));
-        }
         assert_eq!(slow.record(millis(5)), None);
+        assert_eq!(slow.record(millis(400)), Some(millis(2_000)));
+        tokio::time::advance(WarningCode::DiskSlow.clear_after() + SLOW).await;
         assert_eq!(slow.record(millis(1_000)), Some(millis(1_000)));
     }
 

@@ -4,53 +4,82 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
+use quorate_api::warnings::SETTLING_TIME;
 use quorate_autojoin::why::{Warning, WarningCode, loopback_warning};
 use quorate_base::types::Announcement;
 use quorate_gossip::members::other_servers;
 use quorate_gossip::{Counters, Gossip};
 use quorate_server::protocol::upgrade;
-use quorate_services::Services;
+use tokio::time::Instant;
 
-use super::every;
 use crate::components::Components;
 
-/// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every
-/// second, so each interval should see replies.
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// The agent warns once this many consecutive checks find that nothing has arrived. Several
-/// checks are required so that brief packet loss causes no warning.
-const WARN_AFTER_CHECKS: u32 = 4;
+/// What has arrived so far, and at which addresses.
+pub(super) struct Inbound {
+    /// The addresses that the agent binds or advertises. One that the machine never had, as behind
+    /// NAT, is not watched.
+    watched: Vec<IpAddr>,
+    before: Counters,
+    is_deaf: bool,
+    /// Since when a server's call is due. It stays due, because the others may declare this agent
+    /// failed.
+    call_due: Option<Instant>,
+}
 
-/// Runs until the agent stops.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn run(components: &Components) {
-    let gossip = &components.gossip;
-    let warnings = &components.why.warnings;
-    let mut tick = every(POLL_INTERVAL);
-    let (mut before, mut deaf, mut uncalled) = (Counters::default(), 0_u32, 0_u32);
-    let count = |checks: u32, failed| if failed { checks.saturating_add(1) } else { 0 };
-    loop {
-        tick.tick().await;
-        let (now, own) = (gossip.counters(), gossip.own());
-        deaf = count(deaf, is_udp_blocked(&before, &now));
-        // Once a call is due it stays due, because the others may declare this agent failed.
-        let is_due = uncalled > 0 || expects_call(gossip, &own);
-        uncalled = count(uncalled, is_due && !gossip.was_called());
-        if warnings.now().contains_key(&WarningCode::AddressGone) {
-            // That explains the silence, so no firewall is to blame.
-            (deaf, uncalled) = (0, 0);
+impl Inbound {
+    pub(super) fn new(components: &Components) -> Self {
+        let gossip = &components.gossip;
+        let mut watched = vec![gossip.own().gossip_addr.ip(), gossip.local_addr().ip()];
+        watched.dedup();
+        watched.retain(|ip| !ip.is_unspecified() && !is_gone(components, *ip));
+        Self {
+            watched,
+            before: Counters::default(),
+            is_deaf: false,
+            call_due: None,
         }
-        let is_uncalled = uncalled >= WARN_AFTER_CHECKS;
-        let warning = on_loopback(components, &components.evidence.borrow().listed);
-        let warning = warning.or_else(|| is_uncalled.then(|| unreachable(&own, deaf > 1)));
-        let is_explained = warning.is_some();
-        warnings.set(WarningCode::AddressUnreachable, warning);
-        let warning = (deaf >= WARN_AFTER_CHECKS && !is_explained).then(|| udp_blocked(&own));
-        warnings.set(WarningCode::UdpBlocked, warning);
-        before = now;
     }
+
+    /// Sets three warnings, each of which explains the silence that the next one would report.
+    pub(super) fn sample(&mut self, components: &Components) {
+        let (gossip, warnings) = (&components.gossip, &components.why.warnings);
+        let (now, own) = (gossip.counters(), gossip.own());
+        let gone = self.lost_address(components, &own);
+        self.is_deaf = gone.is_none() && is_udp_blocked(&self.before, &now).unwrap_or(self.is_deaf);
+        self.before = now;
+        if gone.is_some() || gossip.was_called() {
+            self.call_due = None;
+        } else if expects_call(gossip, &own) {
+            self.call_due.get_or_insert_with(Instant::now);
+        }
+        let is_overdue = self.call_due.is_some_and(|at| at.elapsed() > SETTLING_TIME);
+        let unreached = on_loopback(components, &components.evidence.borrow().listed)
+            .or_else(|| is_overdue.then(|| unreachable(&own, self.is_deaf)));
+        let blocked = (self.is_deaf && unreached.is_none()).then(|| udp_blocked(&own));
+        warnings.set(WarningCode::AddressGone, gone);
+        warnings.set(WarningCode::AddressUnreachable, unreached);
+        warnings.set(WarningCode::UdpBlocked, blocked);
+    }
+
+    /// The node is critical while an address is gone, and also on loopback. Gossip alone would keep it
+    /// healthy, because it can still refute every suspicion.
+    fn lost_address(&self, components: &Components, own: &Announcement) -> Option<Warning> {
+        self.watched.first()?;
+        let lost = self.watched.iter().find(|ip| is_gone(components, **ip));
+        let warning = lost.map(|ip| address_gone(own, *ip));
+        let fault = warning
+            .clone()
+            .or_else(|| on_loopback(components, &BTreeSet::new()));
+        let line = fault.as_ref().map(|fault| fault.line.as_str());
+        components.services.set_address_fault(line);
+        warning
+    }
+}
+
+fn is_gone(components: &Components, ip: IpAddr) -> bool {
+    let bound = components.host.datagrams(SocketAddr::new(ip, 0));
+    bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
 }
 
 /// Warns of a loopback address if a live server or one of `listed` is on another machine.
@@ -64,42 +93,16 @@ fn on_loopback(components: &Components, listed: &BTreeSet<SocketAddr>) -> Option
     })
 }
 
-/// Warns while the machine lacks an address that the agent binds or advertises. An address that it
-/// never had, as behind NAT, is not watched.
-///
-/// The node is critical meanwhile, and also on loopback. Gossip alone would keep it healthy, because
-/// it can still refute every suspicion.
-pub(super) async fn watch_addresses(components: &Components, services: &Services) {
-    let own = components.gossip.own();
-    let is_gone = |ip: &IpAddr| {
-        let bound = components.host.datagrams(SocketAddr::new(*ip, 0));
-        bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
-    };
-    let mut watched = vec![own.gossip_addr.ip(), components.gossip.local_addr().ip()];
-    watched.dedup();
-    watched.retain(|ip| !ip.is_unspecified() && !is_gone(ip));
-    let (mut tick, name) = (every(POLL_INTERVAL), &own.name);
-    while !watched.is_empty() {
-        tick.tick().await;
-        let warning = watched.iter().copied().find(is_gone).map(|ip| {
-            Warning::new(
-                format!("{ip} is no longer an address of the machine of {name}"),
-                format!(
-                    "Restart {name} unless it moves to the new address by itself; if a setting \
-                     names {ip}, change that first. On a machine with several addresses, set \
-                     `bind_addr` to a template for the interface. Or give the address back."
-                ),
-            )
-        });
-        let fault = warning
-            .clone()
-            .or_else(|| on_loopback(components, &BTreeSet::new()));
-        services.set_address_fault(fault.as_ref().map(|fault| fault.line.as_str()));
-        components
-            .why
-            .warnings
-            .set(WarningCode::AddressGone, warning);
-    }
+fn address_gone(own: &Announcement, ip: IpAddr) -> Warning {
+    let name = &own.name;
+    Warning::new(
+        format!("{ip} is no longer an address of the machine of {name}"),
+        format!(
+            "Restart {name} unless it moves to the new address by itself; if a setting names {ip}, \
+             change that first. On a machine with several addresses, set `bind_addr` to a template \
+             for the interface. Or give the address back."
+        ),
+    )
 }
 
 /// Whether a server is known that connects to every new member, as `members` does.
@@ -144,14 +147,18 @@ fn udp_blocked(own: &Announcement) -> Warning {
 }
 
 /// Whether this agent sent datagrams to live members and received none, or could send none, as when
-/// its own firewall drops them.
-fn is_udp_blocked(before: &Counters, now: &Counters) -> bool {
+/// its own firewall drops them. `None` if it had nothing to send.
+fn is_udp_blocked(before: &Counters, now: &Counters) -> Option<bool> {
     let gone = now.failed.saturating_add(now.left);
     let has_peers = now.members.saturating_sub(gone) > 1;
-    if now.datagrams_sent == before.datagrams_sent {
-        return has_peers && now.datagrams_unsent > before.datagrams_unsent;
+    let has_sent = now.datagrams_sent > before.datagrams_sent;
+    if !has_sent && now.datagrams_unsent > before.datagrams_unsent {
+        Some(has_peers)
+    } else if !has_peers || now.datagrams_received > before.datagrams_received {
+        Some(false)
+    } else {
+        has_sent.then_some(true)
     }
-    has_peers && now.datagrams_received == before.datagrams_received
 }
 
 #[cfg(test)]
@@ -173,17 +180,14 @@ mod tests {
             failed,
             ..before
         };
-        assert!(is_udp_blocked(&before, &now(20, 5, 1)));
+        assert_eq!(is_udp_blocked(&before, &now(20, 5, 1)), Some(true));
         let dropped = Counters {
             datagrams_unsent: 4,
             ..now(10, 6, 1)
         };
-        assert!(is_udp_blocked(&before, &dropped));
-        assert!(!is_udp_blocked(&before, &now(20, 6, 1)));
-        assert!(
-            !is_udp_blocked(&before, &now(10, 5, 1)),
-            "it said nothing itself"
-        );
-        assert!(!is_udp_blocked(&before, &now(20, 5, 2)), "nobody is there");
+        assert_eq!(is_udp_blocked(&before, &dropped), Some(true));
+        assert_eq!(is_udp_blocked(&before, &now(20, 6, 1)), Some(false));
+        assert_eq!(is_udp_blocked(&before, &now(10, 5, 1)), None);
+        assert_eq!(is_udp_blocked(&before, &now(20, 5, 2)), Some(false));
     }
 }

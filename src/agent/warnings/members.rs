@@ -8,23 +8,18 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use quorate_api::warnings::{PROBE_INTERVAL, TICK};
 use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::host::every;
 use quorate_base::types::{Member, MemberStatus, NodeId, short_list};
 use quorate_gossip::Roster;
 use tokio::time::{Instant, timeout};
 
-use super::every;
 use crate::components::Components;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Allows for one lost SYN.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const AT_ONCE: usize = 64;
-/// After the second failure, a member is tried only this often.
-const RETRY_EVERY: Duration = Duration::from_secs(5);
-/// An unreachable member alternates between alive and failed. It is reported this long after the
-/// last attempt.
-const REPORTED_FOR: Duration = Duration::from_secs(15);
 
 /// A member that has not been reached yet.
 #[derive(Default)]
@@ -35,17 +30,20 @@ struct Attempts {
 
 impl Attempts {
     fn is_due(&self) -> bool {
-        self.failures < 2 || self.last.is_none_or(|at| at.elapsed() >= RETRY_EVERY)
+        self.failures < 2 || self.last.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL)
     }
 
+    /// An unreachable member alternates between alive and failed, so its last attempt counts for a while.
     fn is_recent(&self) -> bool {
-        self.last.is_some_and(|at| at.elapsed() < REPORTED_FOR)
+        let counts_for = WarningCode::MemberUnreachable.clear_after();
+        self.last.is_some_and(|at| at.elapsed() < counts_for)
     }
 }
 
 /// Runs until the agent stops. Returns at once on a client.
 pub(super) async fn run(components: &Components) {
-    let mut tick = every(POLL_INTERVAL);
+    let mut tick = every(TICK);
+    let warnings = &components.why.warnings;
     let own = components.gossip.own().node_id;
     let (mut members, mut open) = (Roster::default(), BTreeMap::new());
     while components.is_server() {
@@ -75,11 +73,7 @@ pub(super) async fn run(components: &Components) {
         let names = unreachable
             .filter_map(|(id, _)| members.get(*id))
             .map(|it| format!("{} at {}", it.says.name, it.says.gossip_addr));
-        let warning = warning(&short_list(names));
-        components
-            .why
-            .warnings
-            .set(WarningCode::MemberUnreachable, warning);
+        warnings.set(WarningCode::MemberUnreachable, warning(&short_list(names)));
     }
 }
 

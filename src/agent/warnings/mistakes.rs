@@ -2,95 +2,22 @@
 //! certificates.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_autojoin::why::Warning;
 use quorate_base::tls::Tls;
-use quorate_base::types::{Announcement, Member, MemberStatus, Reason, short_list};
+use quorate_base::types::{Announcement, MemberStatus, Reason, short_list};
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{ConflictKind, Roster, SeenConflict};
-use quorate_server::enrol::Issuer;
 use quorate_server::protocol::cluster_version::Versions;
 use quorate_server::protocol::upgrade;
 
-use super::{every, strangers};
+use super::issuer;
 use crate::components::Components;
 use crate::membership::conflicts::FRESH;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Runs until the agent stops.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn run(components: &Components) {
-    let mut tick = every(POLL_INTERVAL);
-    loop {
-        tick.tick().await;
-        let (own, members) = (components.gossip.own(), components.gossip.roster());
-        let other_file = other_secret_file(components);
-        // Its advice is for a planned change of the CA.
-        let lacking = lacking_ca(components).filter(|_| other_file.is_none());
-        let of_issuer =
-            |ask: fn(&Issuer) -> Option<Warning>| ask(components.server.as_ref()?.local.issuer());
-        for (code, warning) in [
-            (
-                WarningCode::SameAddress,
-                same_address(components, &own, &members),
-            ),
-            (
-                WarningCode::OtherCluster,
-                other_cluster(components, &own, &members)
-                    .or_else(|| other_datacenter(components, &own, &members))
-                    .or_else(|| enrolling_stranger(components)),
-            ),
-            (
-                WarningCode::SeveralBootstrap,
-                several_bootstrap(members.servers()),
-            ),
-            (WarningCode::Unencrypted, unencrypted(components, &own)),
-            (WarningCode::CertificateExpiring, expiring(components, &own)),
-            (WarningCode::CaExpiring, ca_expiring(components)),
-            (WarningCode::OtherSecretFile, other_file),
-            (WarningCode::NodesLackCa, lacking),
-            (
-                WarningCode::NodesWithoutRule,
-                of_issuer(Issuer::missing_rule_warning),
-            ),
-            (
-                WarningCode::NodesOutsideRule,
-                of_issuer(Issuer::review_warning),
-            ),
-            (
-                WarningCode::MachineListFailed,
-                of_issuer(Issuer::list_warning),
-            ),
-            (WarningCode::ManyEnrolled, of_issuer(Issuer::crowding)),
-            (
-                WarningCode::SecureJoinDiffers,
-                of_issuer(Issuer::difference_warning),
-            ),
-            (
-                WarningCode::EnrolmentRefused,
-                of_issuer(Issuer::refusal_warning),
-            ),
-            (
-                WarningCode::MachinesCannotJoin,
-                strangers::warning(components),
-            ),
-            (
-                WarningCode::DuplicateAgents,
-                strangers::duplicates(components),
-            ),
-            (WarningCode::ClientsHeld, held_clients(components, &own)),
-            (WarningCode::ServerTooOld, too_old(components, &members)),
-        ] {
-            components.why.warnings.set(code, warning);
-        }
-    }
-}
-
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
-fn held_clients(components: &Components, own: &Announcement) -> Option<Warning> {
-    own.server()?;
+pub(super) fn held_clients(components: &Components) -> Option<Warning> {
+    components.server.as_ref()?;
     let old = components.membership.predecessors().held();
     let old = old.filter(|_| !components.backups.is_successor())?;
     Some(Warning::new(
@@ -102,7 +29,8 @@ fn held_clients(components: &Components, own: &Announcement) -> Option<Warning> 
 }
 
 /// Such a server reports only that it waits to be added.
-fn too_old(components: &Components, members: &Roster) -> Option<Warning> {
+pub(super) fn too_old(components: &Components) -> Option<Warning> {
+    let members = components.gossip.roster();
     let required = Versions::observe(components.raft()?, &components.gossip).required();
     let older = alive_servers(members.servers())
         .map(|(member, _)| &member.says)
@@ -119,8 +47,9 @@ fn too_old(components: &Components, members: &Roster) -> Option<Warning> {
     })
 }
 
-fn same_address(components: &Components, own: &Announcement, members: &Roster) -> Option<Warning> {
+pub(super) fn same_address(components: &Components) -> Option<Warning> {
     let (node_id, at) = components.gossip.same_address()?;
+    let (own, members) = (components.gossip.own(), components.gossip.roster());
     let other = &members.get(node_id)?.says;
     let (name, addr) = (&own.name, own.gossip_addr);
     (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
@@ -135,8 +64,15 @@ fn same_address(components: &Components, own: &Announcement, members: &Roster) -
     })
 }
 
+pub(super) fn other_cluster(components: &Components) -> Option<Warning> {
+    let (own, members) = (components.gossip.own(), components.gossip.roster());
+    met_in_gossip(components, &own, &members)
+        .or_else(|| other_datacenter(components, &own, &members))
+        .or_else(|| enrolling_stranger(components))
+}
+
 /// An agent of another cluster that was met recently, or that a join source still leads to.
-fn other_cluster(components: &Components, own: &Announcement, members: &Roster) -> Option<Warning> {
+fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) -> Option<Warning> {
     // `restore-waiting` has the advice for a disk that may be outdated.
     let ours = own
         .cluster
@@ -251,11 +187,7 @@ fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
 }
 
 fn enrolling_stranger(components: &Components) -> Option<Warning> {
-    let theirs = components
-        .server
-        .as_ref()
-        .map(|server| server.local.issuer())?
-        .other_cluster(FRESH)?;
+    let theirs = issuer(components)?.other_cluster(FRESH)?;
     Some(Warning::new(
         format!("a client that asks to enrol says that it belongs to another cluster, {theirs}"),
         format!(
@@ -266,8 +198,9 @@ fn enrolling_stranger(components: &Components) -> Option<Warning> {
     ))
 }
 
-fn several_bootstrap(members: &[Member]) -> Option<Warning> {
-    let alone = alive_servers(members).filter(|(_, role)| role.bootstrap);
+pub(super) fn several_bootstrap(components: &Components) -> Option<Warning> {
+    let members = components.gossip.servers();
+    let alone = alive_servers(&members).filter(|(_, role)| role.bootstrap);
     let names: Vec<_> = alone.map(|(member, _)| &member.says.name).collect();
     (names.len() > 1).then(|| {
         Warning::new(
@@ -282,8 +215,8 @@ fn several_bootstrap(members: &[Member]) -> Option<Warning> {
 }
 
 /// TLS that is introduced only halfway.
-fn unencrypted(components: &Components, own: &Announcement) -> Option<Warning> {
-    let name = &own.name;
+pub(super) fn unencrypted(components: &Components) -> Option<Warning> {
+    let name = &components.config.node_name;
     (components.tls.takes_tls() && !components.tls.dials_tls()).then(|| {
         Warning::new(
             format!("{name} has a certificate, but connects to servers without TLS"),
@@ -297,7 +230,7 @@ fn unencrypted(components: &Components, own: &Announcement) -> Option<Warning> {
 /// Every secret file leaves its management token in the data, and a rotated file remembers its earlier
 /// tokens. So any further one is that of an unrelated file. It is not deleted, because that file may
 /// be the right one.
-fn other_secret_file(components: &Components) -> Option<Warning> {
+pub(super) fn other_secret_file(components: &Components) -> Option<Warning> {
     let file = components.tls.secret()?;
     let state = components.raft()?.shared_state();
     let acls = state.acls();
@@ -322,13 +255,10 @@ fn other_secret_file(components: &Components) -> Option<Warning> {
     })
 }
 
-fn lacking_ca(components: &Components) -> Option<Warning> {
-    let names = components
-        .server
-        .as_ref()
-        .map(|server| server.local.issuer())?
-        .nodes_lacking();
-    (!names.is_empty()).then(|| {
+/// The advice is for a planned change of the CA, so it does not fit an unrelated secret file.
+pub(super) fn lacking_ca(components: &Components) -> Option<Warning> {
+    let names = issuer(components)?.nodes_lacking();
+    (!names.is_empty() && other_secret_file(components).is_none()).then(|| {
         Warning::new(
             format!(
                 "enrolled nodes lack a CA that this server trusts: {}",
@@ -341,7 +271,7 @@ fn lacking_ca(components: &Components) -> Option<Warning> {
     })
 }
 
-fn expiring(components: &Components, own: &Announcement) -> Option<Warning> {
+pub(super) fn expiring(components: &Components) -> Option<Warning> {
     let mut expiries = [&components.tls, components.settings.https()]
         .into_iter()
         .filter_map(Tls::expiry);
@@ -350,12 +280,12 @@ fn expiring(components: &Components, own: &Announcement) -> Option<Warning> {
         "Renew the certificate of {}, and reload it (`systemctl reload quorate`). \
          An agent that has enrolled \
          renews by itself, and logs why it cannot.",
-        own.name
+        components.config.node_name
     );
     Some(Warning::new(line, advice))
 }
 
-fn ca_expiring(components: &Components) -> Option<Warning> {
+pub(super) fn ca_expiring(components: &Components) -> Option<Warning> {
     let mut expiries = [&components.tls, components.settings.https()]
         .into_iter()
         .filter_map(Tls::ca_expiry);

@@ -1,5 +1,8 @@
 //! Watches for trouble that does not show in readiness, raises warnings about it, and reports them
-//! to the leader.
+//! to the leader (ADR 75).
+//!
+//! One loop evaluates what the agent knows already, and never waits. A probe that waits for another
+//! machine or a disk runs beside it.
 
 pub(crate) mod acl;
 pub(crate) mod clocks;
@@ -15,22 +18,93 @@ mod voters;
 
 use std::sync::Arc;
 
+use quorate_api::Reader;
+use quorate_api::warnings::TICK;
+use quorate_autojoin::why::{Warning, WarningCode as Code};
 use quorate_base::host::every;
+use quorate_server::enrol::Issuer;
 
 use crate::components::Components;
 
+/// Judges the agent's present state, without input, output or a memory of its own.
+type Check = fn(&Components) -> Option<Warning>;
+
+#[rustfmt::skip]
+const CHECKS: &[(Code, Check)] = &[
+    (Code::JoinLookupFailed,    sources::failed_lookups),
+    (Code::SameAddress,         mistakes::same_address),
+    (Code::OtherCluster,        mistakes::other_cluster),
+    (Code::SeveralBootstrap,    mistakes::several_bootstrap),
+    (Code::ServerTooOld,        mistakes::too_old),
+    (Code::ClientsHeld,         mistakes::held_clients),
+    (Code::Unencrypted,         mistakes::unencrypted),
+    (Code::CertificateExpiring, mistakes::expiring),
+    (Code::CaExpiring,          mistakes::ca_expiring),
+    (Code::OtherSecretFile,     mistakes::other_secret_file),
+    (Code::NodesLackCa,         mistakes::lacking_ca),
+    (Code::RaftIdConflict,      voters::conflict),
+    (Code::DeadVoters,          voters::dead),
+    (Code::FewVoters,           voters::few),
+    (Code::VotersInOneZone,     voters::in_one_zone),
+    (Code::ServerWithoutZone,   voters::without_zone),
+    (Code::MachinesCannotJoin,  strangers::warning),
+    (Code::DuplicateAgents,     strangers::duplicates),
+    (Code::NodeNameHeld,        acl::name_held),
+    (Code::SyncRefused,         acl::sync_refused),
+    (Code::AclNotEnforced,      acl::not_enforced),
+    (Code::NodesWithoutRule,    |agent| issuer(agent)?.missing_rule_warning()),
+    (Code::NodesOutsideRule,    |agent| issuer(agent)?.review_warning()),
+    (Code::MachineListFailed,   |agent| issuer(agent)?.list_warning()),
+    (Code::ManyEnrolled,        |agent| issuer(agent)?.crowding()),
+    (Code::SecureJoinDiffers,   |agent| issuer(agent)?.difference_warning()),
+    (Code::EnrolmentRefused,    |agent| issuer(agent)?.refusal_warning()),
+    (Code::DnsRateLimited,      |agent| agent.denied_lookup.rate_warning()),
+    (Code::RequestsRefused,     |agent| agent.router.workers().refusals().warning()),
+];
+
 /// Runs until the agent stops.
-pub(crate) async fn run(components: Arc<Components>) {
+pub(crate) async fn run(components: Arc<Components>, reader: Reader) {
     tokio::join!(
-        disk::run(&components.dir, &components.why.warnings),
-        disk::watch_syncs(&components.dir, &components),
-        inbound::run(&components),
-        inbound::watch_addresses(&components, &components.services),
+        evaluate(&components, &reader),
+        disk::watch_space(&components),
         members::run(&components),
-        mistakes::run(&components),
         servers::ask_reasons(&components),
         servers::send_large(&components),
-        sources::run(&components),
-        voters::run(&components),
     );
+}
+
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+async fn evaluate(components: &Components, reader: &Reader) {
+    let warnings = &components.why.warnings;
+    let mut lookups = components.why.source_statuses.clone();
+    let mut inbound = inbound::Inbound::new(components);
+    let mut syncs = disk::SlowSyncs::default();
+    let mut tick = every(TICK);
+    loop {
+        tokio::select! {
+            _ = tick.tick() => {
+                inbound.sample(components);
+                syncs.sample(components);
+            }
+            Ok(()) = lookups.changed() => {}
+        }
+        for (code, check) in CHECKS {
+            warnings.set(*code, check(components));
+        }
+        if !sources::is_busy(components) {
+            warnings.set(Code::ServerNotListed, sources::not_listed(components));
+        }
+        warnings.set(Code::CacheStale, reader.cache_warning());
+        if let Some(local) = components.router.local() {
+            for (code, warning) in local.replica().warnings() {
+                warnings.set(code, warning);
+            }
+        }
+        warnings.expire();
+    }
+}
+
+/// `None` on a client.
+fn issuer(components: &Components) -> Option<&Issuer> {
+    Some(components.server.as_ref()?.local.issuer())
 }

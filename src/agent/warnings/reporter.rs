@@ -1,6 +1,6 @@
 //! Sends this agent's warnings to the leader, because nobody logs in to a client (ADR 66).
 //!
-//! A report bypasses the parts.router. Its retries would add load during an outage, and a failure would make
+//! A report bypasses the router. Its retries would add load during an outage, and a failure would make
 //! a client change its server.
 
 use std::sync::Arc;
@@ -23,16 +23,13 @@ const CHANGE_INTERVAL: FleetInterval = FleetInterval {
 /// Longer than a follower waits for the leader.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// An agent that is not ready for a shorter time is only starting, or waiting for an election.
-const NOT_READY_FOR: Duration = Duration::from_secs(5);
-/// Until it is ready, a process that is younger counts as unknown, because its warnings are about to end.
-const STARTING_FOR: Duration = Duration::from_secs(10);
+const NOT_READY_FOR: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>) {
     let mut delivered = None;
-    let started = Instant::now();
-    let mut repeat_at = started;
+    let (mut ready_at, mut repeat_at) = (Instant::now(), Instant::now());
     loop {
         let fleet = if components.is_server() {
             1
@@ -45,7 +42,12 @@ pub(crate) async fn run(components: Arc<Components>) {
                 .mul_f64(rand::random_range(0.5..1.0)),
         )
         .await;
-        if started.elapsed() < STARTING_FOR && components.why.said().reason != Reason::Ready {
+        let is_ready = components.why.said().reason == Reason::Ready;
+        if is_ready {
+            ready_at = Instant::now();
+        }
+        let is_stuck = ready_at.elapsed() >= NOT_READY_FOR;
+        if !is_ready && !is_stuck && delivered.is_none() {
             continue;
         }
         let own = components.gossip.own();
@@ -53,7 +55,7 @@ pub(crate) async fn run(components: Arc<Components>) {
             node_id: own.node_id,
             name: own.name,
             generation: own.generation,
-            warnings: problems(&components.why),
+            warnings: problems(&components.why, is_stuck),
         };
         // Only a server knows the leader. A new one learns a client's report when that is repeated.
         let current = Some((report.clone(), components.raft_view.borrow().leader));
@@ -87,13 +89,12 @@ async fn send(components: &Components, report: NodeReport) -> bool {
             .is_ok()
 }
 
-/// The reason why the agent is not ready, and its warnings.
-fn problems(why: &Why) -> Vec<ListedWarning> {
+/// The reason of an agent that is stuck, and its warnings.
+fn problems(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
     let mut warnings = why.warnings.now();
     let mut all = Vec::new();
-    let shown = why.report();
-    if !matches!(shown.said.reason, Reason::Ready | Reason::Leaving)
-        && shown.held >= NOT_READY_FOR
+    if is_stuck
+        && why.said().reason != Reason::Leaving
         && let Some(finding) = why.findings().first()
     {
         let problem = &finding.problem;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_api::warnings::PROBE_INTERVAL;
 use quorate_autojoin::peers::{Probe, Question};
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::types::{FleetInterval, short_list};
@@ -18,7 +19,7 @@ const ASK_EVERY: Duration = Duration::from_secs(2);
 /// The interval at which a server sends a large request to the other servers. For clients it grows
 /// with the fleet, because each request opens a connection.
 const LARGE_EVERY: FleetInterval = FleetInterval {
-    least: Duration::from_secs(5),
+    least: PROBE_INTERVAL,
     per_second: 200,
 };
 /// A client sends one only in every so many intervals (5 min), because there may be thousands. It

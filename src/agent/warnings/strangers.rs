@@ -1,17 +1,13 @@
 //! Warns on a server of machines that cannot join, and so cannot report.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use quorate_autojoin::why::Warning;
+use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::tls::Fault;
 use quorate_base::types::{MemberStatus, Reason, short_list};
 
 use crate::components::Components;
 use crate::membership::conflicts::refused_agents;
-
-/// How long a failure counts: longer than the default pause between two attempts to join.
-const FAILURE_KEPT: Duration = Duration::from_secs(45);
 
 const ADVICE: &str = "If that machine should join, check its `datacenter`, and that it has this \
     cluster's token, `ca_digest`, secret file, or key and certificate. If it belongs to another cluster, \
@@ -19,16 +15,17 @@ const ADVICE: &str = "If that machine should join, check its `datacenter`, and t
 
 pub(super) fn warning(components: &Components) -> Option<Warning> {
     components.raft_view.borrow().leader?;
+    let counts_for = WarningCode::MachinesCannotJoin.clear_after();
     let mut causes = BTreeMap::new();
     // A wrong gossip key does not count, because other clusters look for their members at reused
     // addresses. Neither does a broken handshake, which any port scan causes.
     if let Some((addr, at)) = components.gossip.unencrypted_caller()
-        && at.elapsed() < FAILURE_KEPT
+        && at.elapsed() < counts_for
     {
         let cause = "it has no gossip key, and no `secure_join` block to get one";
         causes.insert(addr.ip().to_canonical(), cause.to_owned());
     }
-    for failure in components.tls.troubles(FAILURE_KEPT) {
+    for failure in components.tls.troubles(counts_for) {
         if failure.is_caller && matches!(failure.fault, Fault::Ours(_)) {
             causes.insert(failure.addr.ip().to_canonical(), failure.fault.to_string());
         }

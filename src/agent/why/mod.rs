@@ -11,6 +11,7 @@ mod peers;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::warnings::TICK;
 use quorate_autojoin::why::{Readiness, WarningCode, diagnose};
 use quorate_base::host::every;
 use quorate_base::types::Reason;
@@ -31,24 +32,21 @@ pub(crate) use peers::of_servers;
 /// because some parts do not signal their changes. Health checks and systemd must see a change
 /// well within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Interval at which a ready agent checks that it is still ready. Most changes trigger a check
-/// immediately. Polling is needed only to notice that the leader's RPC port has stopped responding.
-const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
+
 /// Runs until the agent stops.
 pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
+    let warnings = &components.why.warnings;
     let mut gatherer = Gatherer::new(&components);
     let mut arrival = components.raft().cloned().map(arrival::Arrival::new);
     let mut events = Events::new(&components);
-    let mut tick = every(POLL_INTERVAL_READY);
+    // A ready agent polls only to notice that the leader's server port has stopped responding.
+    let mut tick = every(TICK);
     loop {
         let facts = gatherer.facts(&components);
         let mut enrolment = None;
         if let Some(joiner) = &components.joiner {
             let (reason, warning) = joiner.failure().unzip();
-            components
-                .why
-                .warnings
-                .set(WarningCode::NotEnrolled, warning);
+            warnings.set(WarningCode::NotEnrolled, warning);
             enrolment = reason;
         }
         let mut observations = observations::gather(&components, enrolment);
@@ -57,10 +55,7 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
             .and_then(|arrival| arrival.awaited(&components.gossip.servers()));
         let diagnosis = diagnose(&facts, &observations);
         let stall = observations.stall_warning();
-        components
-            .why
-            .warnings
-            .set(WarningCode::ReplicationStalled, stall);
+        warnings.set(WarningCode::ReplicationStalled, stall);
         publish(&components.why.findings, diagnosis.findings);
         let said = diagnosis.said;
         let is_ready = said.reason == Reason::Ready;

@@ -7,7 +7,7 @@ use quorate_base::log::{info, warn};
 use quorate_base::types::{Reason, Stage};
 
 /// Longer than a join or an election takes when nothing is wrong.
-const SETTLING_TIME: Duration = Duration::from_secs(5);
+pub const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// Whether a correct agent also passes through this state, and it has not lasted long yet.
 pub fn is_settling(reason: Reason, held: Duration) -> bool {

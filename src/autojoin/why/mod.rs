@@ -9,6 +9,7 @@
 //! [`decide()`] runs the same table on the [`Facts`] alone.
 
 mod checks;
+mod codes;
 mod finding;
 mod loopback;
 mod observed;
@@ -20,12 +21,13 @@ mod tests;
 mod warning;
 mod words;
 
+pub use codes::WarningCode;
 pub use finding::{Finding, Problem};
 pub use loopback::{loopback_warning, unbound_warning};
 pub use observed::{Awaited, LookupNotes, LostCluster, Observations, ProbedServer, Stall};
 pub use report::{Details, Report};
 pub use table::{decide, diagnose};
-pub use warning::{ListedWarning, Warning, WarningCode};
+pub use warning::{ListedWarning, Warning};
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

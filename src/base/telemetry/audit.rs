@@ -23,8 +23,6 @@ const BATCH_MAX: usize = 1_024;
 const BATCH_PAUSE: Duration = Duration::from_millis(10);
 /// A write that takes this long is reported, although no line is dropped yet.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(10);
-/// How long a dropped line is reported.
-const TROUBLE_KEPT: Duration = Duration::from_mins(1);
 
 /// In this time, refusals may fill a quarter of the files that the rotation keeps. A caller needs no
 /// right to be refused, and could otherwise push the record of all writes out of them.
@@ -117,13 +115,13 @@ impl AuditLog {
         }
     }
 
-    /// Why lines were dropped within the last minute, or will be.
-    pub fn trouble(&self) -> Option<String> {
+    /// Why lines were dropped `within` this time, or will be.
+    pub fn trouble(&self, within: Duration) -> Option<String> {
         if lock(&self.backlog.writing_since).is_some_and(|it| it.elapsed() > WRITE_TIME_MAX) {
             return Some("its disk does not answer".to_owned());
         }
         let (why, at) = lock(&self.backlog.trouble).clone()?;
-        (at.elapsed() < TROUBLE_KEPT).then_some(why)
+        (at.elapsed() < within).then_some(why)
     }
 }
 
@@ -218,7 +216,11 @@ mod tests {
         let log = AuditLog::start(sink.clone());
         (0..1_000).for_each(|_| log.write_refusal(&"refused"));
         log.write(&"written");
-        assert!(log.trouble().unwrap().contains("room for a day"));
+        assert!(
+            log.trouble(Duration::MAX)
+                .unwrap()
+                .contains("room for a day")
+        );
         drop(log);
         let text = std::fs::read_to_string(sink.path).unwrap();
         assert_eq!(text.matches("refused").count(), 10, "{text}");
@@ -235,7 +237,7 @@ mod tests {
         };
         for (time, is_reported) in [(Duration::ZERO, false), (WRITE_TIME_MAX * 2, true)] {
             *lock(&log.backlog.writing_since) = Instant::now().checked_sub(time);
-            assert_eq!(log.trouble().is_some(), is_reported);
+            assert_eq!(log.trouble(Duration::MAX).is_some(), is_reported);
         }
     }
 
@@ -251,7 +253,11 @@ mod tests {
         });
         let (entry, total) = (serde_json::json!({ "key": "a\n".repeat(4_096) }), 1_000);
         (0..total).for_each(|_| log.write(&entry));
-        assert!(log.trouble().unwrap().starts_with("its disk does not"));
+        assert!(
+            log.trouble(Duration::MAX)
+                .unwrap()
+                .starts_with("its disk does not")
+        );
         drop(log);
         let (mut written, mut dropped) = (0, 0);
         for line in BufReader::new(std::fs::File::open(path).unwrap()).lines() {

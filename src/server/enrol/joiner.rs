@@ -3,10 +3,9 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Mutex;
-use std::time::Duration;
 
 use quorate_api::enrolment::Operation;
-use quorate_autojoin::why::Warning;
+use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::acl::Secret;
 use quorate_base::host::{boot_id, lock};
 use quorate_base::log::{info, warn};
@@ -23,8 +22,6 @@ use super::proving::{Credentials, Occasion, proves};
 use super::remedy;
 use super::stored::{Context, StoredCredentials, sources_digest};
 
-/// How long a failure is reported, unless an attempt follows: longer than the longest backoff.
-pub(super) const FAILURE_KEPT: Duration = Duration::from_secs(75);
 const DISK_REMEDY: &str = "Make this agent's data directory writable, or free space on its disk. The \
     agent stores its key there before it enrols.";
 
@@ -90,7 +87,7 @@ impl Joiner {
     /// Why the last attempt failed, and what to do.
     pub fn failure(&self) -> Option<(Reason, Warning)> {
         let (reason, warning, at) = lock(&self.failure).clone()?;
-        (at.elapsed() < FAILURE_KEPT).then_some((reason, warning))
+        (at.elapsed() < WarningCode::NotEnrolled.clear_after()).then_some((reason, warning))
     }
 
     /// The question whether the leader has other CAs or another rule than at the last enrolment.

@@ -3,11 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 
-use quorate_autojoin::why::Warning;
+use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::types::{NodeId, NodeName, join_with, short_list};
 use tokio::time::Instant;
-
-use super::joiner::FAILURE_KEPT;
 
 /// Anybody can ask to enrol, so the list is limited.
 const NODES_MAX: usize = 100;
@@ -50,7 +48,8 @@ impl Refusals {
     /// Names the nodes that still try, with the causes and remedies of the first few by name.
     /// So the text stays the same while they take turns.
     pub(super) fn warning(&mut self) -> Option<Warning> {
-        self.0.retain(|refusal| refusal.at.elapsed() < FAILURE_KEPT);
+        let counts_for = WarningCode::EnrolmentRefused.clear_after();
+        self.0.retain(|refusal| refusal.at.elapsed() < counts_for);
         let mut all: Vec<_> = self.0.iter().collect();
         all.sort_by_key(|refusal| (&refusal.name, refusal.address));
         all.first()?;
@@ -122,7 +121,7 @@ mod tests {
         );
         refusals.forget(NodeId::new(9), [192, 0, 2, 2].into());
         assert_eq!(refusals.warning().unwrap().advice, "remedy 1");
-        tokio::time::advance(FAILURE_KEPT).await;
+        tokio::time::advance(WarningCode::EnrolmentRefused.clear_after()).await;
         assert_eq!(refusals.warning(), None);
     }
 

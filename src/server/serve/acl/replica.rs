@@ -41,8 +41,6 @@ const RETRY: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(3);
 /// How long a pull waits at the primary for a change.
 const WAIT: Duration = Duration::from_secs(30);
-/// How long replication may fail without a warning. Chosen: longer than an election.
-const GRACE: Duration = Duration::from_secs(10);
 
 /// What replication needs from the rest of the agent.
 pub trait Link: std::fmt::Debug + Send + Sync {
@@ -388,8 +386,7 @@ impl Replica {
     }
 
     fn failure_warning(&self, primary: &str) -> Option<Warning> {
-        let since = lock(&self.progress).failing_since;
-        since.filter(|since| since.elapsed() >= GRACE)?;
+        lock(&self.progress).failing_since?;
         let linked = self.linked();
         let remedy = if linked.is_empty() || linked.iter().any(|name| name == primary) {
             "If this datacenter shall manage its own ACLs, remove `primary_datacenter` on its servers."

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use quorate_api::backups::BackupView;
 use quorate_autojoin::backup::Name;
 use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_raft::Peer;
 
 use super::Backups;
 use crate::bucket::BucketError;
@@ -19,30 +21,44 @@ pub(super) async fn watch_leader(backups: &Backups) {
     let mut opened = None;
     loop {
         tokio::time::sleep(ASK_INTERVAL.min(backups.stores.config.interval)).await;
-        let warning = compare(backups, &mut opened).await;
-        if !backups.is_leader() {
-            backups.warnings.set(WarningCode::BackupFailed, warning);
+        let Some((_, leader)) = backups
+            .raft
+            .status()
+            .leader
+            .filter(|_| !backups.is_leader())
+        else {
+            continue;
+        };
+        let is_older =
+            !upgrade::server_runs(upgrade::V0_5, leader.rpc_addr, &backups.gossip.servers());
+        let view = if is_older {
+            None
+        } else {
+            ask(backups, &leader).await
+        };
+        if view.is_some() || is_older {
+            let warning = compare(backups, &leader, view, &mut opened).await;
+            if !backups.is_leader() {
+                backups.warnings.set(WarningCode::BackupFailed, warning);
+            }
         }
     }
 }
 
+async fn ask(backups: &Backups, leader: &Peer) -> Option<BackupView> {
+    let answer = call::backup_view().send(&backups.pool, leader.rpc_addr, ASK_TIMEOUT);
+    answer.await.ok()
+}
+
 /// `opened` is the last backup of the leader for which this server had the key.
-async fn compare(backups: &Backups, opened: &mut Option<Name>) -> Option<Warning> {
-    let (_, leader) = backups.raft.status().leader?;
-    let own = backups
-        .status
-        .first_url()
-        .filter(|_| !backups.is_leader())?;
-    let (name, addr) = (leader.name, leader.rpc_addr);
-    let ask = async || {
-        let answer = call::backup_view().send(&backups.pool, addr, ASK_TIMEOUT);
-        answer.await.ok()
-    };
-    let theirs = if upgrade::server_runs(upgrade::V0_5, addr, &backups.gossip.servers()) {
-        Some(ask().await?).filter(|it| it.backup_url.as_ref() == Some(&own))
-    } else {
-        None
-    };
+async fn compare(
+    backups: &Backups,
+    leader: &Peer,
+    view: Option<BackupView>,
+    opened: &mut Option<Name>,
+) -> Option<Warning> {
+    let (name, own) = (&leader.name, backups.status.first_url()?);
+    let theirs = view.filter(|view| view.backup_url.as_ref() == Some(&own));
     let Some(theirs) = theirs else {
         return Some(Warning::new(
             format!("the leader {name} stores no backups at {own}"),
@@ -68,7 +84,7 @@ async fn compare(backups: &Backups, opened: &mut Option<Name>) -> Option<Warning
              the one that you change. During a rotation, this ends once both have the new file."
         ),
         // The leader may have pruned it meanwhile.
-        BucketError::Damaged(_) if ask().await?.verified? != newest => return None,
+        BucketError::Damaged(_) if ask(backups, leader).await?.verified? != newest => return None,
         BucketError::Damaged(_) => format!(
             "Check that {name} and this server see the same store: a folder may not be mounted on \
              one of them. If that is {name}, its backups reach nobody else, so run `quorate operator \

@@ -11,8 +11,6 @@ use tokio::time::sleep;
 
 use super::Backups;
 
-/// A restore may happen while nobody looks, as in a holiday.
-const RESTORE_SHOWN_FOR: Duration = Duration::from_hours(7 * 24);
 /// How often a server looks whether an operator has dismissed that notice.
 const READ_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -24,9 +22,9 @@ pub(super) async fn show_restore(backups: &Backups) -> Option<()> {
     while backups.status.is_successor() {
         sleep(Duration::from_millis(500)).await;
     }
-    let is_recent = |restored: &Restored| {
-        backups.clock.now_ms().saturating_sub(restored.at_ms) < millis(RESTORE_SHOWN_FOR)
-    };
+    let shown_ms = millis(WarningCode::BackupRestored.clear_after());
+    let is_recent =
+        |restored: &Restored| backups.clock.now_ms().saturating_sub(restored.at_ms) < shown_ms;
     loop {
         if let Ok(bucket) = backups.stores.first().await
             && let Ok(restored) = bucket.restored(cluster).await
@@ -79,13 +77,5 @@ pub fn show_manual_restore(warnings: &Warnings, now_ms: u64, taken_ms: Option<u6
         "Nothing is needed if that was intended. This notice ends after a week, or when this agent \
          restarts.",
     );
-    let code = WarningCode::SnapshotRestored;
-    warnings.set(code, Some(notice.clone()));
-    let warnings = warnings.clone();
-    tokio::spawn(async move {
-        sleep(RESTORE_SHOWN_FOR).await;
-        if warnings.now().get(&code) == Some(&notice) {
-            warnings.set(code, None);
-        }
-    });
+    warnings.note(WarningCode::SnapshotRestored, notice);
 }

@@ -12,7 +12,7 @@ pub use account::write_turn;
 pub use links::{LinkId, Links};
 pub(super) use quota::Quota;
 pub use rates::Limiter;
-pub use watch::{warn_of_refusals, watch};
+pub use watch::watch;
 
 use quorate_api::Edit;
 use quorate_state::State;

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use quorate_api::Refusals;
 use quorate_api::limits::Report;
-use quorate_api::warnings::Warnings;
+use quorate_api::warnings::{TICK, Warnings};
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::{every, lock};
 use quorate_base::types::{NodeId, bytes};
@@ -20,12 +18,10 @@ use tokio::time::Instant;
 use super::filling::Filling;
 use crate::serve::local::Local;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub async fn watch(local: Local, warnings: Warnings) {
-    let mut tick = every(POLL_INTERVAL);
+    let mut tick = every(TICK);
     let mut servers = BTreeMap::new();
     let mut replay = Replay::default();
     let mut filling = Filling::default();
@@ -56,16 +52,6 @@ pub async fn watch(local: Local, warnings: Warnings) {
             quota.renew_reserve();
         }
         filling.poll(&local, &warnings).await;
-    }
-}
-
-/// Runs on every agent until it stops.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub async fn warn_of_refusals(refusals: Refusals, warnings: Warnings) {
-    let mut tick = every(POLL_INTERVAL);
-    loop {
-        tick.tick().await;
-        warnings.set(WarningCode::RequestsRefused, refusals.warning());
     }
 }
 
@@ -193,7 +179,8 @@ fn quota_above_memory(local: &Local) -> Option<Warning> {
 
 /// Only the leader writes a line for a write, so one server without the log leaves gaps in it.
 fn audit_trouble(local: &Local, others: &Reports) -> Option<Warning> {
-    if let Some(why) = local.audit_log.as_ref()?.trouble() {
+    let counts_for = WarningCode::AuditLinesLost.clear_after();
+    if let Some(why) = local.audit_log.as_ref()?.trouble(counts_for) {
         return Some(lines_lost(&why));
     }
     let name = &others
