@@ -3,13 +3,15 @@
 
 use std::sync::Arc;
 
-use quorate_api::{ErrorKind, NodeError};
+use quorate_api::{AccessControl as _, ErrorKind, NodeError};
+use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::acl::DefaultPolicy;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{Clock, Host};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
 use quorate_base::types::{Address, Reason, join_with};
-use quorate_config::{AgentConfig, JoinSource};
+use quorate_config::{AgentConfig, ApiPlace, JoinSource};
 use quorate_gossip::Gossip;
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
@@ -104,6 +106,26 @@ impl Components {
     pub(crate) fn raft_and_stores(&self) -> Option<(&Raft, &Stores)> {
         let server = self.server.as_ref()?;
         Some((&server.raft, server.stores.as_ref()?))
+    }
+
+    /// Tells what is observed about a warning; `None` if all is well.
+    pub(crate) fn warn(&self, code: WarningCode, warning: Option<Warning>) {
+        self.why.warnings.set(code, warning);
+    }
+
+    /// The addresses beyond loopback at which the API needs neither a token nor a certificate.
+    pub(crate) fn open_api(&self) -> Vec<String> {
+        if self.access.default_policy() == Some(DefaultPolicy::Deny) {
+            return Vec::new();
+        }
+        let verifies = self.config.tls_of_https().verify_incoming;
+        let mut ports = self.config.api_ports();
+        ports.retain(|port| !(port.is_tls && verifies));
+        let open = ports.into_iter().filter_map(|port| match port.place {
+            ApiPlace::Tcp(addr) if !addr.ip().is_loopback() => Some(addr.to_string()),
+            ApiPlace::Tcp(_) | ApiPlace::Socket(_) => None,
+        });
+        open.collect()
     }
 
     /// Returns the bootstrap state for `quorate info`, as a code such as `formed`. The code is

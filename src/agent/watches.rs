@@ -6,18 +6,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_api::warnings::Warnings;
+use quorate_api::{AccessControl as _, Resolution};
 use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::definition::{Seen, WatchDefinition};
+use quorate_base::acl::{ApiCaller, Level, Resource};
+use quorate_base::definition::{Seen, WatchDefinition, Watched};
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
 use quorate_base::types::{Loose, short_list};
-use quorate_config::AgentConfig;
 use quorate_http::Api;
 use quorate_services::{hand_over, shell};
 use serde_json::Value;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+
+use crate::components::Components;
 
 /// Backoff after a failed query, multiplied by the number of consecutive failures.
 const BACKOFF_STEP: Duration = Duration::from_secs(5);
@@ -48,11 +50,8 @@ impl FailedWatches {
 }
 
 /// Runs the watches of the current settings, and restarts them after a reload. Never returns.
-pub(crate) async fn run(
-    api: Api,
-    mut settings: watch::Receiver<Arc<AgentConfig>>,
-    warnings: Warnings,
-) {
+pub(crate) async fn run(api: Api, components: Arc<Components>) {
+    let (mut settings, warnings) = (components.settings.watch(), &components.why.warnings);
     let mut blocks: Vec<Value> = Vec::new();
     let mut running = JoinSet::new();
     loop {
@@ -73,6 +72,7 @@ pub(crate) async fn run(
                 if let Some(Ok(watch)) = read {
                     running.spawn(follow(
                         api.clone(),
+                        Arc::clone(&components),
                         watch,
                         token.unwrap_or_default(),
                         number,
@@ -92,6 +92,7 @@ pub(crate) async fn run(
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 async fn follow(
     api: Api,
+    components: Arc<Components>,
     watch: WatchDefinition,
     token: String,
     number: usize,
@@ -102,7 +103,7 @@ async fn follow(
     };
     let kind = &watch.watched.kind;
     let mut seen = Seen::default();
-    let mut failures = 0;
+    let (mut failures, mut has_handler_failed) = (0, false);
     loop {
         // After a failure the query must not block, or the warning would outlast its cause.
         let asked = if failures == 0 { seen.index() } else { 0 };
@@ -121,20 +122,34 @@ async fn follow(
                 continue;
             }
         };
-        if std::mem::take(&mut failures) > 0 {
-            failed.set(number, None);
+        failures = 0;
+        let is_empty = answer.as_array().is_some_and(Vec::is_empty);
+        let news = seen.news(&watch.watched, index, answer);
+        if let Some(news) = &news {
+            has_handler_failed = !call_handler(&watch, index, news).await;
         }
-        let Some(news) = seen.news(&watch.watched, index, answer) else {
-            sleep(seen.pause(asked, began.elapsed())).await;
-            continue;
+        let error = if is_empty && is_hidden(&components, &watch.watched, &token).await {
+            Some("it has no token that may read its service")
+        } else {
+            // The handler's output may quote the watched values.
+            has_handler_failed.then_some("its handler has failed; see this agent's log")
         };
-        let has_failed = !call_handler(&watch, index, &news).await;
-        // The handler's output may quote the watched values.
-        failed.set(
-            number,
-            has_failed.then_some("its handler has failed; see this agent's log"),
-        );
+        failed.set(number, error);
+        if news.is_none() {
+            sleep(seen.pause(asked, began.elapsed())).await;
+        }
     }
+}
+
+/// Whether ACLs hide the service of a watch. Its answer is then an empty list, and no error.
+async fn is_hidden(components: &Components, watched: &Watched, token: &str) -> bool {
+    if watched.service.is_empty() {
+        return false;
+    }
+    let access = &components.access;
+    let caller = access.identify(&ApiCaller::with_token(token));
+    let rights = access.authorizer(caller, Resolution::Quick).await;
+    rights.is_ok_and(|rights| !rights.allows(Resource::Service, Level::Read, &watched.service))
 }
 
 /// Returns whether the handler has succeeded.

@@ -12,6 +12,8 @@ pub const REPORT_INTERVAL: FleetInterval = FleetInterval {
     least: Duration::from_secs(10),
     per_second: 100,
 };
+/// How long a member that has left is named: long enough to notice that a restart has failed.
+pub const LEFT_SHOWN_FOR: Duration = Duration::from_mins(10);
 /// Maximum number of warnings in a report.
 const WARNINGS_MAX: usize = 32;
 /// Maximum size of a warning's line or advice, and of all those of a report.
@@ -64,6 +66,16 @@ fn shorten(text: &str, bytes_left: &mut usize) -> String {
     [kept, if rest.is_empty() { "" } else { "..." }].concat()
 }
 
+/// The leader's summary, and the members that the answering agent has lately seen leave.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct FleetOverview {
+    #[serde(flatten)]
+    pub running: Fleet,
+    #[serde(default)]
+    pub left: NodeCount,
+}
+
 /// The running agents that a caller may read.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -72,7 +84,7 @@ pub struct Fleet {
     /// The number of agents for each version.
     pub versions: BTreeMap<String, usize>,
     /// The agents without a current report.
-    pub unknown: Unreported,
+    pub unknown: NodeCount,
     pub warnings: Vec<WarningGroup>,
     /// Whether ACLs hide further agents.
     pub filtered: bool,
@@ -80,10 +92,17 @@ pub struct Fleet {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Unreported {
+pub struct NodeCount {
     pub count: usize,
     /// The first few names.
     pub nodes: Vec<String>,
+}
+
+impl NodeCount {
+    pub fn add(&mut self, node: &str) {
+        self.count += 1;
+        add_name(&mut self.nodes, node);
+    }
 }
 
 /// The agents that report one code. The texts are those of the first.
@@ -104,8 +123,7 @@ impl Fleet {
         self.agents += 1;
         *self.versions.entry(version.to_owned()).or_default() += 1;
         let Some(warnings) = warnings else {
-            self.unknown.count += 1;
-            return add_name(&mut self.unknown.nodes, node);
+            return self.unknown.add(node);
         };
         for warning in warnings {
             let mut groups = self.warnings.iter_mut();

@@ -12,7 +12,7 @@ use quorate_gossip::{KeyChange, KeyringReport};
 use quorate_state::PreparedAnswer;
 
 use super::cache::Cache;
-use super::fleet::Fleet;
+use super::fleet::FleetOverview;
 use super::query::{Pick, Typed};
 use super::selection::Data;
 use super::source::mismatch;
@@ -153,7 +153,7 @@ impl Reader {
     }
 
     /// Sums up the warnings of all agents, or of one.
-    pub async fn fleet(&self, only: Option<String>) -> Result<Fleet, NodeError> {
+    pub async fn fleet(&self, only: Option<String>) -> Result<FleetOverview, NodeError> {
         match self.source.operations() {
             Some(agent) => agent.fleet(&self.caller, only).await,
             None => Err(NodeError::Failed(

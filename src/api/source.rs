@@ -12,7 +12,7 @@ use quorate_state::{Answer, Query};
 use serde::{Deserialize, Serialize};
 
 use super::audit::AgentChange;
-use super::fleet::Fleet;
+use super::fleet::FleetOverview;
 use super::limits::Report;
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
@@ -123,7 +123,7 @@ pub trait Operations: Send + Sync {
         &'a self,
         caller: &'a ApiCaller,
         only: Option<String>,
-    ) -> BoxFuture<'a, Result<Fleet, NodeError>>;
+    ) -> BoxFuture<'a, Result<FleetOverview, NodeError>>;
 
     /// Tells a server about a change, for its audit log.
     fn audit(&self, caller: ApiCaller, change: AgentChange)

@@ -1,6 +1,6 @@
 //! The rows of `status` about all agents: their versions, and their warnings by cause.
 
-use quorate_api::fleet::{Fleet, WarningGroup};
+use quorate_api::fleet::{Fleet, LEFT_SHOWN_FOR, NodeCount, WarningGroup};
 use quorate_autojoin::why::ListedWarning;
 use quorate_base::types::short_list;
 
@@ -24,6 +24,15 @@ pub(super) fn version_rows(fleet: &Fleet) -> Vec<Row> {
         ));
     }
     rows
+}
+
+/// No warning, because a scale-in looks the same as a restart that has failed.
+pub(super) fn left_row(left: &NodeCount) -> Option<Row> {
+    let (who, minutes) = (
+        names(left.count, &left.nodes),
+        LEFT_SHOWN_FOR.as_secs() / 60,
+    );
+    (left.count > 0).then(|| ("Left", format!("{who}, within the last {minutes} minutes")))
 }
 
 /// The codes and messages in `shown` are on the screen already, and are not repeated.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_api::backups::{Destination, Report};
-use quorate_api::fleet::Fleet;
+use quorate_api::fleet::FleetOverview;
 use quorate_autojoin::why::ListedWarning;
 use quorate_base::types::ErrorKind;
 use quorate_http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
@@ -42,13 +42,19 @@ pub(super) struct Status {
     agent: AgentOptions,
 }
 
-#[derive(Serialize, serde::Deserialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Default, Serialize, serde::Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
 struct Check {
     node: String,
     name: String,
     status: String,
     output: String,
+    notes: String,
+    #[serde(rename = "CheckID")]
+    id: String,
+    #[serde(rename = "ServiceID")]
+    service_id: String,
+    service_name: String,
 }
 
 /// What the servers have answered, or why each part is unknown.
@@ -57,7 +63,7 @@ struct Cluster {
     critical: Result<Vec<Check>, String>,
     warning: Result<Vec<Check>, String>,
     backups: Result<Report, String>,
-    fleet: Result<Fleet, String>,
+    fleet: Result<FleetOverview, String>,
     /// Asked for only if `fleet` is unknown, as with a leader of 0.6.
     leader_warnings: Vec<ListedWarning>,
 }
@@ -102,6 +108,13 @@ fn agent_rows(report: &WarnedWhyJson) -> Vec<Row> {
         };
         rows.push((label, format!("{}: {}", finding.code, finding.line)));
         rows.extend(to_do(&finding.advice));
+    }
+    if !report.open_api.is_empty() {
+        let addresses = report.open_api.join(", ");
+        rows.push((
+            "Access",
+            format!("open: whoever reaches {addresses} can read and write without a token"),
+        ));
     }
     rows
 }
@@ -166,7 +179,10 @@ impl Cluster {
 
     fn node_rows(&self, node: &str) -> Vec<Row> {
         let fleet = match &self.fleet {
-            Ok(fleet) => fleet,
+            Ok(fleet) if fleet.running.agents == 0 && fleet.left.count > 0 => {
+                return vec![("Node", format!("{node} has left, and has not returned"))];
+            }
+            Ok(fleet) => &fleet.running,
             Err(error) => return vec![("Node", format!("unknown: {error}"))],
         };
         let Some(version) = fleet.versions.keys().next() else {
@@ -215,8 +231,9 @@ impl Cluster {
             .collect();
         match &self.fleet {
             Ok(fleet) => {
-                rows.extend(fleet::version_rows(fleet));
-                rows.extend(fleet::problem_rows(fleet, &shown));
+                rows.extend(fleet::version_rows(&fleet.running));
+                rows.extend(fleet::left_row(&fleet.left));
+                rows.extend(fleet::problem_rows(&fleet.running, &shown));
             }
             Err(error) => rows.push(("Agents", format!("unknown, as are their warnings: {error}"))),
         }
@@ -335,10 +352,17 @@ fn failing_checks(critical: &[Check], warning: &[Check]) -> Vec<Row> {
     let mut rows = Vec::new();
     let mut failing = critical.iter().chain(warning);
     for check in failing.by_ref().take(CHECKS_SHOWN) {
-        let output = check.output.lines().next().unwrap_or_default();
+        // Maintenance has its reason in the notes.
+        let mut lines = check.output.lines().chain(check.notes.lines());
+        let output = lines.next().unwrap_or_default();
         let output: String = output.chars().take(OUTPUT_SHOWN).collect();
+        let service = match check.service_name.as_str() {
+            "" => String::new(),
+            name if name == check.service_id => format!(", service {name}"),
+            name => format!(", service {name} ({})", check.service_id),
+        };
         let line = format!(
-            "{} on {}: {}: {output}",
+            "{} on {}{service}: {}: {output}",
             check.status, check.node, check.name
         );
         rows.push(("", line.trim_end_matches([':', ' ']).to_owned()));

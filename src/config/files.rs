@@ -5,6 +5,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::open_regular;
+use quorate_base::types::short_list;
 use quorate_providers::decode_text;
 
 use super::error::ConfigError;
@@ -41,7 +42,40 @@ pub(super) fn find(paths: &[PathBuf], format: Option<Format>, report: &mut Repor
             report.error(error);
         }
     }
+    warn_of_subfolders(paths, &found, report);
     found
+}
+
+/// Warns of services in subfolders. Kubernetes keeps the real files in hidden ones.
+fn warn_of_subfolders(paths: &[PathBuf], found: &[Found], report: &mut Report) {
+    let entries = |dir: &PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
+    let folders = paths.iter().flat_map(entries);
+    let folders = folders.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
+    let files = folders.flat_map(|folder| entries(&folder.path()));
+    let mut unread: Vec<PathBuf> = files
+        .map(|file| file.path())
+        .filter(|path| defines_service(path))
+        .collect();
+    for file in found {
+        unread.retain(|path| path.canonicalize().ok() != file.path.canonicalize().ok());
+    }
+    unread.sort();
+    if !unread.is_empty() {
+        let names = short_list(unread.iter().map(|path| path.display()));
+        report.warn_without_effect(format!(
+            "skipping the services in {names}: subfolders are not read"
+        ));
+    }
+}
+
+/// The rules of ACLs have `service` blocks too, each with a `policy`.
+fn defines_service(path: &Path) -> bool {
+    let entries = format_of(path).and_then(|format| {
+        let text = read(path).ok().filter(|text| !text.contains("policy"))?;
+        format.parse(&text).ok()
+    });
+    let mut keys = entries.into_iter().flatten().map(|entry| entry.key);
+    keys.any(|key| key == "service" || key == "services")
 }
 
 fn find_one(path: &Path, format: Option<Format>) -> Result<Found, ConfigError> {

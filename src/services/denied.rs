@@ -197,7 +197,7 @@ impl Services {
         (!line.is_empty()).then_some(line)
     }
 
-    /// The distinct tokens that checks were registered with, each with a description for the operator.
+    /// The distinct tokens of checks and services, each with a description for the operator.
     #[doc(hidden)]
     pub fn tokens_in_use(&self) -> Vec<(String, Secret)> {
         self.read(|table| {
@@ -210,6 +210,13 @@ impl Services {
                     && seen.insert(token)
                 {
                     tokens.push((format!("the token of the check {id}"), token.clone()));
+                }
+            }
+            for (id, row) in &table.services {
+                if let Some(token) = &row.caller.token
+                    && seen.insert(token)
+                {
+                    tokens.push((format!("the token of the service {id}"), token.clone()));
                 }
             }
             tokens

@@ -94,10 +94,7 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
             Box::pin(sweeper.sweep(cloud)).await;
         } else {
             sweeper.unread.clear();
-            components
-                .why
-                .warnings
-                .set(WarningCode::CloudLookupFailed, None);
+            components.warn(WarningCode::CloudLookupFailed, None);
         }
     }
 }
@@ -143,9 +140,7 @@ impl Sweeper<'_> {
                 )
             });
             self.components
-                .why
-                .warnings
-                .set(WarningCode::CloudLookupFailed, warning);
+                .warn(WarningCode::CloudLookupFailed, warning);
         }
     }
 
@@ -205,10 +200,7 @@ impl Sweeper<'_> {
         });
         // The warning may also be that of the server's own cloud.
         if was_warning || warning.is_some() {
-            components
-                .why
-                .warnings
-                .set(WarningCode::CloudLookupFailed, warning);
+            components.warn(WarningCode::CloudLookupFailed, warning);
         }
         gone
     }
@@ -312,9 +304,7 @@ impl Sweeper<'_> {
             }
         });
         self.components
-            .why
-            .warnings
-            .set(WarningCode::CloudLookupFailed, warning);
+            .warn(WarningCode::CloudLookupFailed, warning);
         gone
     }
 

@@ -43,10 +43,7 @@ pub(crate) async fn run(components: Arc<Components>, io: Io, queries: Vec<Query>
             Err(error) => {
                 let advice = "Correct or remove `cloud.provider`.";
                 let warning = Warning::new(chain(&error), advice);
-                components
-                    .why
-                    .warnings
-                    .set(WarningCode::CloudPlaceUnknown, Some(warning));
+                components.warn(WarningCode::CloudPlaceUnknown, Some(warning));
             }
         }
     }
@@ -80,10 +77,7 @@ async fn learn_place(components: &Components, cloud: &OwnCloud) {
             let effect = "The agent keeps trying. Until then its zone or its instance is unknown.";
             trouble("the place of this machine cannot be read", error, effect)
         });
-        components
-            .why
-            .warnings
-            .set(WarningCode::CloudPlaceUnknown, warning);
+        components.warn(WarningCode::CloudPlaceUnknown, warning);
         let Err(error) = read else { return };
         let pause = PLACE_RETRY.backoff(components.peers.fleet(), failures);
         sleep(

@@ -94,9 +94,7 @@ impl Notices<'_> {
             trouble("the notices for this machine cannot be read", &error, effect)
         });
         self.components
-            .why
-            .warnings
-            .set(WarningCode::CloudNoticesUnread, warning);
+            .warn(WarningCode::CloudNoticesUnread, warning);
     }
 
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]

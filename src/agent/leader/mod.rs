@@ -75,10 +75,7 @@ impl Reconciler {
             info!(target: "agent.server", "cluster leadership acquired");
             self.lead().await;
             self.health.forget();
-            self.components
-                .why
-                .warnings
-                .set(WarningCode::ClientsOnConsul, None);
+            self.components.warn(WarningCode::ClientsOnConsul, None);
             info!(target: "agent.server", "cluster leadership lost");
         }
     }
@@ -129,9 +126,7 @@ impl Reconciler {
     /// there would not learn that its session has ended here.
     fn keep_clients_on_consul(&self, nodes: &StaleNodes) {
         self.components
-            .why
-            .warnings
-            .set(WarningCode::ClientsOnConsul, nodes.warning());
+            .warn(WarningCode::ClientsOnConsul, nodes.warning());
         if nodes.on_consul.is_empty() {
             return;
         }

@@ -64,7 +64,8 @@ pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {
     tasks.spawn("failed-servers", components.router.close_failed());
     tasks.spawn("clocks", clocks::run(Arc::clone(components)));
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(components)));
-    tasks.spawn("member-log", member_log::run(gossip.watch_roster()));
+    let left = components.why.left.clone();
+    tasks.spawn("member-log", member_log::run(gossip.watch_roster(), left));
     tasks.spawn(
         "announce",
         cluster_id::announce(membership.watch(), gossip.clone()),

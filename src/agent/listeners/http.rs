@@ -201,14 +201,7 @@ pub(crate) fn serve(
     }
     let warnings = components.why.warnings.clone();
     tasks.spawn("http limits", warn_of_refusals(api.refusals(), warnings));
-    tasks.spawn(
-        "watches",
-        watches::run(
-            api.clone(),
-            components.settings.watch(),
-            components.why.warnings.clone(),
-        ),
-    );
+    tasks.spawn("watches", watches::run(api.clone(), Arc::clone(components)));
     (api, first)
 }
 

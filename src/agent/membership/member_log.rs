@@ -1,10 +1,16 @@
 //! One log line for each member that joins, leaves or fails, using Consul's wording. Members that
 //! were down before this agent heard of them share one line, because alerts count the others.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use quorate_api::fleet::LEFT_SHOWN_FOR;
+use quorate_base::host::lock;
 use quorate_base::log::info;
 use quorate_base::types::{Member, MemberStatus, short_list};
 use quorate_gossip::Roster;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// A member's generation (a number that grows with each restart) and status, as last logged.
 type Logged = (u64, MemberStatus);
@@ -12,14 +18,37 @@ type Logged = (u64, MemberStatus);
 /// What was last logged of a member, and the member as it is now.
 type Change<'a> = (Option<Logged>, &'a Member);
 
+/// When members were seen to leave, by name. A restart that fails leaves no other trace.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Departures(Arc<Mutex<BTreeMap<String, Instant>>>);
+
+impl Departures {
+    pub(crate) fn recent(&self) -> Vec<String> {
+        let mut left = lock(&self.0);
+        left.retain(|_, at| at.elapsed() < LEFT_SHOWN_FOR);
+        left.keys().cloned().collect()
+    }
+
+    fn note(&self, member: &Member) {
+        let (mut left, name) = (lock(&self.0), member.says.name.as_str());
+        if member.status == MemberStatus::Left {
+            left.retain(|_, at| at.elapsed() < LEFT_SHOWN_FOR);
+            left.entry(name.to_owned()).or_insert_with(Instant::now);
+        } else {
+            left.remove(name);
+        }
+    }
+}
+
 /// Logs the changes of the member list until gossip shuts down.
-pub(crate) async fn run(mut members: watch::Receiver<Roster>) {
+pub(crate) async fn run(mut members: watch::Receiver<Roster>, left: Departures) {
     let mut logged = Roster::default();
     loop {
         let now = members.borrow_and_update().clone();
         let (down, changes) = compare(&logged, &now);
         for (before, member) in changes {
             log_change(before, member);
+            left.note(member);
         }
         if !down.is_empty() {
             let names = short_list(down.iter().map(|(_, it)| &it.says.name));

@@ -14,14 +14,14 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use quorate_api::audit::AgentChange;
 use quorate_api::enrolment::Operation;
-use quorate_api::fleet::Fleet;
+use quorate_api::fleet::{FleetOverview, NodeCount};
 use quorate_api::wan::Wan;
 use quorate_api::{
     AccessControl, ApiCaller, ErrorKind, Operations, Outcome, Reading, Select, Selected, Source,
     Workers, limits, select_by_queries,
 };
 use quorate_autojoin::why::{Details, Report, ServerWord};
-use quorate_base::acl::TokenSetting;
+use quorate_base::acl::{Level, Resource, TokenSetting};
 use quorate_base::types::{Announcement, Coordinate, Member, SessionId, short_list};
 use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
 use quorate_gossip::{KeyChange, KeyringReport, MemberKeys};
@@ -261,9 +261,29 @@ impl Operations for AgentNode {
         &'a self,
         caller: &'a ApiCaller,
         only: Option<String>,
-    ) -> BoxFuture<'a, Result<Fleet, NodeError>> {
+    ) -> BoxFuture<'a, Result<FleetOverview, NodeError>> {
         let node = self.for_caller(caller.clone());
-        async move { node.ask(call::fleet(only)).await }.boxed()
+        async move {
+            let running = node.ask(call::fleet(only.clone())).await?;
+            let mut names = self.components.why.left.recent();
+            names.retain(|name| {
+                only.as_ref()
+                    .is_none_or(|only| only.eq_ignore_ascii_case(name))
+            });
+            let mut left = NodeCount::default();
+            if !names.is_empty() && caller.datacenter.is_none() {
+                let access = &self.components.access;
+                let rights = access
+                    .authorizer(access.identify(caller), quorate_api::Resolution::Quick)
+                    .await?;
+                names.retain(|name| rights.allows(Resource::Node, Level::Read, name));
+                for name in &names {
+                    left.add(name);
+                }
+            }
+            Ok(FleetOverview { running, left })
+        }
+        .boxed()
     }
 
     fn audit(
@@ -475,6 +495,7 @@ impl Node for AgentNode {
         details.listings = self.components.why.listings();
         details.findings = self.components.why.findings();
         details.warnings = self.components.why.warnings.now();
+        details.open_api = self.components.open_api();
         details
     }
 

@@ -59,10 +59,7 @@ pub(super) fn show(components: &Components, cluster: ClusterId) {
     let why = "asking the other servers and the store";
     let warning = advice::held(cluster, components.backups.is_fenced(), &why);
     let warning = components.backups.may_be_replaced().then_some(warning);
-    components
-        .why
-        .warnings
-        .set(WarningCode::RestoreWaiting, warning);
+    components.warn(WarningCode::RestoreWaiting, warning);
 }
 
 /// Gives the cloud a moment to name this machine, so that an ordinary restart does not look like a move.

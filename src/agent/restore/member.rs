@@ -245,10 +245,7 @@ impl<'a> Watcher<'a> {
             return;
         }
         if std::mem::replace(&mut self.is_waiting, warning.is_some()) || self.is_waiting {
-            self.components
-                .why
-                .warnings
-                .set(WarningCode::RestoreWaiting, warning);
+            self.components.warn(WarningCode::RestoreWaiting, warning);
         }
     }
 

@@ -78,10 +78,7 @@ impl<'a> UninitialisedServer<'a> {
                 _ => None,
             };
             let Some(blank) = blank else {
-                components
-                    .why
-                    .warnings
-                    .set(WarningCode::RestoreWaiting, None);
+                components.warn(WarningCode::RestoreWaiting, None);
                 tokio::time::sleep(PAUSE / 10).await;
                 continue;
             };
@@ -190,10 +187,7 @@ async fn publish(
     if let Some(finding) = finding {
         *lock(&components.backups.finding) = finding;
     }
-    components
-        .why
-        .warnings
-        .set(WarningCode::RestoreWaiting, warning);
+    components.warn(WarningCode::RestoreWaiting, warning);
     sender.send_replace(gate);
 }
 

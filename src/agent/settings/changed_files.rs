@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::datadir::DataDir;
@@ -15,9 +14,6 @@ use tokio::time::timeout;
 use super::Settings;
 
 const RECORD: &str = "loaded-files";
-/// A change has to last from one look to the next, because whoever makes it usually reloads next.
-/// Two intervals still bring the warning to the fleet's `status` within a minute.
-const LOOK_EVERY: Duration = Duration::from_secs(20);
 
 /// What the agent on this data directory has loaded last.
 pub fn loaded_files(data_dir: &Path) -> Option<LoadedFiles> {
@@ -52,9 +48,10 @@ pub(crate) async fn store(dir: &DataDir, files: LoadedFiles) {
 pub(crate) async fn watch(settings: Arc<Settings>, dir: DataDir) {
     let mut reloads = settings.watch();
     reloads.mark_changed();
-    let mut was_changed = false;
+    // A change has to last from one look to the next, because whoever makes it usually reloads next.
+    let pause = WarningCode::FilesChanged.raise_after();
     loop {
-        let is_reloaded = timeout(LOOK_EVERY, reloads.changed()).await.is_ok();
+        let is_reloaded = timeout(pause, reloads.changed()).await.is_ok();
         let files = settings.now().files.clone();
         if is_reloaded {
             store(&dir, files.clone()).await;
@@ -65,8 +62,7 @@ pub(crate) async fn watch(settings: Arc<Settings>, dir: DataDir) {
             .warnings
             .now()
             .contains_key(&WarningCode::ReloadFailed);
-        let warning = warning(&changed).filter(|_| was_changed && !has_failed);
+        let warning = warning(&changed).filter(|_| !has_failed);
         settings.warnings.set(WarningCode::FilesChanged, warning);
-        was_changed = !changed.is_empty();
     }
 }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::warnings::Warnings;
+use quorate_api::warnings::{TICK, Warnings};
 use quorate_autojoin::why::WarningCode;
 use quorate_base::host::{Host as _, Real, interface_of, run_blocking};
 use quorate_base::log::{info, warn};
@@ -14,8 +14,6 @@ use tokio::time::Instant;
 use crate::address::local_addresses;
 use crate::settings::Reloader;
 
-/// How often the settings are read while the address is gone.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the machine's other addresses are noted.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the agent waits for its own address before it takes one that may be floating.
@@ -95,7 +93,7 @@ pub(crate) async fn settings_after_move(
     let mut reported = String::new();
     let mut surveys = Surveys::new();
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(TICK).await;
         if !warnings.now().contains_key(&WarningCode::AddressGone) {
             surveys.update(|| Real.addresses());
             continue;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_api::warnings::{Warnings, is_settling, log_readiness};
+use quorate_api::warnings::{LIVE_WITHIN, Warnings, is_settling, log_readiness};
 use quorate_autojoin::why::{Finding, Listing, Readiness, Report, Source};
 use quorate_base::host::lock;
 use quorate_base::types::Reason;
@@ -17,10 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::join::SourceStatus;
-
-/// The agent's liveness check fails if readiness has not been re-evaluated for this long. The limit
-/// tolerates a busy machine, which can delay the evaluation by a second or two.
-const LIVE_WITHIN: Duration = Duration::from_secs(5);
+use crate::membership::member_log::Departures;
 
 /// Rate limit for logging the readiness status if its message has changed but its reason code has
 /// not. A change of the reason code, such as from `ready` to `no-leader`, is logged immediately.
@@ -48,6 +45,7 @@ pub(crate) struct Why {
     /// Set if this server was removed from its cluster.
     pub(crate) removed: Arc<watch::Sender<Option<Readiness>>>,
     pub(crate) warnings: Warnings,
+    pub(crate) left: Departures,
     /// The checks that have not passed.
     pub(crate) findings: watch::Sender<Vec<Finding>>,
     /// What other servers have just reported about themselves, by name.
@@ -86,6 +84,7 @@ impl Why {
             leaving: Arc::new(watch::Sender::new(None)),
             removed: Arc::new(watch::Sender::new(None)),
             warnings: Warnings::default(),
+            left: Departures::default(),
             findings: watch::Sender::default(),
             reported: watch::Sender::default(),
         };

@@ -65,7 +65,7 @@ async fn sync_denied(components: &Components) -> Result<Option<Warning>, NodeErr
         let caller = access.identify(&ApiCaller::of(TokenSetting::ConfigFile));
         match access.authorizer(caller, Resolution::Quick).await {
             Ok(rights) => {
-                ungranted.retain(|rule| !rights.allows(rule.resource, rule.level, &rule.name))
+                ungranted.retain(|rule| !rights.allows(rule.resource, rule.level, &rule.name));
             }
             Err(error) if error.is_refusal() => ungranted.clear(),
             Err(no_server) => return Err(no_server),
@@ -110,7 +110,7 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
             let names = short_list(in_use.iter().map(|(name, _)| name));
             Warning::new(
                 format!("the servers do not know {names}"),
-                "The token is mistyped, has expired or was deleted. Register a check again with a \
+                "The token is mistyped, has expired or was deleted. Register a service or check again with a \
                  valid token, or its next change cannot reach the catalog. Replace a default token \
                  in the settings and reload the agent (`systemctl reload quorate`), or use \
                  `quorate acl set-agent-token default`.",

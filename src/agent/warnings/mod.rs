@@ -42,6 +42,8 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::CaExpiring,          mistakes::ca_expiring),
     (Code::OtherSecretFile,     mistakes::other_secret_file),
     (Code::NodesLackCa,         mistakes::lacking_ca),
+    (Code::ServiceOnLoopback,   mistakes::services_on_loopback),
+    (Code::ServiceNotInDns,     mistakes::services_with_dots),
     (Code::RaftIdConflict,      voters::conflict),
     (Code::DeadVoters,          voters::dead),
     (Code::FewVoters,           voters::few),
@@ -73,7 +75,6 @@ pub(crate) async fn run(components: Arc<Components>, reader: Reader) {
     );
 }
 
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 async fn evaluate(components: &Components, reader: &Reader) {
     let warnings = &components.why.warnings;
     let mut lookups = components.why.source_statuses.clone();

@@ -120,10 +120,7 @@ pub(super) async fn send_large(components: &Components) {
                 ),
             )
         });
-        components
-            .why
-            .warnings
-            .set(WarningCode::LargePacketsLost, warning);
+        components.warn(WarningCode::LargePacketsLost, warning);
     }
 }
 

@@ -3,7 +3,7 @@
 
 mod readiness;
 
-pub use readiness::{SETTLING_TIME, is_settling, log_readiness};
+pub use readiness::{LIVE_WITHIN, SETTLING_TIME, is_settling, log_readiness};
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -9,6 +9,10 @@ use quorate_base::types::{Reason, Stage};
 /// Longer than a join or an election takes when nothing is wrong.
 pub const SETTLING_TIME: Duration = Duration::from_secs(5);
 
+/// The agent's liveness check fails if readiness has not been re-evaluated for this long. The limit
+/// tolerates a busy machine, which can delay the evaluation by a second or two.
+pub const LIVE_WITHIN: Duration = Duration::from_secs(5);
+
 /// Whether a correct agent also passes through this state, and it has not lasted long yet.
 pub fn is_settling(reason: Reason, held: Duration) -> bool {
     held < SETTLING_TIME

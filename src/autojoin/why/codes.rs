@@ -119,11 +119,13 @@ codes! {
         AuditLinesLost, "audit-lines-lost", For(60), "A server has dropped audit lines, or keeps no audit log. Check its disk and its `audit` block.";
     }
     "Settings" {
-        WatchFailed, "watch-failed", While, "A watch's last query or handler has failed. Correct its token or handler.";
-        FilesChanged, "files-changed", While, "The configuration files differ from what the agent has loaded. Reload it.";
+        WatchFailed, "watch-failed", While, "A watch's query or handler fails, or its token may not read its service.";
+        FilesChanged, "files-changed", After(20), "The configuration files differ from what the agent has loaded. Reload it.";
         ReloadFailed, "reload-failed", While, "The last reload found a mistake, so a restart may fail. Correct it, and reload.";
         RestartNeeded, "restart-needed", While, "A changed setting cannot be reloaded. Restart the agent.";
         SettingWithoutEffect, "setting-without-effect", While, "A setting lacks another one, or the agent skips its file. `quorate validate` lists these settings.";
+        ServiceOnLoopback, "service-on-loopback", While, "Other machines get a loopback address for a service. Remove its `address`.";
+        ServiceNotInDns, "service-not-in-dns", While, "A service's name has a dot, so DNS cannot find it. Rename it.";
     }
     "Certificates and enrolment" {
         Unencrypted, "unencrypted-connections", While, "The agent has a certificate, but connects without TLS. Set `verify_outgoing` once all servers have certificates.";
@@ -164,7 +166,7 @@ codes! {
     "ACLs" {
         AclSyncDenied, "acl-sync-denied", While, "ACLs keep this node, a service or a check out of the catalog. Grant the named rule.";
         AclDnsDenied, "acl-dns-denied", For(60), "ACLs emptied a DNS answer. Set `acl.tokens.dns`, or grant `dns` in the client's enrolment.";
-        AclTokenUnknown, "acl-token-unknown", While, "The servers do not know `acl.tokens.default`, or the token of a check. Replace it.";
+        AclTokenUnknown, "acl-token-unknown", While, "The servers do not know `acl.tokens.default`, or the token of a service or check. Replace it.";
         AclNotEnforced, "acl-not-enforced", While, "The cluster still ignores tokens. Run `quorate acl bootstrap`.";
         AclPoliciesDiffer, "acl-policies-differ", While, "Servers differ in `acl.enabled` or `acl.default_policy`. Give all the same.";
         AclPrimariesDiffer, "acl-primaries-differ", While, "This server's `primary_datacenter`, `acl.down_policy` or `acl.token_ttl` differs from the cluster's. Give all servers the same values.";

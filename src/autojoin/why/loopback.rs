@@ -18,12 +18,26 @@ pub fn loopback_warning(
     let local = std::cell::LazyCell::new(local);
     let mut peers = peers.into_iter().map(|peer| peer.ip().to_canonical());
     let peer = peers.find(|ip| !ip.is_loopback() && !ip.is_unspecified() && !local.contains(ip))?;
-    Some(Warning::new(
-        format!("{peer} cannot reach {name} at its advertised address {own}, which is loopback"),
+    let advice = if local.iter().any(is_routable) {
         format!(
             "Set `bind_addr` and `advertise_addr` of {name} to an address that other machines reach, and restart it."
-        ),
-    ))
+        )
+    } else {
+        format!(
+            "The machine of {name} has no other address yet, so check its network and DHCP. The agent \
+             takes the new address by itself, unless `bind_addr` or `advertise_addr` names loopback."
+        )
+    };
+    let line =
+        format!("{peer} cannot reach {name} at its advertised address {own}, which is loopback");
+    Some(Warning::new(line, advice))
+}
+
+const fn is_routable(ip: &IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
+        IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
+    }
 }
 
 /// Warns if a list has this machine at another of its addresses than the one that the agent has

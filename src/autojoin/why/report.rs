@@ -40,6 +40,9 @@ pub struct Details {
     pub findings: Vec<Finding>,
     #[doc(hidden)]
     pub warnings: BTreeMap<WarningCode, Warning>,
+    /// The addresses beyond loopback at which the API serves every caller.
+    #[doc(hidden)]
+    pub open_api: Vec<String>,
 }
 
 impl Details {

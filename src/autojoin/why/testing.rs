@@ -71,5 +71,6 @@ pub fn details() -> Details {
             Warning::new("no UDP packet arrives", "Open the port."),
         )]
         .into(),
+        open_api: Vec::new(),
     }
 }

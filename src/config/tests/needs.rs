@@ -114,3 +114,20 @@ fn skipped_file_is_a_lasting_warning_only_if_it_looks_like_settings() {
         "{warning}"
     );
 }
+
+#[test]
+fn service_in_a_subfolder_is_a_lasting_warning_unless_that_is_read() {
+    let files = Files::new(&[]);
+    for (folder, text) in [
+        ("web", r#"service { name = "web" }"#),
+        ("..data", r#"service { name = "web" }"#),
+        ("rules", r#"service "web" { policy = "read" }"#),
+    ] {
+        std::fs::create_dir(files.path(folder)).unwrap();
+        std::fs::write(files.path(folder).join("a.hcl"), text).unwrap();
+    }
+    let warning = config(&[&files.flag("")]).without_effect.concat();
+    assert!(warning.contains("web/a.hcl") && warning.matches("a.hcl").count() == 1);
+    let both = config(&[&files.flag(""), &files.flag("web")]);
+    assert_eq!(both.without_effect, [""; 0]);
+}

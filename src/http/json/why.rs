@@ -66,6 +66,9 @@ pub struct DetailedWhyJson {
     /// All that is wrong, in order: the reason, the other checks that have not passed, the warnings.
     #[serde(default)]
     findings: Vec<FindingJson>,
+    /// The addresses beyond loopback at which the API serves every caller.
+    #[serde(default, rename = "OpenAPI", skip_serializing_if = "Vec::is_empty")]
+    open_api: Vec<String>,
 }
 
 /// The parts of `/v1/agent/why` that `status` and `info -why` print.
@@ -80,6 +83,8 @@ pub struct WarnedWhyJson {
     warnings: Vec<ListedWarning>,
     /// An agent of an earlier version sends only the warnings.
     findings: Option<Vec<FindingJson>>,
+    #[serde(default, rename = "OpenAPI")]
+    pub open_api: Vec<String>,
 }
 
 impl WarnedWhyJson {
@@ -308,6 +313,7 @@ impl DetailedWhyJson {
             cause: cause.map_or("", WarningCode::as_str).to_owned(),
             warnings,
             findings,
+            open_api: details.open_api,
             code: why.code,
             line: why.line,
             meaning: why.meaning,
@@ -331,6 +337,7 @@ impl DetailedWhyJson {
         self.line.clear();
         self.missing.clear();
         self.sources.clear();
+        self.open_api.clear();
         self.founding = None;
         if !self.ready {
             ADVICE.clone_into(&mut self.advice);

@@ -2,8 +2,7 @@
 //! not ready. `/v1/operator/why` collects such an explanation from every server, and
 //! `/v1/operator/fleet` sums up the warnings of all agents.
 
-use std::time::Duration;
-
+use quorate_api::warnings::LIVE_WITHIN;
 use quorate_base::acl::{Level, Resource};
 use tokio::time::{Instant, timeout};
 
@@ -11,13 +10,6 @@ use crate::json::why::{DetailedWhyJson, ServerWhyJson};
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Reply};
 use crate::server::request::ApiRequest;
-
-/// The interval at which a blocking request rereads the agent's readiness report.
-///
-/// The agent's main loop normally wakes the request when the report changes. A hung loop cannot do
-/// that, so the request also polls. The interval equals the time after which the loop counts as
-/// hung.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports whether the agent is ready and, if not, why. Given the `?hash` of an earlier response,
 /// blocks for up to `?wait` until the report changes.
@@ -37,8 +29,9 @@ pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult 
         if request.params.non_empty("hash") != Some(&hash) || left.is_zero() {
             return Ok(Reply::json(&request.params, &shape)?.with_content_hash(&hash));
         }
+        // A readiness loop that hangs wakes nobody, so the request also polls.
         let _changed_or_not = context
-            .unless_stopping(timeout(left.min(POLL_INTERVAL), changed))
+            .unless_stopping(timeout(left.min(LIVE_WITHIN), changed))
             .await?;
     }
 }

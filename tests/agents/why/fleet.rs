@@ -244,3 +244,83 @@ async fn secret_file_that_a_reload_cannot_read_is_reported_until_it_is_back() {
     server.signal("HUP").await;
     shows(&server, &flags, &["reports no warning"]).await;
 }
+
+#[tokio::test]
+async fn client_that_has_left_is_named_without_a_warning_until_it_returns() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl]);
+    let join = world.list([1]).concat();
+    let mut client = world.agent(2, &[&join, acl]);
+    let flags = ["-token=root", "-node=n2"];
+    shows(&server, &flags, &["reports no warning"]).await;
+
+    client.signal("TERM").await;
+    shows(&server, &flags, &["n2 has left"]).await;
+    let shown = shows(&server, &["-token=root"], &["Left     n2, within"]).await;
+    assert!(!shown.contains("Warning"), "{shown}");
+    let policy = json!({"Name": "few", "Rules": r#"operator = "read""#});
+    server
+        .put("/v1/acl/policy?token=root", &policy.to_string())
+        .await;
+    let token =
+        json!({"SecretID": "3f0c8e52-6a0b-4a51-9d57-0c1f6f3b7a11", "Policies": [{"Name": "few"}]});
+    server
+        .put("/v1/acl/token?token=root", &token.to_string())
+        .await;
+    let flag = format!("-token={}", token["SecretID"].as_str().unwrap());
+    let shown = shows(&server, &[&flag], &["ACLs hide agents"]).await;
+    assert!(!shown.contains("n2"), "{shown}");
+
+    client.kill().await;
+    let _client = world.agent(2, &[&join, acl]);
+    let shown = shows(&server, &["-token=root"], &["2 running"]).await;
+    assert!(!shown.contains("Left"), "{shown}");
+}
+
+#[tokio::test]
+async fn failing_checks_name_their_service_and_the_reason_for_maintenance() {
+    let world = World::new();
+    let services = r#"-hcl=services = [{ name = "shop" id = "shop-2" check { name = "alive" ttl = "1h" } }, { name = "db" }]"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", services]);
+    shows(
+        &server,
+        &[],
+        &["critical on n1, service shop (shop-2): alive"],
+    )
+    .await;
+    server
+        .put(
+            "/v1/agent/service/maintenance/db?enable=true&reason=upgrade",
+            "",
+        )
+        .await;
+    let maintenance = "critical on n1, service db: Service Maintenance Mode: upgrade";
+    shows(&server, &[], &[maintenance]).await;
+    let fields = [r#""ServiceName": "shop""#, r#""CheckID": "service:shop-2""#];
+    shows(&server, &["-format=json"], &fields).await;
+}
+
+#[tokio::test]
+async fn name_with_a_dot_and_watch_without_a_token_are_reported() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
+    let mistakes = r#"-hcl=service { name = "shop.api" token = "root" }
+        watches = [{ type = "service" service = "db" args = ["/bin/true"] },
+                   { type = "service" service = "db" args = ["/bin/true"] token = "root" }]"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, mistakes]);
+    let parts = ["have a dot: shop.api", "watch 1 fails: it has no token"];
+    let shown = shows(&server, &["-token=root"], &parts).await;
+    assert!(!shown.contains("watch 2"), "{shown}");
+}
+
+#[tokio::test]
+#[ignore = "waits for a check of the token"]
+async fn unknown_token_of_a_service_without_checks_is_reported() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true tokens { initial_management = "root" } }"#;
+    let service = r#"-hcl=service { name = "shop" token = "gone" }"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, service]);
+    let line = "do not know the token of the service shop";
+    shows(&server, &["-token=root"], &[line]).await;
+}

@@ -175,10 +175,7 @@ impl CredentialRenewer {
                  or `acl.enabled` to false to keep the API open.",
             )
         });
-        components
-            .why
-            .warnings
-            .set(WarningCode::AclApiOpen, warning);
+        components.warn(WarningCode::AclApiOpen, warning);
     }
 
     /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.

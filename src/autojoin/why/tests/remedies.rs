@@ -163,3 +163,13 @@ fn silent_address_does_not_hide_the_answer_of_another_server() {
     let answered = refusing(facts, Reason::NoLeader);
     assert_eq!(first(&answered, &observed).said.reason, Reason::NoLeader);
 }
+
+#[test]
+fn agent_on_loopback_needs_a_restart_only_if_its_machine_has_an_address() {
+    for (address, needs_restart) in [("10.0.0.9", true), ("fe80::9", false)] {
+        let (own, peer) = ([127, 0, 0, 1].into(), ([10, 0, 0, 1], 8301).into());
+        let local = || vec![own, address.parse().unwrap()];
+        let warning = loopback_warning("web", own, [peer], local).unwrap();
+        assert_eq!(warning.advice.contains("restart"), needs_restart);
+    }
+}
