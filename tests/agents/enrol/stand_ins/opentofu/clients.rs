@@ -9,11 +9,15 @@ async fn boot(account: &Account, number: u8, settings: &str) -> Machine {
         "settings": format!("data_dir = \"/opt/consul\"\n{settings}"),
         "is_server": false,
         "waits_for_services": true,
+        "package": null,
+        "secret_program": "",
         "group": "quorate-client",
         "region": "eu-west-1",
     });
+    let start = format!("templatefile(\"{REPOSITORY}/{MODULE}/user-data.tftpl\", {values})");
+    let values = format!("merge({values}, {{ start = {start} }})");
     let call =
-        format!("base64encode(templatefile(\"{REPOSITORY}/{MODULE}/user-data.tftpl\", {values}))");
+        format!("base64encode(templatefile(\"{REPOSITORY}/{MODULE}/agent/boot.tftpl\", {values}))");
     account.world.write("call", &call);
     let script = account
         .run("tofu console <call | tr -d '\"' | base64 -d")
@@ -87,9 +91,4 @@ async fn client_counts_once_its_services_work_and_its_console_says_why_not() {
         broken.console().matches("the end of the journal").count(),
         1
     );
-
-    let forwarding =
-        std::fs::read_to_string(web.folder.join("resolved.conf.d/consul.conf")).unwrap();
-    assert!(page("dns.md").contains(&format!("consul.conf\n{forwarding}```")));
-    assert!(web.folder.join("try-restart-systemd-resolved").exists());
 }

@@ -36,6 +36,7 @@ impl Machine {
         let script = script
             .replace("/etc/consul.d", &root)
             .replace("/etc/systemd", &root)
+            .replace("/usr/local/bin", &root)
             .replace("/opt/consul", &format!("{root}/data"))
             .replace(
                 "partition =",
@@ -46,6 +47,7 @@ impl Machine {
             .args(["-c", &format!("exec >console 2>&1\n. '{stubs}'\n{script}")])
             .current_dir(&folder)
             .env(name, value)
+            .env("TMPDIR", &folder)
             .env("CONSUL_HTTP_ADDR", format!("{ip}:8500"))
             .env("QUORATE_PROGRAM", crate::support::our_program())
             .kill_on_drop(true)

@@ -1,5 +1,5 @@
-//! Follows `aws.md`: applies `config/opentofu/aws` to moto, and then tries what it has created with
-//! real agents. Most of that is one test, because applying the module takes minutes.
+//! Follows `opentofu.md` and `aws.md`: applies `config/opentofu/aws` to moto, and then tries what it has
+//! created with real agents. Most of that is one test, because applying the module takes minutes.
 
 mod bucket;
 mod clients;
@@ -143,30 +143,33 @@ impl Account {
 
     /// Runs the page's commands.
     async fn apply(&self) {
+        let [Step::Command(init), .., Step::File(service)] = &steps(&page("opentofu.md"))[..]
+        else {
+            panic!("the common page has other steps");
+        };
         let [
-            Step::Command(init),
             Step::File(module),
             Step::Command(apply),
             Step::Command(store),
-            _,
-            _,
             Step::Command(replace),
         ] = &steps(&page("aws.md"))[..]
         else {
             panic!("the page has other steps");
         };
         let digest = self.run(init).await;
+        // The client's check needs a program that listens.
+        let service = service.replace("127.0.0.1:80", self.url.trim_start_matches("http://"));
         let own_value = |line: &str| match line.split_whitespace().next() {
             Some("source") => format!(
                 "source = \"{REPOSITORY}/{MODULE}\"
                  server_settings = {AUTOPILOT:?}
-                 client_target_group_arns = [aws_lb_target_group.web.arn]"
+                 client_target_group_arns = [aws_lb_target_group.web.arn]
+                 {service}"
             ),
             Some("subnet_ids") => "subnet_ids = aws_subnet.zone[*].id".to_owned(),
-            Some("image_id") => format!("image_id = {IMAGE:?}"),
+            Some("package") => format!("image_id = {IMAGE:?}"),
             Some("ca_digest") => format!("ca_digest = {digest:?}"),
-            // The client's check needs a program that listens.
-            _ => line.replace("127.0.0.1:80", self.url.trim_start_matches("http://")),
+            _ => line.to_owned(),
         };
         let module: Vec<_> = module.lines().map(own_value).collect();
         self.configure(&module.join("\n"));
@@ -178,15 +181,15 @@ impl Account {
     }
 
     /// Runs the commands that the page gives for a shell on a server.
-    async fn creates_first_token(&self, server: &Agent) {
-        let [.., Step::Command(export), Step::Command(create), _] = &steps(&page("aws.md"))[..]
+    async fn creates_first_token(&self, server: &machine::Machine) {
+        let [_, Step::Command(export), Step::Command(create), _] = &steps(&page("opentofu.md"))[..]
         else {
             panic!("the page has other steps");
         };
-        let export = export.replace("SECRET_ID", "$(tofu output -raw secret_id)");
         let lines = format!(
-            "export CONSUL_HTTP_ADDR={}:8500\n{export}\n{create}",
-            server.addr()
+            "export CONSUL_HTTP_ADDR={}:8500 PATH=$PATH:{}\n{export}\n{create}",
+            server.agent.addr(),
+            server.folder.display()
         );
         assert!(self.run(&lines).await.contains("SecretID"));
     }

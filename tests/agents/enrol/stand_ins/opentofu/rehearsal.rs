@@ -88,7 +88,7 @@ pub(super) async fn run(account: &Account, server_variables: Env) {
     }
     assert!(machine.has_completed_hook());
     let server = region.machines.values().next().unwrap();
-    account.creates_first_token(&server.agent).await;
+    account.creates_first_token(server).await;
 }
 
 async fn has_backup_of_keys(client: &Agent, token: &str) {

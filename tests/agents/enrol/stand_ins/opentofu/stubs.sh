@@ -2,10 +2,11 @@
 # Stands in for the programs that the user data calls. It runs in the machine's folder, beside those
 # of the other machines, and notes each call in a file for the test to carry out.
 
-systemctl() { touch "$1-$2"; }
+systemctl() { [ "$1" != is-active ] && touch "$1-$2"; }
 runuser() { touch "$5" && false; }
 journalctl() { echo "the end of the journal"; }
-quorate() { "$QUORATE_PROGRAM" "$@"; }
+# `setup` needs systemd, so the script takes its way for older images. tests/modules boots the other.
+quorate() { [ "$1" != setup ] && "$QUORATE_PROGRAM" "$@"; }
 
 aws() {
     touch "$2"

@@ -51,7 +51,7 @@ async fn assert_plan_keeps_everything(released: &str) {
         .await;
     configure(&account, "client_count = 1\nclient_max_count = 5");
     let plan = account
-        .run_tofu("tofu plan -out=plan >&2 && tofu show -json plan")
+        .run_tofu("tofu init >&2 && tofu plan -out=plan >&2 && tofu show -json plan")
         .await;
     let plan: Value = serde_json::from_str(&plan).unwrap();
     let resources = plan["resource_changes"].as_array().unwrap();
