@@ -72,6 +72,8 @@ server:
   # The setting secure_join.rules: which clients may enrol.
   enrolmentRules: []
   # The block `backup` of the settings, such as {url: "s3://BUCKET/PREFIX", restore_at_bootstrap: true}
+  # With restore_at_bootstrap, servers whose pods were all replaced at once need the store, and wait 20 s longer
+  # before they serve. A replaced pod answers nothing, not even DNS, until there is a quorum.
   backup: {}
 
 client:
@@ -80,6 +82,7 @@ client:
   # What `quorate secure-join show ca-digest FILE` prints.
   caDigest: ""
   # The clients' retry_join, such as [servers.example.com]. By default they join this release's servers.
+  # For another release's, write NAME-servers.NAMESPACE.svc; clients cannot use provider=k8s.
   # Other servers must reach the pods' addresses, and need the enrolment rule that Helm's notes print.
   join: null
   # What the clients may do, as in an enrolment rule.
@@ -100,14 +103,14 @@ client:
 
 # The Service NAME, through which programs inside Kubernetes reach the servers.
 service:
-  # A fixed address, as CoreDNS needs it.
+  # A fixed address, as CoreDNS needs it. It stays the same across reinstalls.
   clusterIP: null
   annotations: null
 
 # The Service NAME-dns. It leads to the servers, or to the clients if the release has no servers.
 dns:
   enabled: true
-  # ClusterIP, NodePort or LoadBalancer.
+  # ClusterIP, NodePort or LoadBalancer. DNS asks for no token, so whoever reaches it can look up names.
   type: ClusterIP
   # The nodes' port for both UDP and TCP, such as 30053. The type NodePort needs it.
   nodePort: null
@@ -120,9 +123,9 @@ ui:
   # Serves the web page at /ui/ on the servers. As in Consul's chart, false also removes the Service and the Ingress below.
   enabled: true
   # The Service NAME-ui is the way in from outside, to the web page and to the whole API. The chart refuses it
-  # until all servers run with server.enforceACLs, so an existing installation needs two upgrades.
-  # A rollback, `helm template` and Argo CD cannot see what runs: keep that order yourself, and never roll back
-  # from a revision without server.enforceACLs to one with this Service.
+  # until all servers run with server.enforceACLs, and keeps that value on until the Service is gone. So running
+  # servers need two upgrades in either direction. A rollback, `helm template` and Argo CD cannot see what runs:
+  # keep that order yourself, and never roll back between a revision with this Service and one without that value.
   service:
     # By default the Service exists if one of its values is set, or the Ingress is enabled.
     enabled: null

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from api_server import serving
 from installation import RELEASED_COMMIT, ROOT, Failure
 
 CHART = ROOT / "config/helm"
@@ -64,6 +65,13 @@ def render(*values: str, name: str = "quorate", chart: Path = CHART) -> Release:
     return Release(release["manifest"], release["info"].get("notes", ""))
 
 
+def render_beside(running: dict[str, Any], *values: str) -> str:
+    """The manifest when `lookup` finds these objects, which are listed by their paths in the API."""
+    with serving(running) as url, tempfile.TemporaryDirectory() as cache:
+        flags = ["--dry-run=server", "--disable-openapi-validation", f"--kube-apiserver={url}", "--values=-"]
+        return run("env", f"KUBECACHEDIR={cache}", "helm", "template", "quorate", CHART, *flags, text="\n".join(values))
+
+
 def paths(values: Any, prefix: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
     for key, value in values.items():
         yield (*prefix, key)
@@ -103,6 +111,13 @@ class Mistakes(Case):
         self.assert_refused("backup/url", "server: {backup: {url: null}}")
         self.assert_refused("NAME.*got null, want", "server: {extraEnvironmentVars: {NAME: null}}")
         self.assert_refused("join/0", "client: {join: [null]}")
+
+    def test_source_that_clients_cannot_join_is_refused(self) -> None:
+        for blank in ("", " ", "\t"):
+            self.assert_refused("join/0", CLIENTS, json.dumps({"client": {"join": [blank]}}))
+        for source in ("provider=k8s", 'namespace=shop provider = "k8s" label_selector=app=a'):
+            self.assert_refused("NAME-servers.NAMESPACE.svc", CLIENTS, json.dumps({"client": {"join": ["a", source]}}))
+        self.assertIn("tag_value=k8s", render(CLIENTS, "client: {join: [provider=aws tag_key=provider tag_value=k8s]}").manifest)
 
     def test_unknown_value_is_refused(self) -> None:
         self.assert_refused("exposeService", "server: {exposeService: {enabled: true}}")
@@ -172,13 +187,25 @@ class OpenApi(Case):
         self.assert_refused("may not have ports", "dns: {additionalSpec: 'ports: [{port: 8500}]'}")
         self.assert_refused("may not have ports", ENFORCED, "ui: {service: {additionalSpec: {selector: {a: b}}}}")
 
-    def test_way_in_leads_only_to_pods_that_deny(self) -> None:
+    def test_way_in_selects_only_pods_that_deny(self) -> None:
         release = render("server: {extraConfig: {acl: {default_policy: allow}}}", NODE_PORT)
         self.assertNotIn("IS OPEN", release.notes)
         self.assertIn('-hcl=acl { enabled = true, default_policy = "deny" }', release.arguments())
         selector = release.objects()["Service/quorate-ui"]["spec"]["selector"]
         self.assertEqual(selector, release.pod()["metadata"]["labels"])
         self.assertNotEqual(selector, render().pod()["metadata"]["labels"])
+
+    def test_acls_stay_enforced_until_the_way_in_is_gone(self) -> None:
+        path = "/api/v1/namespaces/default/services/quorate-ui"
+        service = render(NODE_PORT).objects()["Service/quorate-ui"]
+        with self.assertRaisesRegex(Failure, "must stay true while the Service quorate-ui exists"):
+            render_beside({path: service})
+        self.assertNotIn("quorate-ui", render_beside({path: service}, ENFORCED))
+        self.assertNotIn("default_policy", render_beside({}))
+
+        # An installation may have its own Service of that name.
+        service["spec"]["selector"] = {"app.kubernetes.io/name": "quorate"}
+        self.assertNotIn("default_policy", render_beside({path: service}))
 
     def test_way_in_does_not_change_the_servers(self) -> None:
         self.assertEqual(render(NODE_PORT).pod(), render(ENFORCED).pod())

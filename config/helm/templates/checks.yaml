@@ -34,6 +34,12 @@
   {{- fail "without servers the release needs clients that join others; set client.enabled and client.join" }}
 {{- end }}
 
+{{- range .Values.client.join }}
+  {{- if regexMatch `(^|\s)provider\s*=\s*"?k8s\b` . }}
+    {{- fail "client.join cannot use provider=k8s, because clients have no token for the Kubernetes API; name the servers' Service instead, as NAME-servers.NAMESPACE.svc" }}
+  {{- end }}
+{{- end }}
+
 {{- /* Without a secret file, the first caller of /v1/acl/bootstrap may get the management token. */}}
 {{- if and .Values.server.enforceACLs (not .Values.global.secretFile.secretKey) }}
   {{- fail "server.enforceACLs needs a secret file; name it in global.secretFile.secretKey" }}

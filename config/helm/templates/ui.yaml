@@ -12,7 +12,8 @@ metadata:
   {{- include "quorate.fields" (list 2 (pick $service "annotations")) }}
 spec:
   type: {{ $service.type | default "ClusterIP" }}
-  # The second label leaves out pods without server.enforceACLs, because a rollback and `helm template` cannot check for them.
+  # The second label leaves out pods without server.enforceACLs. That is no protection while such a pod
+  # is the leader, because the others forward requests to it.
   selector: {app.kubernetes.io/name: {{ $name }}, quorate/default-policy: deny}
   ports:
     - name: http
