@@ -82,12 +82,12 @@ pub(crate) async fn choose(
         let failed = answers.iter().find_map(|answer| answer.as_ref().err());
         failed.map_or_else(
             || why.clone(),
-            |error| format!("{why}. A lookup failed: {}", error.reason),
+            |error| format!("a lookup failed: {}. So the agent {why}", error.reason),
         )
     })
 }
 
-pub(crate) fn with_routes<'a>(listed: impl Iterator<Item = &'a SocketAddr>) -> Vec<JoinAddress> {
+fn with_routes<'a>(listed: impl Iterator<Item = &'a SocketAddr>) -> Vec<JoinAddress> {
     let with_route = |(at, to): (usize, &SocketAddr)| JoinAddress {
         ip: to.ip(),
         from: (at < ROUTES_MAX).then(|| route_start(*to)).flatten(),

@@ -45,6 +45,15 @@ impl LocalAddress {
         same.or_else(|| only(all.iter().filter(is_replacement)))
     }
 
+    fn describe(&self) -> String {
+        let kind = if is_private(self.ip) {
+            ""
+        } else {
+            "the public "
+        };
+        format!("{kind}{} on {}", self.ip, self.interface)
+    }
+
     fn is_on_bridge(&self) -> bool {
         let name = self.interface.as_str();
         // Docker names further networks after their id. Real networks have names such as `br-lan`.
@@ -155,9 +164,7 @@ impl Machine {
 
     fn why_undecided(&self, listed: &[JoinAddress], starts: &BTreeSet<IpAddr>) -> String {
         let usable = self.addresses.iter().filter(|own| own.is_usable());
-        let own: Vec<_> = usable
-            .map(|own| format!("{} on {}", own.ip, own.interface))
-            .collect();
+        let own: Vec<_> = usable.map(LocalAddress::describe).collect();
         let ips: Vec<_> = listed.iter().map(|one| one.ip).collect();
         let observed = if !self.has_join_sources {
             "no join address is set".to_owned()

@@ -4,61 +4,69 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
-use quorate_autojoin::address::Choice;
 use quorate_autojoin::why::loopback_warning;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{is_caused_by, why_not_bound};
 use quorate_base::types::chain;
-use quorate_config::ApiPlace;
+use quorate_config::{AgentConfig, ApiPlace};
 use quorate_gossip::GossipError;
+use quorate_providers::Io;
+use tokio::time::timeout;
 
 use super::sources::Found;
-use super::{Check, CheckResult, Outcome, Subject};
+use super::{Check, CheckResult, Outcome, PATIENCE, Subject};
 use crate::address;
 use crate::error::AgentError;
+use crate::join::Sources;
+use crate::join::lookup::Lookup;
 use crate::lifecycle::start::check_addresses;
 use crate::listeners::dns;
 use crate::settings::changed_files;
 
+/// Picks the address if no setting names it, and returns the reason for the choice.
+pub(super) async fn pick_address(
+    config: &mut AgentConfig,
+    sources: &Sources,
+) -> Result<Option<&'static str>, CheckResult> {
+    if !config.picks_address {
+        return Ok(None);
+    }
+    let machine = address::machine(config, sources);
+    let lookup = Lookup::new(Io::real(), config.ports.serf_lan);
+    let choosing = timeout(PATIENCE, address::choose(&machine, sources, &lookup));
+    let chosen = choosing.await.unwrap_or_else(|_silent| machine.choose(&[]));
+    // With join sources, the agent would wait until they or the routes decide.
+    let outcome = if machine.has_join_sources {
+        Outcome::Unknown
+    } else {
+        Outcome::Failed
+    };
+    let choice = chosen.map_err(|why| Check::Address.found(outcome, why))?;
+    config.advertise_addr = choice.ip;
+    Ok(Some(choice.reason))
+}
+
 pub(super) async fn check(
     subject: &Subject,
+    picked: Result<Option<&'static str>, CheckResult>,
     found: impl Future<Output = Found>,
 ) -> Vec<CheckResult> {
-    let config = &subject.config;
-    let own = config.advertise_addr;
-    // Only a few cases have to wait for the lookups.
-    let address = if own.is_loopback() {
-        let address = ports(subject, &own.to_string()).await;
-        on_loopback(subject, &found.await.others).unwrap_or(address)
-    } else if config.picks_address {
-        picked_address(subject, found).await
-    } else {
-        ports(subject, &own.to_string()).await
+    let own = subject.config.advertise_addr;
+    let mut address = match picked {
+        Ok(None) => ports(subject, &own.to_string()).await,
+        Ok(Some(reason)) => ports(subject, &format!("{own}, because {reason}")).await,
+        Err(undecided) => match ports(subject, "").await {
+            failed if failed.outcome == Outcome::Failed => failed,
+            _ => undecided,
+        },
     };
+    // Only then does this finding have to wait for the lookups.
+    if own.is_loopback() {
+        address = on_loopback(subject, &found.await.others).unwrap_or(address);
+    }
     let mut findings = vec![address, data_dir(subject)];
     findings.extend(unloaded_files(subject));
     findings
-}
-
-async fn picked_address(subject: &Subject, found: impl Future<Output = Found>) -> CheckResult {
-    let machine = address::machine(&subject.config, &subject.sources);
-    let listed = match machine.choose_without_lookup() {
-        Some(_) => Vec::new(),
-        None => address::with_routes(found.await.listed.iter()),
-    };
-    match machine.choose(&listed) {
-        Ok(Choice { ip, reason }) => ports(subject, &format!("{ip}, because {reason}")).await,
-        // The agent would wait until a source lists something.
-        Err(why) if machine.has_join_sources && listed.is_empty() => {
-            let ports = ports(subject, "").await;
-            if ports.outcome == Outcome::Failed {
-                ports
-            } else {
-                Check::Address.unknown(why)
-            }
-        }
-        Err(why) => Check::Address.failed(why),
-    }
 }
 
 fn unloaded_files(subject: &Subject) -> Option<CheckResult> {

@@ -31,7 +31,7 @@ pub use check_result::{Check, CheckResult, Outcome};
 pub use files::unread_environment;
 
 /// How long a service or a program may stay silent. The checks that wait for its result take up to
-/// 10 s more, so a run ends within 30 s.
+/// 10 s more, so a run ends within 30 s once the agent's address is known.
 const PATIENCE: Duration = Duration::from_secs(18);
 
 /// What all checks work with.
@@ -59,11 +59,13 @@ impl Subject {
 }
 
 /// Runs the checks side by side, and reports their findings in a fixed order as they come.
-pub async fn run(config: AgentConfig, report: &mut (dyn FnMut(CheckResult) + Send)) {
+pub async fn run(mut config: AgentConfig, report: &mut (dyn FnMut(CheckResult) + Send)) {
     let sources = match Sources::parse(&config).and_then(|sources| sources.with_servers(&config)) {
         Ok(sources) => sources,
         Err(error) => return report(Check::Settings.failed(chain(&error))),
     };
+    // The other checks depend on the address, as the agent does.
+    let picked = Box::pin(machine::pick_address(&mut config, &sources)).await;
     let subject = &Subject {
         queries: sources.queries().cloned().collect(),
         host: leaving_from(Arc::new(Real), config.bind_addr),
@@ -74,7 +76,7 @@ pub async fn run(config: AgentConfig, report: &mut (dyn FnMut(CheckResult) + Sen
     let secrets = secret::load(subject).boxed().shared();
     let found = sources::resolve(subject).boxed().shared();
     let steps = [
-        machine::check(subject, found.clone()).boxed(),
+        machine::check(subject, picked, found.clone()).boxed(),
         files::check(subject).boxed(),
         async { secret::describe(subject, secrets.clone().await) }.boxed(),
         cloud::check(subject).boxed(),

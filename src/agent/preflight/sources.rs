@@ -14,8 +14,6 @@ use crate::join::lookup::{Listed, Lookup, Source};
 #[derive(Clone, Default)]
 pub(super) struct Found {
     pub(super) findings: Vec<CheckResult>,
-    /// All listed gossip addresses.
-    pub(super) listed: BTreeSet<SocketAddr>,
     /// The gossip addresses of other machines.
     pub(super) others: BTreeSet<SocketAddr>,
     /// Whether a cloud lists them as running, and no mistake here would explain their silence.
@@ -36,7 +34,6 @@ pub(super) async fn resolve(subject: &Subject) -> Found {
     let mut is_listed = false;
     for listed in answers.iter().flatten() {
         let own = own_addresses(subject, listed);
-        found.listed.extend(&listed.addresses);
         is_listed |= !own.is_empty();
         found
             .others

@@ -1,8 +1,14 @@
-//! What `setup` refuses, because a slip in its flags would cost a cluster its data or its protection.
+//! What `setup` refuses, because a slip would cost a cluster its agent, its data or its protection.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
 
 use quorate_agent::is_member;
+use quorate_base::host::why_not_bound;
 use quorate_base::tls::{ClusterSecret, Stage};
-use quorate_config::{AgentConfig, Mode};
+use quorate_config::{AgentConfig, ApiPlace, Mode};
 
 use super::change::{File, Kind};
 use super::plan::read_secret;
@@ -19,6 +25,78 @@ pub(super) fn no_consul(unit: &Unit) -> Result<(), String> {
         );
     }
     Ok(())
+}
+
+/// Without its disk, the agent would start with an empty directory, and might create a new cluster.
+pub(super) fn mounted(next: &AgentConfig, root: &Path) -> Result<(), String> {
+    let mount_points = |table: &str| -> Vec<PathBuf> {
+        let table = fs::read_to_string(root.join(table)).unwrap_or_default();
+        let entries = table
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('#'));
+        entries
+            .filter_map(|line| Some(line.split_whitespace().nth(1)?.into()))
+            .collect()
+    };
+    let (wanted, mounted) = (mount_points("etc/fstab"), mount_points("proc/self/mounts"));
+    let holds_data = |point: &&PathBuf| {
+        point.parent().is_some()
+            && next
+                .data_dir
+                .as_ref()
+                .is_some_and(|dir| dir.starts_with(point))
+    };
+    // A mount point may be a link, which the kernel lists by its target.
+    let is_mounted =
+        |point: &PathBuf| mounted.contains(&point.canonicalize().unwrap_or_else(|_| point.clone()));
+    let missing = wanted
+        .iter()
+        .filter(holds_data)
+        .find(|point| !is_mounted(point));
+    missing.map_or(Ok(()), |point| {
+        Err(format!(
+            "/etc/fstab has the data directory's disk at {}, but it is not mounted",
+            point.display()
+        ))
+    })
+}
+
+/// Beside a running agent, `preflight` takes every busy port for one of that agent.
+pub(super) fn free_ports(current: &AgentConfig, next: &AgentConfig) -> Result<(), String> {
+    let held: Vec<u16> = listeners(current).iter().map(SocketAddr::port).collect();
+    for addr in listeners(next)
+        .into_iter()
+        .filter(|addr| !held.contains(&addr.port()))
+    {
+        if let Some(error) = TcpListener::bind(addr)
+            .err()
+            .filter(|error| error.kind() == ErrorKind::AddrInUse)
+        {
+            return Err(format!(
+                "cannot listen on {addr}: {}",
+                why_not_bound(addr, error)
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn listeners(config: &AgentConfig) -> Vec<SocketAddr> {
+    let mut addrs = vec![config.gossip_bind()];
+    addrs.extend((config.mode == Mode::Server).then(|| config.server_bind()));
+    addrs.extend(
+        config
+            .dns
+            .addrs
+            .iter()
+            .filter_map(|ip| Some(SocketAddr::new(*ip, config.dns.port?))),
+    );
+    for port in config.api_ports() {
+        if let ApiPlace::Tcp(addr) = port.place {
+            addrs.push(addr);
+        }
+    }
+    addrs
 }
 
 /// Refuses settings that would take the machine out of its cluster. `files` are about to be installed.
@@ -54,8 +132,10 @@ pub(super) fn same_cluster(
     ];
     rules.into_iter().find(|(is_broken, _)| *is_broken).map_or(Ok(()), |(_, what)| {
         Err(format!(
-            "this machine is a member of a cluster, and the command {what}. Each run has to state all \
-             flags. To start afresh instead, stop the agent, and move {} aside",
+            "this machine is a member of a cluster in {} with its data in {}, and the new configuration \
+             {what}. Each run has to state all flags. If you mean the change, stop the agent, and \
+             move that directory's content away",
+            current.datacenter,
             data_dir.display()
         ))
     })

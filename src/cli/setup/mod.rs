@@ -89,6 +89,9 @@ async fn set_up(matches: &ArgMatches, options: Options, world: &mut World) -> Re
     } else {
         Unit::default()
     };
+    if let Some(current) = plan.current.as_ref().filter(|_| unit.is_running()) {
+        guards::free_ports(current, &plan.next).map_err(refused)?;
+    }
     let action = Action::needed(&plan, &unit);
     if !plan.changes.is_empty() || action != Action::Keep {
         preflight::run(&plan, options.wait, world)

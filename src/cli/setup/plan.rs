@@ -23,13 +23,15 @@ pub(super) const OWN_FILE: &str = "zz-setup.hcl";
 const HEADER: &str = "# Written by `quorate setup`, which replaces this file at each run.";
 /// Begins the line of that file which lists the copies of the given configuration files.
 const COPIED: &str = "# Copied by that command, and removed once it no longer names them: ";
+/// Keeps a file that somebody else has written, when a copy replaces it.
+const BACKUP_DIR: &str = "/var/backups/consul.d";
 const DATA_DIR: &str = "/opt/consul";
 const PACKAGE_PROGRAM: &str = "/usr/bin/quorate";
 const PACKAGE_UNIT: &str = include_str!("../../../config/debian/quorate.service");
 
 pub(super) struct Plan {
     /// The settings in the folder now, if they are valid.
-    current: Option<AgentConfig>,
+    pub(super) current: Option<AgentConfig>,
     /// The settings after the changes.
     pub(super) next: AgentConfig,
     /// The program that the service runs.
@@ -63,13 +65,25 @@ impl Plan {
 
         let current = load(&installed).ok();
         guards::same_cluster(current.as_ref(), &next, &files)?;
+        guards::mounted(&next, root)?;
         let mut copied = Vec::new();
         for (name, source) in named {
             let path = folder.join(&name);
             if was_copied(&name) || source.canonicalize().ok() != path.canonicalize().ok() {
                 copied.push(name.to_string_lossy().into_owned());
             }
-            files.push(copy(&source, path)?);
+            let copy = copy(&source, path)?;
+            if let Some(old) = fs::read(&copy.path)
+                .ok()
+                .filter(|old| *old != copy.content && !was_copied(&name))
+            {
+                files.push(file(
+                    below(root, BACKUP_DIR).join(&name),
+                    old,
+                    Kind::Settings,
+                ));
+            }
+            files.push(copy);
         }
         let own = format!("{HEADER}\n{COPIED}{}\n\n{}", json!(copied), given.to_hcl());
         files.push(file(folder.join(OWN_FILE), own.into(), Kind::Settings));

@@ -57,7 +57,9 @@ pub(super) async fn run(plan: &Plan, waits: bool, world: &mut World) -> Result<(
     );
     // A single peer may be restarting, and a member has to be changeable while its peers are down.
     let is_peer = |row: &Row| row.check == Check::Peer.as_str();
-    let excuses_peers = plan.next.data_dir.as_deref().is_some_and(is_member)
+    // But a new secret file that they all refuse would lock it out.
+    let keeps_secret = plan.new_files().all(|file| file.kind != Kind::Secret);
+    let excuses_peers = keeps_secret && plan.next.data_dir.as_deref().is_some_and(is_member)
         || rows
             .iter()
             .any(|row| is_peer(row) && has(row, Outcome::Passed));

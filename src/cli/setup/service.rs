@@ -76,18 +76,11 @@ impl Action {
     /// Compares with what the agent has loaded, so that a file which somebody else has changed
     /// counts too. The agent watches its token file by itself.
     pub(super) fn needed(plan: &Plan, unit: &Unit) -> Self {
-        if !unit.is_running() || unit.is_between_starts {
+        // An agent that still waits for its address may have read files that were corrected since.
+        if !unit.is_running() || unit.state == "activating" {
             return Self::Start;
         }
         let changes = |kind| plan.new_files().any(|file| file.kind == kind);
-        if unit.state == "activating" {
-            // The agent waits for an address, and has loaded nothing for good.
-            return if plan.new_files().next().is_some() {
-                Self::Restart
-            } else {
-                Self::Keep
-            };
-        }
         // An agent before 0.8 does not say what it has loaded.
         let Some(loaded) = plan.next.data_dir.as_deref().and_then(loaded_files) else {
             return Self::Restart;

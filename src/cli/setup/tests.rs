@@ -10,6 +10,7 @@ use quorate_config::CommandLine;
 use tempfile::TempDir;
 
 use super::change::{Change, Kind};
+use super::guards::free_ports;
 use super::plan::Plan;
 use super::preflight::parse_variables;
 
@@ -114,6 +115,49 @@ fn only_an_earlier_copy_is_removed_when_the_command_drops_its_file() {
 
     machine.write("web.hcl", "");
     machine.refuses("--config-file=~/web.hcl", "is empty");
+}
+
+#[test]
+fn file_that_somebody_else_has_written_is_backed_up() {
+    let machine = Machine::with_package();
+    machine.write("web.hcl", "# New");
+    machine.write("etc/consul.d/web.hcl", "# By hand");
+    fs::create_dir_all(machine.path("var/backups/consul.d")).unwrap();
+    machine.install("--config-file=~/web.hcl");
+    machine.write("web.hcl", "# Newer");
+    machine.install("--config-file=~/web.hcl");
+    assert_eq!(
+        fs::read(machine.path("var/backups/consul.d/web.hcl")).unwrap(),
+        b"# By hand"
+    );
+}
+
+#[test]
+fn disk_of_the_data_directory_has_to_be_mounted() {
+    let machine = Machine::with_package();
+    machine.write(
+        "etc/fstab",
+        "/dev/a / ext4\n/dev/b /disk/ ext4 nofail\n# /disk/data",
+    );
+    machine.refuses("--data-dir=/disk/data", "not mounted");
+    assert!(machine.plan("--data-dir=/disk2").is_ok());
+    machine.write("proc/self/mounts", "/dev/b /disk ext4");
+    assert!(machine.plan("--data-dir=/disk/data").is_ok());
+}
+
+#[test]
+fn only_a_port_that_the_agent_does_not_have_yet_must_be_free() {
+    let machine = Machine::with_package();
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let plan = machine
+        .plan(&format!(
+            "--dns-port={}",
+            taken.local_addr().unwrap().port()
+        ))
+        .unwrap();
+    assert_eq!(free_ports(&plan.next, &plan.next), Ok(()));
+    let why = free_ports(&plan.current.unwrap(), &plan.next).unwrap_err();
+    assert!(why.contains("in use"), "{why}");
 }
 
 #[test]
