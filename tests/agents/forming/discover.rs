@@ -98,7 +98,8 @@ async fn empty_result_explains_dropped_instances() {
     let public = format!("{} addr=public_v4", lists.string("two"));
     let none = discover(&[&public]).await;
     assert_eq!((none.code, none.stdout.as_str()), (Some(0), ""), "{none:?}");
-    let told = "no address: 3 found, all left out: i-2 has no public_v4 address, which `addr` asks for (and 2 others)\n";
+    let told = "no address: 3 found, all left out: i-2 has no public_v4 address, which `addr` asks for (and 2 others)\n\
+                to do: Set `addr=private_v4` in the join string, if the agents listen on those addresses.\n";
     assert_eq!(none.stderr, told);
 }
 
