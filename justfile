@@ -183,6 +183,11 @@ machines *SCENARIOS:
     cargo build --bin quorate
     tests/machines/run "${CARGO_TARGET_DIR:-target}/debug/quorate" {{SCENARIOS}}
 
+# Boot the OpenTofu modules' machines against stand-ins, update them and lose them; needs root, mmdebstrap and micromamba: just modules [--quick] [aws azure gcp]
+modules *ARGS:
+    cargo build --bin quorate
+    tests/modules/run "${CARGO_TARGET_DIR:-target}/debug/quorate" {{ARGS}}
+
 # Operate the Helm chart on five real kubelets, for most of an hour; needs root, `nft` and micromamba: just kubernetes [drain scale]
 kubernetes *STEPS:
     cargo build --profile ci --bin quorate

@@ -4,7 +4,7 @@
 # If the credentials are variables, first put them into /etc/consul.d/consul.env.
 # The guide is docs/bootstrap-by-tag.md.
 # For a scale set, follow docs/azure.md: with the default settings, an update can replace all servers at once.
-# Least permission: `Microsoft.Network/networkInterfaces/read`; for tags of machines, and to leave out stopped ones, `Microsoft.Compute/virtualMachines/read`; for scale sets `Microsoft.Compute/virtualMachineScaleSets/read`, `.../virtualMachines/read` and `.../networkInterfaces/read`; for public addresses `Microsoft.Network/publicIPAddresses/read`.
+# Least permission: `Microsoft.Network/networkInterfaces/read`; for tags of machines, and to leave out stopped ones, `Microsoft.Compute/virtualMachines/read`; for scale sets `Microsoft.Compute/virtualMachineScaleSets/read`, `.../virtualMachines/read` and `.../networkInterfaces/read`; for public addresses `Microsoft.Network/publicIPAddresses/read`, and in uniform sets `Microsoft.Compute/virtualMachineScaleSets/publicIPAddresses/read`.
 # Credentials: `tenant_id`, `client_id` and `secret_access_key`, or their `ARM_...` and `AZURE_...` variables; the workload identity of `AZURE_FEDERATED_TOKEN_FILE`; the managed identity of the machine, the service, or the server under Azure Arc.
 
 data_dir         = "/opt/consul"

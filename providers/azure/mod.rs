@@ -47,7 +47,7 @@ const NAME: &str = "azure";
 const ABOUT: About = About {
     finds: "running virtual machines by a tag of the machine, its interface or its scale set, or by their scale set, uniform or flexible",
     credentials: "`tenant_id`, `client_id` and `secret_access_key`, or their `ARM_...` and `AZURE_...` variables; the workload identity of `AZURE_FEDERATED_TOKEN_FILE`; the managed identity of the machine, the service, or the server under Azure Arc",
-    permissions: "`Microsoft.Network/networkInterfaces/read`; for tags of machines, and to leave out stopped ones, `Microsoft.Compute/virtualMachines/read`; for scale sets `Microsoft.Compute/virtualMachineScaleSets/read`, `.../virtualMachines/read` and `.../networkInterfaces/read`; for public addresses `Microsoft.Network/publicIPAddresses/read`",
+    permissions: "`Microsoft.Network/networkInterfaces/read`; for tags of machines, and to leave out stopped ones, `Microsoft.Compute/virtualMachines/read`; for scale sets `Microsoft.Compute/virtualMachineScaleSets/read`, `.../virtualMachines/read` and `.../networkInterfaces/read`; for public addresses `Microsoft.Network/publicIPAddresses/read`, and in uniform sets `Microsoft.Compute/virtualMachineScaleSets/publicIPAddresses/read`",
     link: "https://learn.microsoft.com/rest/api/compute/virtual-machines/list-all",
 };
 
