@@ -82,9 +82,9 @@ resource "azurerm_linux_virtual_machine_scale_set" "agent" {
     # waits as long before it calls a new machine healthy, which comes out of its time for an upgrade.
     settings = jsonencode({ protocol = "tcp", port = var.common.ready_port, intervalInSeconds = 10, numberOfProbes = 4 })
 
-    # Running machines do not get new custom data. With this, a new script also changes the extension,
-    # which is a change that Azure's upgrade policy has to bring to each machine.
-    force_update_tag = substr(sha256(var.script), 0, 32)
+    # Running machines do not get new custom data or a new SSH key. With this, either also changes the
+    # extension, which is a change that Azure's upgrade policy has to bring to each machine.
+    force_update_tag = substr(sha256(jsonencode([var.script, var.common.ssh_public_key])), 0, 32)
   }
 
   # An old machine is deleted only once its replacement is healthy, and the first that is not stops the upgrade.
