@@ -64,6 +64,9 @@ def changes(program: Path) -> None:
             printed = host.run(command)
             check(f"a repeat on {host.name} changes nothing", UNCHANGED in printed and state_of(host) == before, printed)
 
+        mounts = server.run("systemctl show --property=RequiresMountsFor quorate")
+        check("the service waits for the disk of its data", "/opt/consul" in mounts, mounts)
+
         before, process = state_of(client), process_of(client)
         other_port = CLIENT_SETUP.replace("port = 80", "port = 81")
         printed = client.run(other_port + " -dry-run")

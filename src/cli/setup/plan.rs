@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::open_regular;
@@ -23,7 +24,7 @@ pub(super) const OWN_FILE: &str = "zz-setup.hcl";
 const HEADER: &str = "# Written by `quorate setup`, which replaces this file at each run.";
 /// Begins the line of that file which lists the copies of the given configuration files.
 const COPIED: &str = "# Copied by that command, and removed once it no longer names them: ";
-/// Keeps a file that somebody else has written, when a copy replaces it.
+/// Keeps the last content of a replaced or removed file, which somebody may have edited.
 const BACKUP_DIR: &str = "/var/backups/consul.d";
 const DATA_DIR: &str = "/opt/consul";
 const PACKAGE_PROGRAM: &str = "/usr/bin/quorate";
@@ -72,25 +73,28 @@ impl Plan {
             if was_copied(&name) || source.canonicalize().ok() != path.canonicalize().ok() {
                 copied.push(name.to_string_lossy().into_owned());
             }
-            let copy = copy(&source, path)?;
-            if let Some(old) = fs::read(&copy.path)
-                .ok()
-                .filter(|old| *old != copy.content && !was_copied(&name))
-            {
-                files.push(file(
-                    below(root, BACKUP_DIR).join(&name),
-                    old,
-                    Kind::Settings,
-                ));
-            }
-            files.push(copy);
+            files.push(copy(&source, path)?);
         }
+        let replaced = files
+            .iter()
+            .filter(|file| file.kind == Kind::Settings && !file.has_content());
+        let outdated = replaced
+            .map(|file| &file.path)
+            .chain(dropped.iter().map(|(_, path)| path));
+        let backups: Vec<File> = outdated.filter_map(|path| backup(path, root)).collect();
+        files.extend(exposed_variables(&folder));
         let own = format!("{HEADER}\n{COPIED}{}\n\n{}", json!(copied), given.to_hcl());
         files.push(file(folder.join(OWN_FILE), own.into(), Kind::Settings));
         let program = service_files(root, &mut files)?;
+        files.extend(
+            next.data_dir
+                .as_deref()
+                .map(|dir| mount_dependency(dir, root)),
+        );
 
         let mut changes = vec![Change::User];
         changes.extend(next.data_dir.clone().map(Change::DataDir));
+        changes.extend(backups.into_iter().map(Change::File));
         changes.extend(dropped.into_iter().map(|(_, path)| Change::Removal(path)));
         changes.extend(files.into_iter().map(Change::File));
         changes.retain(Change::is_needed);
@@ -185,6 +189,33 @@ fn copy(source: &Path, path: PathBuf) -> Result<File, String> {
         ));
     }
     Ok(file(path, content, Kind::Settings))
+}
+
+fn backup(path: &Path, root: &Path) -> Option<File> {
+    let copy = below(root, BACKUP_DIR).join(path.file_name()?);
+    Some(file(copy, fs::read(path).ok()?, Kind::Settings))
+}
+
+/// The environment file holds credentials, so it gets the mode of the settings if all may read it.
+fn exposed_variables(folder: &Path) -> Option<File> {
+    let path = folder.join("consul.env");
+    let found = path.symlink_metadata().ok()?;
+    let is_exposed = found.is_file() && found.mode() & 0o004 != 0;
+    let content = fs::read(&path).ok().filter(|_| is_exposed)?;
+    Some(file(path, content, Kind::Settings))
+}
+
+/// After a boot without its disk, the agent would otherwise start with an empty directory.
+fn mount_dependency(data_dir: &Path, root: &Path) -> File {
+    let quoted = json!(data_dir.to_string_lossy())
+        .to_string()
+        .replace('%', "%%");
+    let path = below(root, "/etc/systemd/system/quorate.service.d/setup.conf");
+    file(
+        path,
+        format!("{HEADER}\n[Unit]\nRequiresMountsFor={quoted}\n").into(),
+        Kind::Unit,
+    )
 }
 
 /// Loads settings with this machine's name and addresses. If an interface is missing, a made-up one

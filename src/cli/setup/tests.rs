@@ -1,6 +1,7 @@
 //! Plans on a folder that stands for a machine. `tests/machines` runs the command on real systemd.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use quorate_base::datadir::DataDir;
@@ -9,7 +10,7 @@ use quorate_base::types::ClusterId;
 use quorate_config::CommandLine;
 use tempfile::TempDir;
 
-use super::change::{Change, Kind};
+use super::change::Change;
 use super::guards::free_ports;
 use super::plan::Plan;
 use super::preflight::parse_variables;
@@ -50,6 +51,7 @@ impl Machine {
         let plan = self.plan(flags).unwrap();
         let files: Vec<_> = plan.new_files().collect();
         for file in &files {
+            fs::create_dir_all(file.path.parent().unwrap()).unwrap();
             fs::write(&file.path, &file.content).unwrap();
         }
         files
@@ -80,7 +82,7 @@ fn repeated_plan_changes_only_what_differs() {
     let flags = format!("{SERVER} --config-file=~/web.hcl");
     assert_eq!(
         machine.install(&flags),
-        ["cluster.secret", "web.hcl", "zz-setup.hcl"]
+        ["cluster.secret", "web.hcl", "zz-setup.hcl", "setup.conf"]
     );
     assert_eq!(machine.install(&flags), [""; 0]);
     let in_place = "--server --bootstrap-expect=3 --secret-file=~/etc/consul.d/cluster.secret --config-dir=~/etc/consul.d";
@@ -118,18 +120,26 @@ fn only_an_earlier_copy_is_removed_when_the_command_drops_its_file() {
 }
 
 #[test]
-fn file_that_somebody_else_has_written_is_backed_up() {
+fn replaced_or_removed_file_is_backed_up() {
     let machine = Machine::with_package();
     machine.write("web.hcl", "# New");
-    machine.write("etc/consul.d/web.hcl", "# By hand");
-    fs::create_dir_all(machine.path("var/backups/consul.d")).unwrap();
-    machine.install("--config-file=~/web.hcl");
-    machine.write("web.hcl", "# Newer");
-    machine.install("--config-file=~/web.hcl");
-    assert_eq!(
-        fs::read(machine.path("var/backups/consul.d/web.hcl")).unwrap(),
-        b"# By hand"
-    );
+    for (flags, by_hand) in [("--config-file=~/web.hcl", "# Written"), ("", "# Edited")] {
+        machine.write("etc/consul.d/web.hcl", by_hand);
+        machine.install(flags);
+        let backup = fs::read_to_string(machine.path("var/backups/consul.d/web.hcl"));
+        assert_eq!(backup.unwrap(), by_hand);
+    }
+}
+
+#[test]
+fn environment_file_is_changed_only_if_all_may_read_it() {
+    let machine = Machine::with_package();
+    machine.write("etc/consul.d/consul.env", "TOKEN=secret");
+    let path = machine.path("etc/consul.d/consul.env");
+    for (mode, is_changed) in [(0o644, true), (0o600, false)] {
+        fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+        assert_eq!(machine.plan("").unwrap().touches(&path), is_changed);
+    }
 }
 
 #[test]
@@ -226,7 +236,9 @@ fn member_keeps_its_role_data_and_protection() {
 fn unit_is_written_unless_the_package_or_the_operator_has_one() {
     let machine = Machine(TempDir::new().unwrap());
     let unit = |plan: &Plan| {
-        let unit = plan.files().find(|file| file.kind == Kind::Unit);
+        let unit = plan
+            .files()
+            .find(|file| file.path.ends_with("quorate.service"));
         unit.map(|file| String::from_utf8(file.content.clone()).unwrap())
     };
     let plan = machine.plan("").unwrap();
