@@ -129,8 +129,6 @@ pub use common::grammar::{
     Broken, GrammarError, KEYS_MAX, Mistake, Pairs, Picture, TEXT_BYTES_MAX, is_plain,
 };
 pub use common::instance::{detect_cloud, instance_metadata};
-#[doc(hidden)]
-pub use common::io::ProcessGroup;
 pub use common::io::{
     BoxFuture, Clock, Command, Dns, DnsError, Environment, Exec, ExecError, FakeClock, FakeDns,
     FakeExec, FakeFiles, File, FileError, Files, Found, Http, HttpError, Identity, Io, Kept, Known,

@@ -143,30 +143,12 @@ impl Exec for SystemExec {
     }
 }
 
-/// A program in a process group of its own. Dropping it kills the group, unless the program has been
-/// waited for.
-///
-/// This is for Quorate's agent. It is not promised, and may change in any release.
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct ProcessGroup {
-    /// The program, with pipes for its standard output and standard error.
-    pub child: Child,
+/// Kills the program's process group when dropped.
+struct Group {
+    child: Child,
 }
 
-impl ProcessGroup {
-    /// Starts the program.
-    ///
-    /// # Errors
-    /// It cannot be started.
-    pub fn spawn(command: &mut tokio::process::Command) -> io::Result<Self> {
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let child = command.process_group(0).kill_on_drop(true).spawn()?;
-        Ok(Self { child })
-    }
-}
-
-impl Drop for ProcessGroup {
+impl Drop for Group {
     fn drop(&mut self) {
         // `id()` returns `None` once the child has been reaped. Send no signal then, because its
         // pid may belong to another process by now.
@@ -219,14 +201,18 @@ async fn run(
         ExecError::Failed { program, source }
     };
     check_permissions(Path::new(&program)).await?;
-    let mut process = tokio::process::Command::new(&program);
-    process
+    let mut child = tokio::process::Command::new(&program)
         .args(command.argv.iter().skip(1))
         .env_clear()
         .envs(&command.environment)
-        .stdin(input.as_ref().map_or_else(Stdio::null, |_| Stdio::piped()));
-    let mut group = ProcessGroup::spawn(&mut process).map_err(failed)?;
-    let stdin = group.child.stdin.take().zip(input);
+        .stdin(input.as_ref().map_or_else(Stdio::null, |_| Stdio::piped()))
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .process_group(0)
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(failed)?;
+    let stdin = child.stdin.take().zip(input);
     let feed = async move {
         if let Some((mut pipe, input)) = stdin {
             // A program need not read its input.
@@ -234,6 +220,7 @@ async fn run(
         }
         Ok(())
     };
+    let mut group = Group { child };
     let bytes_max = command.output_bytes_max;
     let ends = async {
         let mut stdout = Vec::new();

@@ -20,7 +20,7 @@ pub use dns::{
     Dns, DnsError, FakeDns, Found, Kept, Known, Question, Record, RecordData, RecordKind, SystemDns,
 };
 pub use environment::Environment;
-pub use exec::{Command, Exec, ExecError, FakeExec, Output, ProcessGroup, SystemExec};
+pub use exec::{Command, Exec, ExecError, FakeExec, Output, SystemExec};
 pub use files::{FakeFiles, File, FileError, Files, SystemFiles};
 pub use http::{Http, HttpError, Identity, Reply, Request, Route};
 pub use multicast::{Multicast, SystemMulticast};

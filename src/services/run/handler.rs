@@ -5,14 +5,12 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use quorate_base::definition::{Handler, HttpProbe};
-use quorate_base::host::ProcessGroup;
 use quorate_base::types::Health;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
-use tokio::process::Command;
 
 use super::output::Tail;
-use super::script::finish;
+use super::script::{command, finish};
 use super::tls::Connector;
 use super::{Outcome, http};
 
@@ -46,11 +44,12 @@ fn usable_shell(shell: String) -> String {
 
 async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, String> {
     let (program, rest) = args.split_first().ok_or("no command specified")?;
-    let mut command = Command::new(program);
-    command.args(rest).env("CONSUL_INDEX", index.to_string());
-    let spawned = ProcessGroup::spawn(command.stdin(Stdio::piped()));
-    let mut group = spawned.map_err(|error| format!("exec {program:?}: {error}"))?;
-    let (stdin, mut output) = (group.child.stdin.take(), Tail::new(OUTPUT_MAX));
+    let spawned = command(program, rest)
+        .env("CONSUL_INDEX", index.to_string())
+        .stdin(Stdio::piped())
+        .spawn();
+    let mut child = spawned.map_err(|error| format!("exec {program:?}: {error}"))?;
+    let (stdin, mut output) = (child.stdin.take(), Tail::new(OUTPUT_MAX));
     let text = format!("{answer}\n");
     let feeding = async {
         if let Some(mut stdin) = stdin {
@@ -58,7 +57,7 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
             drop(stdin.write_all(text.as_bytes()).await);
         }
     };
-    let ((), ended) = tokio::join!(feeding, finish(group, &mut output));
+    let ((), ended) = tokio::join!(feeding, finish(&mut child, &mut output));
     let output = output.text_with_count();
     match ended {
         Ok(status) if status.success() => Ok(output),

@@ -3,10 +3,10 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use quorate_base::host::ProcessGroup;
 use quorate_base::types::{Health, duration};
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::Outcome;
@@ -17,12 +17,12 @@ pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Ou
     let Some((program, rest)) = args.split_first() else {
         return Outcome::critical("no command specified");
     };
-    let group = match ProcessGroup::spawn(Command::new(program).args(rest).stdin(Stdio::null())) {
-        Ok(group) => group,
+    let mut child = match command(program, rest).stdin(Stdio::null()).spawn() {
+        Ok(child) => child,
         Err(error) => return Outcome::critical(format!("exec {program:?}: {error}")),
     };
     let mut tail = Tail::new(max);
-    let Ok(ended) = timeout(time_limit, finish(group, &mut tail)).await else {
+    let Ok(ended) = timeout(time_limit, finish(&mut child, &mut tail)).await else {
         let time = duration::format(time_limit);
         let captured = tail.text_with_count();
         let gap = if captured.is_empty() { "" } else { "\n\n" };
@@ -45,16 +45,24 @@ pub(super) const fn health_of(code: Option<i64>) -> Health {
     }
 }
 
+/// Builds a command that runs a program in its own process group and captures its output.
+pub(super) fn command(program: &str, args: &[String]) -> Command {
+    let mut command = Command::new(program);
+    command.args(args).process_group(0).kill_on_drop(true);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
 /// Copies the child's stdout and stderr into `tail` until both are closed, then waits for the child
 /// to exit.
 ///
 /// If the future is dropped before that, the child's process group is killed. After a normal end,
 /// what the child started in the background keeps running: a handler may restart a program.
 pub(super) async fn finish(
-    mut group: ProcessGroup,
+    child: &mut Child,
     tail: &mut Tail,
 ) -> std::io::Result<std::process::ExitStatus> {
-    let child = &mut group.child;
+    let mut group = ProcessGroup(child.id());
     let (mut out, mut err) = (child.stdout.take(), child.stderr.take());
     let (mut from_out, mut from_err) = ([0; 1024], [0; 1024]);
     while out.is_some() || err.is_some() {
@@ -73,7 +81,9 @@ pub(super) async fn finish(
             }
         }
     }
-    child.wait().await
+    let status = child.wait().await?;
+    group.0 = None;
+    Ok(status)
 }
 
 /// Reads from a pipe and returns the number of bytes read. An error, such as a broken pipe, counts
@@ -82,5 +92,17 @@ async fn read(from: &mut Option<impl AsyncRead + Unpin>, into: &mut [u8]) -> usi
     match from {
         Some(from) => from.read(into).await.unwrap_or(0),
         None => 0,
+    }
+}
+
+/// A guard that kills a program's process group when dropped.
+struct ProcessGroup(Option<u32>);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        let id = self.0.and_then(|id| i32::try_from(id).ok());
+        if let Some(group) = id.and_then(Pid::from_raw) {
+            let _mostly_nobody_is_left = kill_process_group(group, Signal::KILL);
+        }
     }
 }
