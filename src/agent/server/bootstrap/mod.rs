@@ -364,11 +364,29 @@ impl BootstrapDriver {
                 }),
             }
         }
+        if !probes.is_empty() {
+            probes.extend(self.probes_of_silent_servers().await);
+        }
         let asked = futures_util::future::join_all(asked);
         let ((), answers) = tokio::join!(self.deps.peers.probe(probes), asked);
         for (server, answer) in answers {
             self.note_fate(server, answer);
         }
+    }
+
+    /// A silent server's result goes stale during the timeout of a probe to another. Two of them that
+    /// were probed in turn would keep the loop from ever deciding, so they are probed together.
+    async fn probes_of_silent_servers(&self) -> Vec<Probe> {
+        let view = self.view(&*self.ledger_store.lock().await);
+        let silent = view
+            .alive()
+            .filter(|peer| peer.contact == bootstrap::Contact::Silent);
+        let probe = |peer: &bootstrap::Peer| Probe {
+            to: peer.server.raft_id,
+            addr: peer.server.rpc_addr,
+            question: peers::Question::Standing,
+        };
+        silent.map(probe).collect()
     }
 
     /// Publishes how many servers the bootstrap needs and which are present. Does nothing for
