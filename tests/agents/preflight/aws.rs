@@ -12,7 +12,7 @@ use super::*;
 use crate::support::ec2::{Fault, Instance, StandIn};
 use crate::support::imds::Imds;
 
-const MAIN: &str = include_str!("../../../config/opentofu/aws/main.tf");
+const SETTINGS: &str = include_str!("../../../config/opentofu/aws/agent/settings.tftpl");
 const ACCESS: &str = include_str!("../../../config/opentofu/aws/access.tf");
 
 /// How all services of AWS word a refusal.
@@ -98,32 +98,36 @@ impl Deployment {
 
     /// The settings that the module writes for a role.
     fn settings(&self, role: &str) -> String {
-        let block = |name: &str| {
-            let (_, rest) = MAIN
-                .split_once(&format!("{name}_settings = <<-HCL"))
-                .unwrap();
-            rest.split_once("  HCL").unwrap().0
+        let (common, roles) = SETTINGS.split_once("%{ if is_server ~}").unwrap();
+        let (server, client) = roles.split_once("%{ else ~}").unwrap();
+        let own = if role == "server" { server } else { client };
+        let fields = "partition = \"aws\"\naccount = \"123456789012\"\nrole = \"prod-client\"";
+        let directive = |found: &Captures<'_>| match &found[0] {
+            text if text.starts_with("%{ for field, value in rule") => fields,
+            // AWS has no settings for its proof, and none of those for Azure.
+            _ => "",
         };
+        let directives = Regex::new(r"(?s)%\{ (for|if) .*?%\{ end\w+ ~\}|%\{ endif ~\}").unwrap();
+        let text = [common, own].concat();
+        let text = directives.replace_all(&text, directive);
         let value = |found: &Captures<'_>| match &found[1] {
-            "jsonencode(local.datacenter)" => "\"eu1\"",
-            "local.region" => "eu-west-1",
-            "var.name" | "aws_secretsmanager_secret.cluster.arn" => "prod",
-            "data.aws_partition.current.partition" => "aws",
-            "data.aws_caller_identity.current.account_id" => "123456789012",
-            "aws_iam_role.agent[\"client\"].name" => "prod-client",
-            "instance_name" => "{instance_name}",
-            "jsonencode(var.client_services)" => "[\"web\"]",
-            "local.backup_url" => "s3://backups?region=eu-west-1",
-            "jsonencode(var.backup_interval)" => "\"15m\"",
-            "var.backup_retain" => "30",
-            "var.ca_digest" => self.digest.as_str(),
-            "var.server_settings" | "var.client_settings" => "",
+            "jsonencode(datacenter)" => "\"eu1\"",
+            "jsonencode(retry_join)" => {
+                "\"provider=aws region=eu-west-1 tag_key=quorate-server tag_value=prod\""
+            }
+            "cloud" => "aws",
+            "jsonencode(client_services)" => "[\"web\"]",
+            "jsonencode(backup_url)" => "\"s3://backups?region=eu-west-1\"",
+            "jsonencode(backup_interval)" => "\"15m\"",
+            "backup_retain" => "30",
+            "ca_digest" => self.digest.as_str(),
+            "more" => "",
             other => panic!("the test has no value for {other}"),
         };
-        let text = [block("common"), block(role)].concat();
         Regex::new(r"\$\{([^}]*)\}")
             .unwrap()
             .replace_all(&text, value)
+            .replace("/usr/local/bin/quorate-secret", "aws")
             .replace("/opt/consul", self.world.path("data").to_str().unwrap())
             .replace(
                 "partition =",

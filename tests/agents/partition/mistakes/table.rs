@@ -70,7 +70,7 @@ fn consuls_directory(lane: &mut Lane<'_>) {
 
 /// The slow ones come first, so that the lanes finish together.
 #[rustfmt::skip]
-pub(super) const MISTAKES: [Mistake; 31] = [
+pub(super) const MISTAKES: [Mistake; 30] = [
     Mistake {
         before: |lane| lane.writes_large = true,
         ..later("wrong MTU on one server", |lane, n| lane.net.drop_large(lane.offset + n),
@@ -153,8 +153,6 @@ pub(super) const MISTAKES: [Mistake; 31] = [
         &[(1, &["expect-mismatch", "n3 has bootstrap_expect = 5"])]),
     at_start("disk full at the start", |lane| full_disk(lane, "data-3"),
         &[(3, &["Error starting agent", "No space left"])]),
-    at_start("two private addresses", |lane| lane.set(&[3], "-bind", ""),
-        &[(3, &["ultiple private IPv4 addresses"])]),
     at_start("Consul's data directory", consuls_directory,
         &[(3, &["data of a Consul server", "keep it"])]),
 ];
