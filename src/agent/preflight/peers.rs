@@ -245,7 +245,7 @@ async fn server(
         None | Some(RpcError::Refused { .. }) => namesake.unwrap_or_else(|| Check::Peer.passed(reached)),
         Some(RpcError::Hello { source: HelloError::Tls(Fault::WantsTls), .. }) => Check::Peer
             .failed(format!("{addr} requires TLS, and this agent has no certificate"))
-            .advising("Add the `secure_join` block: `-secret-file` on a server, and `-ca-digest` or `-join-token-file` on a client. With certificates of your own, add the `tls` block."),
+            .advising("Add the `secure_join` block: `secret_file` (`-secret-file`) on a server, and `ca_digest` (`-ca-digest`) or a join token on a client. With certificates of your own, add the `tls` block."),
         Some(RpcError::Hello { source: HelloError::Slow | HelloError::Ended(_) | HelloError::Tls(Fault::Interrupted), .. }) => untried,
         Some(error @ RpcError::Hello { .. }) => {
             Check::Peer.failed(chain(&error)).advising(&*format!("{OTHER_CLUSTER} secret file or CA."))
