@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use super::{all_miss, all_say, listed, probes, ready};
-use crate::support::{World, leader_and_others};
+use crate::support::{World, eventually, leader_and_others};
 
 #[tokio::test]
 async fn survivor_names_dead_majority_and_stays_live() {
@@ -37,6 +37,14 @@ async fn survivor_names_hung_majority_before_gossip_does() {
     for agent in three.iter().chain([&client]) {
         ready(agent).await;
     }
+    // The survivor probes only servers whose gossip has named its cluster.
+    eventually("the survivor knows the others' cluster", || async {
+        let members = three[2].get_json("/v1/agent/members").await;
+        let mut members = members.as_array()?.iter();
+        let has_cluster = members.all(|member| member["Tags"]["cluster"].is_string());
+        has_cluster.then_some(())
+    })
+    .await;
     for server in &three[..2] {
         server.signal("STOP").await;
     }
