@@ -74,6 +74,8 @@ async fn survivor_with_a_shut_port(door: Door, newcomers: &[u8]) {
     let mut dead = [1, 2].map(|n| world.agent(n, &flags));
     let (survivor, gate) = world.gated(3, &flags).await;
     let cluster = Cluster::filled(&dead, 200).await;
+    // A server can know the leader before it has learnt that the bootstrap is committed.
+    survivor.cluster_id().await;
     survivor.led().await;
     for server in &mut dead {
         server.kill().await;
