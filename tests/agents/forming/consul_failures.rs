@@ -64,6 +64,17 @@ async fn no_bootstrap_from_partial_member_list() {
     .await;
 }
 
+/// Kills the two other servers of a cluster, and waits until the third has no leader.
+async fn outlive(survivor: &Agent, others: &mut [Agent]) {
+    // A server can know the leader before it has learnt that the bootstrap is committed.
+    survivor.cluster_id().await;
+    survivor.led().await;
+    for server in others {
+        server.kill().await;
+    }
+    leaderless(survivor).await;
+}
+
 /// One of three servers remains. It gossips, but its server port is closed. Then empty servers join
 /// it.
 async fn survivor_with_a_shut_port(door: Door, newcomers: &[u8]) {
@@ -74,13 +85,7 @@ async fn survivor_with_a_shut_port(door: Door, newcomers: &[u8]) {
     let mut dead = [1, 2].map(|n| world.agent(n, &flags));
     let (survivor, gate) = world.gated(3, &flags).await;
     let cluster = Cluster::filled(&dead, 200).await;
-    // A server can know the leader before it has learnt that the bootstrap is committed.
-    survivor.cluster_id().await;
-    survivor.led().await;
-    for server in &mut dead {
-        server.kill().await;
-    }
-    leaderless(&survivor).await;
+    outlive(&survivor, &mut dead).await;
     gate.set(door);
     let listed = [&[3], newcomers].concat();
     let mut empty = Vec::new();
