@@ -46,6 +46,8 @@ pub(super) enum Unreadable {
     Truncated,
     Checksum,
     Malformed,
+    /// The record is intact, but this version does not know its command.
+    Newer,
 }
 
 impl Unreadable {
@@ -54,6 +56,7 @@ impl Unreadable {
             Self::Truncated => "the record is truncated",
             Self::Checksum => "the checksum of the record does not match",
             Self::Malformed => "the data is not a raft log record",
+            Self::Newer => "a newer version wrote the record",
         }
     }
 }
@@ -141,10 +144,15 @@ impl Stored for Record {
 
     fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
         let whole = *from;
+        let checksum_before = |rest: &[u8]| checksum(whole.get(..whole.len() - rest.len()));
         let record = match u32::from_be_bytes(take(from)?) {
             0 => Self::Action(Action::SaveVote(Stored::decode(from)?)),
             1 => {
-                let (log_id, payload) = (Stored::decode(from)?, Stored::decode(from)?);
+                let log_id = Stored::decode(from)?;
+                let payload = Stored::decode(from).map_err(|error| {
+                    let is_intact = from.starts_with(&checksum_before(from));
+                    if is_intact { Unreadable::Newer } else { error }
+                })?;
                 Self::Action(Action::Append(Entry { log_id, payload }))
             }
             2 => Self::Action(Action::Commit(Stored::decode(from)?)),
@@ -153,7 +161,7 @@ impl Stored for Record {
             5 => Self::Checkpoint(Stored::decode(from)?),
             _ => return Err(Unreadable::Malformed),
         };
-        let sum = checksum(whole.get(..whole.len() - from.len()));
+        let sum = checksum_before(from);
         if take::<8>(from)? != sum {
             return Err(Unreadable::Checksum);
         }
@@ -267,6 +275,22 @@ impl Stored for Payload {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unknown_command_is_of_a_newer_version_only_if_its_checksum_matches() {
+        let mut record = 1_u32.to_be_bytes().to_vec();
+        super::super::tests::entry(1, 1, 0)
+            .log_id
+            .encode(&mut record)
+            .unwrap();
+        record.extend([1, !1_u32].map(u32::to_be_bytes).concat());
+        record.push(0x7f);
+        let sum = checksum(Some(&record));
+        for (sum, expected) in [(sum, Unreadable::Newer), ([0; 8], Unreadable::Malformed)] {
+            let bytes = [&record[..], &sum].concat();
+            assert_eq!(Record::decode(&mut &bytes[..]).unwrap_err(), expected);
+        }
+    }
 
     #[test]
     fn bytes_of_the_log_are_pinned() {

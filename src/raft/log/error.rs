@@ -98,6 +98,15 @@ pub enum LogError {
         /// The directory of the log.
         path: PathBuf,
     },
+    /// A file has an intact entry that this version does not know.
+    #[error(
+        "a newer version wrote the raft log file {file}; keep the data, and start that version"
+    )]
+    #[doc(hidden)]
+    Newer {
+        /// The file.
+        file: PathBuf,
+    },
 }
 
 impl LogError {

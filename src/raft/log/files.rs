@@ -75,8 +75,13 @@ pub(super) struct Damage {
 }
 
 impl Damage {
-    /// Converts this into a `LogError` that reports the file at `path` as damaged.
+    /// Converts this into a `LogError` about the file at `path`.
     pub(super) fn in_file(&self, path: &Path) -> LogError {
+        if self.error == Unreadable::Newer {
+            return LogError::Newer {
+                file: path.to_owned(),
+            };
+        }
         LogError::Damaged {
             file: path.to_owned(),
             at: u64::try_from(self.at).unwrap_or(u64::MAX),
@@ -96,8 +101,13 @@ fn records(bytes: &[u8]) -> impl Iterator<Item = Result<(Record, usize), Damage>
         let at = bytes.len().saturating_sub(rest.len());
         let read = Record::decode(&mut next).map_err(|error| Damage {
             at,
-            is_torn: error == Unreadable::Truncated
-                || has_lost_sector(bytes, at..bytes.len().saturating_sub(next.len())),
+            is_torn: match error {
+                Unreadable::Truncated => true,
+                Unreadable::Newer => false,
+                Unreadable::Checksum | Unreadable::Malformed => {
+                    has_lost_sector(bytes, at..bytes.len().saturating_sub(next.len()))
+                }
+            },
             error,
         });
         let len = rest.len().saturating_sub(next.len());
