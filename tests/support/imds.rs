@@ -21,11 +21,12 @@ pub(crate) struct Imds {
 }
 
 impl Imds {
-    /// Starts the service of an instance in a zone of `eu-west-1`.
+    /// Starts the service of an instance in a zone, such as `eu-west-1a`.
     pub(crate) async fn start(id: &str, zone: &str) -> std::io::Result<Self> {
+        let region = zone.trim_end_matches(char::is_alphabetic);
         let pages = [
             ("/latest/meta-data/instance-id", id),
-            ("/latest/meta-data/placement/region", "eu-west-1"),
+            ("/latest/meta-data/placement/region", region),
             ("/latest/meta-data/placement/availability-zone", zone),
             (
                 "/latest/dynamic/instance-identity/document",

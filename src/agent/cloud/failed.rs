@@ -4,7 +4,7 @@
 //!
 //! What a member says about itself is read from its own catalog entry, and affects only that member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,6 +51,8 @@ struct Sweeper<'a> {
     doubted: Option<NodeId>,
     /// The state in which the last nodes that are no members were found.
     seen: Arc<State>,
+    /// The failed members that the cloud cannot tell about, such as those in another account.
+    beyond_cloud: BTreeSet<NodeId>,
     /// The groups with failed members whose last list was not complete.
     unread: BTreeMap<String, Warning>,
 }
@@ -68,6 +70,7 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
         inquiry: Inquiry::default(),
         doubted: None,
         seen: Arc::default(),
+        beyond_cloud: BTreeSet::new(),
         unread: BTreeMap::new(),
     };
     let (mut tick, mut seen) = (every(TICK), Roster::default());
@@ -78,6 +81,7 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
             let failed =
                 new.filter(|it| it.status == MemberStatus::Failed && it.says.server().is_none());
             if let Some(member) = new.or(old) {
+                sweeper.beyond_cloud.remove(&member.says.node_id);
                 sweeper.inquiry.note(
                     now,
                     member.says.node_id,
@@ -144,7 +148,7 @@ impl Sweeper<'_> {
         }
     }
 
-    /// The failed members that a list has admitted, and that `cloud` cannot be asked about. They are
+    /// The failed members that a list has admitted, and that `cloud` cannot tell about. They are
     /// sorted by group.
     fn listed_members(
         &self,
@@ -155,10 +159,10 @@ impl Sweeper<'_> {
         let cloud = cloud.filter(|cloud| cloud.machines().batch_max() > 0);
         let mut groups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
         for (node, _) in self.inquiry.failed(self.began.elapsed()) {
-            if cloud.is_none_or(|cloud| state.node_meta(node, META_CLOUD) != Some(cloud.name()))
-                && let Some(name) = state.name_of_node(node)
-                && let Some(member) = state.enrolment().record(&name).and_then(GroupMember::of)
-                && member.machine.is_some()
+            let is_in_cloud =
+                cloud.is_some_and(|cloud| state.node_meta(node, META_CLOUD) == Some(cloud.name()));
+            if (!is_in_cloud || self.beyond_cloud.contains(&node))
+                && let Some(member) = listed_member(&state, node)
             {
                 let group = groups.entry(member.group.clone()).or_default();
                 group.insert(node, member);
@@ -274,6 +278,10 @@ impl Sweeper<'_> {
                     .then_some(node),
             );
             self.doubted.take_if(|it| *it == node);
+            if answer.is_err() && listed_member(&self.raft.shared_state(), node).is_some() {
+                self.beyond_cloud.insert(node);
+                continue;
+            }
             // A node that is no member goes by itself when its sessions end.
             let needs_operator = report == Report::Unknown && self.components.gossip.knows(node);
             unknown = unknown.or_else(|| needs_operator.then_some((node, answer)));
@@ -351,6 +359,12 @@ impl Sweeper<'_> {
         let written = raft.write(Command::DeregisterNode { id: node }).await;
         written.map(drop).map_err(|error| error.to_string())
     }
+}
+
+/// A node's place in its group, if the group's list has admitted it.
+fn listed_member(state: &State, node: NodeId) -> Option<GroupMember> {
+    let record = state.enrolment().record(&state.name_of_node(node)?)?;
+    GroupMember::of(record).filter(|member| member.machine.is_some())
 }
 
 /// Whether the leader's own checks have found the member down (ADR 36).

@@ -17,7 +17,8 @@ pub(super) struct Site {
     pub(super) world: World,
     secret: String,
     pub(super) root: String,
-    next_year: Env,
+    /// The environment of the agents, with their clock.
+    pub(super) env: Env,
 }
 
 impl Site {
@@ -28,7 +29,7 @@ impl Site {
         Self {
             server: None,
             root: String::new(),
-            next_year: Clock::new(&world).env(366 * 86_400),
+            env: Clock::new(&world).env(366 * 86_400),
             secret,
             world,
         }
@@ -85,7 +86,7 @@ impl Site {
         self.server.take().unwrap().kill().await;
         // Otherwise the server would doubt the jump for a day.
         std::fs::remove_file(self.world.path("data-1/last-seen.record")).unwrap();
-        self.next_year = Clock::new(&self.world).env((366 + days) * 86_400);
+        self.env = Clock::new(&self.world).env((366 + days) * 86_400);
         self.start(&[]).await;
     }
 
@@ -94,7 +95,7 @@ impl Site {
     }
 
     pub(super) fn agent(&self, n: u8, flags: &[&str]) -> Agent {
-        self.world.agent_in(n, flags, self.next_year.clone())
+        self.world.agent_in(n, flags, self.env.clone())
     }
 
     pub(super) fn client(&self, n: u8, more: &[&str]) -> Agent {
@@ -466,7 +467,7 @@ async fn record_follows_a_disk_to_a_new_machine_at_the_same_address_by_root() {
         words.map(String::from).into(),
         site.world.addr(2),
         flags,
-        site.next_year.clone(),
+        site.env.clone(),
     );
     site.places("n2", "77", "fsn2").await;
 }

@@ -1,9 +1,21 @@
 //! The leader removes enrolled clients whose machines are terminated.
 
+use super::lasting::{Hetzner, Site};
 use super::*;
 use crate::agents::cloud::aws::{IN_AWS, env as on};
 use crate::support::ec2::{Fault, Instance, StandIn};
 use crate::support::imds::Imds;
+
+/// The environment of a server whose instance has this metadata service.
+fn account(ec2: &StandIn, own: &Imds) -> Env {
+    let variables = [
+        env("AWS_ENDPOINT_URL", &ec2.url()),
+        env("AWS_ACCESS_KEY_ID", "a"),
+        env("AWS_SECRET_ACCESS_KEY", "b"),
+        on(own),
+    ];
+    variables.concat()
+}
 
 /// A secured server on the instance `i-1`, and the EC2 API that it asks.
 async fn start() -> (Secured, StandIn) {
@@ -19,12 +31,6 @@ async fn start() -> (Secured, StandIn) {
     let ec2 = StandIn::start(instances.into()).await.unwrap();
     let mut cluster = Secured::start(World::new(), 1, "secure_join { allow_tokens = true }").await;
     let own = Imds::start("i-1", "eu-west-1a").await.unwrap();
-    let account = [
-        env("AWS_ENDPOINT_URL", &ec2.url()),
-        env("AWS_ACCESS_KEY_ID", "a"),
-        env("AWS_SECRET_ACCESS_KEY", "b"),
-        on(&own),
-    ];
     let files = ["tls.hcl", "common.hcl"].map(|name| flag(&cluster.world.path(name)));
     cluster.servers[0].kill().await;
     let flags = [
@@ -34,7 +40,7 @@ async fn start() -> (Secured, StandIn) {
         &files[1],
         IN_AWS,
     ];
-    cluster.servers[0] = cluster.world.agent_in(1, &flags, account.concat());
+    cluster.servers[0] = cluster.world.agent_in(1, &flags, account(&ec2, &own));
     says(&cluster.servers[0], "ready", "").await;
     (cluster, ec2)
 }
@@ -94,4 +100,29 @@ async fn terminated_machine_goes_with_its_record_and_a_stopped_one_stays() {
         })
         .await;
     }
+}
+
+#[tokio::test]
+#[ignore = "waits for several lists"]
+async fn machine_in_another_region_is_judged_by_the_list_of_its_group() {
+    let mut site = Site::new().await;
+    let (list, query) = Hetzner::start().await;
+    list.lock().unwrap().set(&site.world, 2, "web", "running");
+    let token = site.group("web", &format!("-machines={query}web")).await;
+    let ec2 = StandIn::start(vec![Instance::running("i-1", [192, 0, 2, 1])])
+        .await
+        .unwrap();
+    let near = Imds::start("i-1", "eu-west-1a").await.unwrap();
+    let far = Imds::start("i-2", "us-east-1a").await.unwrap();
+    let clock = site.env.clone();
+    site.env.extend(account(&ec2, &near));
+    site.start(&[IN_AWS]).await;
+    site.env = [clock, on(&far)].concat();
+    let mut client = site.client(2, &[&token, IN_AWS]);
+    site.places("n2", "i-2", "us-east-1a").await;
+
+    client.kill().await;
+    list.lock().unwrap().servers.clear();
+    site.removes().await;
+    assert!(!site.server().log_text().contains("cloud-lookup-failed"));
 }
