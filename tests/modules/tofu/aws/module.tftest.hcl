@@ -6,7 +6,6 @@ mock_provider "aws" {
   mock_data "aws_region" { defaults = { region = "eu-west-1" } }
   mock_data "aws_ami_ids" { defaults = { ids = ["ami-0newest", "ami-0older"] } }
   mock_data "aws_ami" { defaults = { architecture = "x86_64", root_device_name = "/dev/xvda" } }
-  mock_data "aws_ec2_instance_type" { defaults = { supported_architectures = ["x86_64"] } }
   mock_resource "aws_launch_template" { defaults = { id = "lt-0123456789abcdef0", latest_version = 1 } }
   mock_resource "aws_s3_bucket" { defaults = { bucket = "quorate-backups-1", arn = "arn:aws:s3:::quorate-backups-1" } }
 
@@ -62,11 +61,6 @@ run "arm_image_gets_graviton" {
     values = { architecture = "arm64", root_device_name = "/dev/xvda" }
   }
 
-  override_data {
-    target = data.aws_ec2_instance_type.given
-    values = { supported_architectures = ["arm64"] }
-  }
-
   variables {
     architecture = "arm64"
   }
@@ -94,5 +88,5 @@ run "instance_type_must_fit_the_image" {
     client_instance_type = "t3.small"
   }
 
-  expect_failures = [aws_launch_template.agent]
+  expect_failures = [check.instance_types_fit_images]
 }
