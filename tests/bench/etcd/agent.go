@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -89,12 +90,29 @@ func (c *httpClient) getDefault(key string) error {
 	return err
 }
 
+// watch uses Go's standard client, as programs do. That costs more CPU time than call does.
 // The query is stale, because etcd too serves a watch from the server's own copy.
 func (c *httpClient) watch(key string, changed chan<- struct{}) error {
-	_, index, err := c.call("GET", "kv/"+key+"?stale", "")
+	standard := &http.Client{Transport: &http.Transport{
+		// The watcher keeps its one connection, so that close ends it.
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return c.conn, nil },
+	}}
+	indexAfter := func(index string) (string, error) {
+		response, err := standard.Get(fmt.Sprintf("http://%s/v1/kv/%s?stale&index=%s", c.host, key, index))
+		if err != nil {
+			return "", err
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return "", fmt.Errorf("watch %s: %s", key, response.Status)
+		}
+		_, err = io.Copy(io.Discard, response.Body)
+		return response.Header.Get("X-Consul-Index"), err
+	}
+	index, err := indexAfter("0")
 	go func() {
 		for {
-			_, next, err := c.call("GET", "kv/"+key+"?stale&index="+index, "")
+			next, err := indexAfter(index)
 			if err != nil {
 				return
 			}
