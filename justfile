@@ -44,7 +44,7 @@ walk RUNS="20":
 
 # Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a | 286fcc0e | b9d64a6a | d6308a12 | 9c2223c1 | 624c95ee]
 upgrade COMMIT="21413b87":
-    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade {{ if COMMIT == "286fcc0e" { "released::acl" } else if COMMIT =~ "9c2223c1|624c95ee|21413b87" { "--skip before_0_5" } else { "" } }}
+    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade {{ if COMMIT == "286fcc0e" { "released::acl::upgrade" } else if COMMIT =~ "9c2223c1|624c95ee|21413b87" { "--skip before_0_5" } else { "" } }}
 
 # Compare the public items of `quorate` and `quorate-providers` with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
 public-api *ARGS:

@@ -122,10 +122,8 @@ dns:
 ui:
   # Serves the web page at /ui/ on the servers. As in Consul's chart, false also removes the Service and the Ingress below.
   enabled: true
-  # The Service NAME-ui is the way in from outside, to the web page and to the whole API. The chart refuses it
-  # until all servers run with server.enforceACLs, and keeps that value on until the Service is gone. So running
-  # servers need two upgrades in either direction. A rollback, `helm template` and Argo CD cannot see what runs:
-  # keep that order yourself, and never roll back between a revision with this Service and one without that value.
+  # The Service NAME-ui is the way in from outside, to the web page and to the whole API. It needs
+  # server.enforceACLs, and leads only to pods that run with that value.
   service:
     # By default the Service exists if one of its values is set, or the Ingress is enabled.
     enabled: null

@@ -229,7 +229,7 @@ impl Reader {
             selection: query.selection,
             consistency: options.consistency,
         };
-        let (pick, has_token) = (query.pick, upstream.caller.learns_of_hiding());
+        let (pick, has_token) = (query.pick, upstream.caller.has_secret());
         // One box for each kind of read, so that a waiting one holds only what it needs.
         let reading: BoxFuture<'_, Result<_, NodeError>> = if options.is_cached {
             async move { self.cache.read(&upstream, options).await }.boxed()

@@ -131,7 +131,7 @@ pub(super) async fn hide<T>(
     rehearse(&authorizer, |authorizer| {
         items.iter().try_for_each(|item| check(authorizer, item))
     });
-    Ok(items.len() < len && context.reader.caller().learns_of_hiding())
+    Ok(items.len() < len && context.reader.caller().has_secret())
 }
 
 /// Applies `?filter` to a list that this agent keeps itself.

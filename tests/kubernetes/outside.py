@@ -18,12 +18,10 @@ def put_anonymously(site: Installation, address: str) -> str:
 def expose(site: Installation) -> None:
     site.set_values(example("From outside", "server:"))
     site.set_values("server:\n  extraConfig: {node_meta: {place: HOSTNAME POD_IP HOST_IP, text: $(POD_NAMESPACE) $$ $HOST_IP}}")
+    site.set_values("dns:\n  type: NodePort\n  nodePort: 30053")
     with site.writing():
         site.apply()
         site.await_voters()
-        site.set_values(example("From outside", "ui:"))
-        site.set_values("dns:\n  type: NodePort\n  nodePort: 30053")
-        site.apply()
     wait_until("the node's port answers", lambda: put_anonymously(site, NODE_PORT) != "000")
     assert put_anonymously(site, NODE_PORT) == "403"
     assert site.run("kubectl get service quorate-dns -o jsonpath={..nodePort}") == "30053 30053"
@@ -53,28 +51,23 @@ def expose_unprotected(_production: Installation) -> None:
     site.follow("Install", "secure-join init")
     site.run("""echo 'acl { default_policy = "allow" }' >secrets/open.hcl""")
     site.follow("Change and upgrade", "kubectl replace")
-    site.set_values("server:\n  replicas: 1")
     site.apply()
+    site.await_voters()
     wait_until("the API is open inside", lambda: put_anonymously(site, f"{site.address}:8500") == "200")
-
-    upgrade = "helm upgrade quorate config/helm -f values.yaml"
-    way_in = "--set ui.service.type=NodePort,ui.service.nodePort.http=30081"
-    site.set_values(example("From outside", "server:"))
-    assert "quorate-0 runs without" in site.run(f"! {upgrade} {way_in} 2>&1")
-
-    # A rollout that has stalled leaves the open pod, although the StatefulSet has the value.
-    partition = """kubectl patch statefulset quorate --field-manager=test -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":%d}}}}'"""
-    site.run(f"{partition % 1}; {upgrade}")
-    assert "quorate-0 runs without" in site.run(f"! {upgrade} {way_in} 2>&1")
-    site.run(f"{partition % 0}; kubectl rollout status statefulset/quorate")
-    site.run(f"{upgrade} {way_in}")
 
     def is_refused() -> bool:
         status = put_anonymously(site, "10.10.0.12:30081")
         assert status != "200", "the open API is exposed"
         return status == "403"
 
+    # The rollout stalls after one pod, so that the leader stays open.
+    partition = """kubectl patch statefulset quorate --field-manager=test -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":%d}}}}'"""
+    way_in = "server.enforceACLs=true,ui.service.type=NodePort,ui.service.nodePort.http=30081"
+    site.run(f"{partition % 2}; helm upgrade quorate config/helm -f values.yaml --set {way_in}")
     wait_until("the node's port refuses a write without a token", is_refused)
+    leader = site.run(f"curl -s {site.address}:8500/v1/status/leader").strip('"').removesuffix(":8300")
+    assert put_anonymously(site, f"{leader}:8500") == "200"
+    assert is_refused()
     assert site.run("curl -s -o /dev/null -w '%{http_code}' -X PUT 10.10.0.12:30081/v1/acl/bootstrap") == "403"
     site.follow("Uninstall", "helm uninstall")
 

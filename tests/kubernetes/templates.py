@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from api_server import serving
 from installation import RELEASED_COMMIT, ROOT, Failure
 
 CHART = ROOT / "config/helm"
@@ -63,13 +62,6 @@ def render(*values: str, name: str = "quorate", chart: Path = CHART) -> Release:
             flags.append(f"--values={file}")
         release = json.loads(run("helm", "install", name, chart, "--dry-run=client", "--output=json", *flags))
     return Release(release["manifest"], release["info"].get("notes", ""))
-
-
-def render_beside(running: dict[str, Any], *values: str) -> str:
-    """The manifest when `lookup` finds these objects, which are listed by their paths in the API."""
-    with serving(running) as url, tempfile.TemporaryDirectory() as cache:
-        flags = ["--dry-run=server", "--disable-openapi-validation", f"--kube-apiserver={url}", "--values=-"]
-        return run("env", f"KUBECACHEDIR={cache}", "helm", "template", "quorate", CHART, *flags, text="\n".join(values))
 
 
 def paths(values: Any, prefix: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
@@ -194,18 +186,6 @@ class OpenApi(Case):
         selector = release.objects()["Service/quorate-ui"]["spec"]["selector"]
         self.assertEqual(selector, release.pod()["metadata"]["labels"])
         self.assertNotEqual(selector, render().pod()["metadata"]["labels"])
-
-    def test_acls_stay_enforced_until_the_way_in_is_gone(self) -> None:
-        path = "/api/v1/namespaces/default/services/quorate-ui"
-        service = render(NODE_PORT).objects()["Service/quorate-ui"]
-        with self.assertRaisesRegex(Failure, "must stay true while the Service quorate-ui exists"):
-            render_beside({path: service})
-        self.assertNotIn("quorate-ui", render_beside({path: service}, ENFORCED))
-        self.assertNotIn("default_policy", render_beside({}))
-
-        # An installation may have its own Service of that name.
-        service["spec"]["selector"] = {"app.kubernetes.io/name": "quorate"}
-        self.assertNotIn("default_policy", render_beside({path: service}))
 
     def test_way_in_does_not_change_the_servers(self) -> None:
         self.assertEqual(render(NODE_PORT).pod(), render(ENFORCED).pod())

@@ -52,7 +52,7 @@
     {{- fail "ui.service and ui.ingress lead to the servers, and this release has none; remove those values" }}
   {{- end }}
   {{- if not .Values.server.enforceACLs }}
-    {{- fail "ui.service and ui.ingress could expose an API without ACLs; set server.enforceACLs to true. If the servers already run, apply that first, without those values" }}
+    {{- fail "ui.service and ui.ingress could expose an API without ACLs; set server.enforceACLs to true" }}
   {{- end }}
   {{- if and ($service.nodePort | default dict | values | compact) (not (has $service.type (list "NodePort" "LoadBalancer"))) }}
     {{- fail "ui.service.nodePort needs ui.service.type NodePort or LoadBalancer" }}

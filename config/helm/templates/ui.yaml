@@ -12,8 +12,7 @@ metadata:
   {{- include "quorate.fields" (list 2 (pick $service "annotations")) }}
 spec:
   type: {{ $service.type | default "ClusterIP" }}
-  # The second label leaves out pods without server.enforceACLs. That is no protection while such a pod
-  # is the leader, because the others forward requests to it.
+  # The second label leaves out pods without server.enforceACLs, as during a rollout or a rollback.
   selector: {app.kubernetes.io/name: {{ $name }}, quorate/default-policy: deny}
   ports:
     - name: http

@@ -21,26 +21,6 @@ Refuses changes that would harm what runs, or that Kubernetes would refuse halfw
   {{- end }}
 {{- end }}
 
-{{- /* A server forwards requests to the leader, which applies its own default policy. So one open server opens all. */}}
-{{- if include "quorate.isExposed" . }}
-  {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
-    {{- $labels := .metadata.labels | default dict }}
-    {{- if and (eq (get $labels "app.kubernetes.io/name") $name) (ne (get $labels "quorate/default-policy") "deny") }}
-      {{- fail (printf "ui.service and ui.ingress could expose an API without ACLs, because the pod %s runs without server.enforceACLs; apply that value without them, wait for `kubectl -n %s rollout status statefulset/%s`, and then add them" .metadata.name $.Release.Namespace $name) }}
-    {{- end }}
-  {{- end }}
-{{- end }}
-
-{{- /*
-Helm deletes the Service after it has changed the servers, and not at all if the upgrade fails in between.
-The selector tells the chart's Service from one of that name that the installation has made itself.
-*/}}
-{{- if and (include "quorate.hasServers" .) (not .Values.server.enforceACLs) }}
-  {{- if lookup "v1" "Service" .Release.Namespace (print $name "-ui") | dig "spec" "selector" "quorate/default-policy" "" }}
-    {{- fail (printf "server.enforceACLs must stay true while the Service %s-ui exists, which could expose an API without ACLs; first remove only ui.service and ui.ingress, and delete that Service if it stays" $name) }}
-  {{- end }}
-{{- end }}
-
 {{- range $service, $wanted := dict $name (.Values.service).clusterIP (print $name "-dns") (.Values.dns).clusterIP }}
   {{- if $wanted }}
     {{- $address := lookup "v1" "Service" $.Release.Namespace $service | dig "spec" "clusterIP" $wanted }}

@@ -181,6 +181,7 @@ impl Router {
     ) -> impl Future<Output = Result<Response, NodeError>> {
         let is_status = caller.is_server || matches!(request, Request::Leader | Request::Peers);
         caller.needs_acls |= self.needs_acls && !is_status;
+        caller.forces_deny |= self.needs_acls && self.local.is_some();
         if !self.is_remote(&caller) {
             caller.datacenter = None;
         }
@@ -457,6 +458,17 @@ impl Router {
         }
     }
 
+    /// Whether the caller has no token, and the leader would allow it everything unless it heeds
+    /// `forces_deny`.
+    fn relies_on_forced_deny(&self, caller: &ApiCaller) -> bool {
+        let allows =
+            |local: &Local| local.state().acls().default_policy() == Some(DefaultPolicy::Allow);
+        caller.forces_deny
+            && caller.needs_acls
+            && !caller.has_secret()
+            && self.local().is_some_and(allows)
+    }
+
     /// Encodes a request in a form that the server at `to` understands.
     fn encode_for(
         &self,
@@ -484,6 +496,11 @@ impl Router {
             return Err(NodeError::of_kind(
                 ErrorKind::TooOld,
                 &format!("; upgrade the server at {to} first"),
+            ));
+        } else if self.relies_on_forced_deny(caller) && lacks(upgrade::V0_8) {
+            return Err(NodeError::of_kind(
+                ErrorKind::Unenforced,
+                &format!(", but the leader at {to} allows by default; send a token, or upgrade it"),
             ));
         }
         let anonymous = ApiCaller::default();

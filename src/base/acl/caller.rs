@@ -87,6 +87,10 @@ pub struct ApiCaller {
     /// travels after `initiator`.
     #[serde(skip)]
     pub sync_epoch: Option<u64>,
+    /// Set by a server that denies by default, so that a leader that allows by default does not open
+    /// that server's API. It travels after `sync_epoch`.
+    #[serde(skip)]
+    pub forces_deny: bool,
 }
 
 /// What has made an agent send a request, according to that agent.
@@ -134,9 +138,9 @@ impl ApiCaller {
         self.token.is_none()
     }
 
-    /// Whether the caller may learn that a result hides something. The anonymous token's secret is
-    /// public, so with it anyone could spell out hidden names.
-    pub fn learns_of_hiding(&self) -> bool {
+    /// Whether the caller shows a token other than the anonymous one, whose secret is public. Only
+    /// such a caller learns that a result hides something, or anyone could spell out hidden names.
+    pub fn has_secret(&self) -> bool {
         !matches!(self.secret(), "" | super::object::ANONYMOUS_SECRET)
     }
 

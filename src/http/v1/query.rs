@@ -146,7 +146,7 @@ async fn execute(context: &Context, request: &ApiRequest, name: &str) -> Handler
         ("Failovers", json!(elsewhere.count)),
     ];
     let mut shown = body(&found.reading, consistency, fields);
-    let is_told = context.reader.caller().learns_of_hiding();
+    let is_told = context.reader.caller().has_secret();
     let is_filtered = found.is_filtered || (is_told && elsewhere.is_filtered);
     shown.insert("ResultsFilteredByACLs", json!(is_filtered));
     let (reading, age) = (found.reading.clone(), found.cache_age);

@@ -606,23 +606,20 @@ pub fn encode_request_to(
     }
 }
 
-/// What follows a request: the node that a server forwards it for, its initiator, and the epoch of
-/// a catalog sync. Earlier versions skip what they do not know.
+/// What follows a request: the node that a server forwards it for, its initiator, the epoch of a
+/// catalog sync, and whether default deny is forced. Earlier versions skip what they do not know.
 struct Trailer<'a>(&'a ApiCaller);
 
 impl Serialize for Trailer<'_> {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         /// Invalid UTF-8, because version 0.5 would take an empty string for a node's name.
         const NO_ORIGIN: &[u8] = &[0xff];
-        match (
-            self.0.origin.as_deref(),
-            self.0.initiator,
-            self.0.sync_epoch,
-        ) {
-            (None, Initiator::Unknown, None) => serializer.serialize_unit(),
-            (origin, initiator, epoch) => {
-                (origin.map_or(NO_ORIGIN, str::as_bytes), initiator, epoch).serialize(serializer)
-            }
+        let caller = self.0;
+        let origin = caller.origin.as_deref().map_or(NO_ORIGIN, str::as_bytes);
+        match (origin, caller.initiator, caller.sync_epoch) {
+            fields if caller.forces_deny => (fields, true).serialize(serializer),
+            (NO_ORIGIN, Initiator::Unknown, None) => serializer.serialize_unit(),
+            fields => fields.serialize(serializer),
         }
     }
 }
@@ -647,7 +644,9 @@ pub fn decode_request(payload: &[u8]) -> Result<Decoded, WireError> {
     if let Ok((origin, rest)) = postcard::take_from_bytes::<&[u8]>(rest) {
         if let Ok((initiator, rest)) = postcard::take_from_bytes(rest) {
             caller.initiator = initiator;
-            caller.sync_epoch = decode(rest).unwrap_or_default();
+            let (epoch, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+            caller.sync_epoch = epoch;
+            caller.forces_deny = decode(rest).unwrap_or_default();
         }
         let origin = str::from_utf8(origin)
             .ok()

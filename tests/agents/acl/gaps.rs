@@ -355,3 +355,27 @@ async fn transaction_fails_alike_for_a_hidden_node_and_an_absent_one() {
     super::register(&server, "ext", "web", "web").await;
     assert_eq!(errors().await, absent);
 }
+
+#[tokio::test]
+async fn leader_that_allows_by_default_does_not_open_a_server_that_denies() {
+    let world = World::new();
+    let leader = server(&world, "allow").await;
+    let follower = world.agent(2, &["-server", &acl("deny", ""), &world.list([1])[0]]);
+    follower.led().await;
+    let reader = Token::create(&leader, "key open read").await.secret;
+    put(&leader, "kv/open", json!(1)).await;
+
+    // The leader caches the rights of a token, so each one goes to both servers in turn.
+    for token in ["", "anonymous", &reader] {
+        for (agent, status) in [(&leader, 200), (&follower, 403), (&leader, 200)] {
+            let written = send(agent, token, "PUT", "kv/closed", &json!(1)).await;
+            assert_eq!(written.status, status, "{token}: {written:?}");
+            assert_eq!(get(agent, token, "kv/closed").await.status, status);
+            assert_eq!(get(agent, token, "snapshot").await.status, 403);
+        }
+    }
+    assert_eq!(get(&follower, "", "catalog/nodes").await.json(), json!([]));
+    let keys = get(&follower, &reader, "kv/?keys").await;
+    assert_eq!(keys.json(), json!(["open"]));
+    put(&follower, "kv/closed", json!(2)).await;
+}

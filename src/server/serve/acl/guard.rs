@@ -141,6 +141,16 @@ impl Guard {
         policy.filter(|policy| is_active || *policy == DefaultPolicy::Deny)
     }
 
+    /// Like [`Self::enforced`], but default deny if the server that has forwarded the request denies.
+    fn enforced_for(&self, caller: &ApiCaller, state: &State) -> Option<DefaultPolicy> {
+        let own = self.enforced(state)?;
+        Some(if caller.forces_deny {
+            DefaultPolicy::Deny
+        } else {
+            own
+        })
+    }
+
     /// Whether ACLs are switched on, but wait for their bootstrap.
     pub fn awaits_bootstrap(&self) -> bool {
         self.config.enabled && self.enforced(&self.raft.shared_state()).is_none()
@@ -178,7 +188,7 @@ impl Guard {
 
     /// The rules of the caller's token.
     fn grant(&self, caller: &ApiCaller, state: &State) -> Result<Grant, NodeError> {
-        let Some(default) = self.enforced(state) else {
+        let Some(default) = self.enforced_for(caller, state) else {
             if !caller.needs_acls {
                 return Ok(Grant::new(Holder::Unresolved, None));
             }
@@ -196,7 +206,7 @@ impl Guard {
             return Ok(Grant::of_server(default));
         }
         if let Some(pass) = Pass::of(caller) {
-            return self.grant_of_pass(&pass, state);
+            return self.grant_of_pass(caller, &pass, state);
         }
         let acls = state.acls();
         let stored = match &caller.token {
@@ -218,8 +228,17 @@ impl Guard {
     }
 
     /// The rights of a node of another datacenter. It may also do what anybody may.
-    fn grant_of_pass(&self, pass: &Pass, state: &State) -> Result<Grant, NodeError> {
-        let mut grant = self.grant(&ApiCaller::default(), state)?;
+    fn grant_of_pass(
+        &self,
+        caller: &ApiCaller,
+        pass: &Pass,
+        state: &State,
+    ) -> Result<Grant, NodeError> {
+        let anybody = ApiCaller {
+            forces_deny: caller.forces_deny,
+            ..ApiCaller::default()
+        };
+        let mut grant = self.grant(&anybody, state)?;
         if let Some(rules) = pass.rules_in(&self.realm()) {
             let origin = "the enrolment".to_owned();
             let rules = rules.into();
@@ -251,7 +270,7 @@ impl Guard {
         accessor: Option<&str>,
     ) -> Result<Grant, NodeError> {
         let state = self.raft.shared_state();
-        let (Some(accessor), Some(default)) = (accessor, self.enforced(&state)) else {
+        let (Some(accessor), Some(default)) = (accessor, self.enforced_for(caller, &state)) else {
             return self.grant(caller, &state);
         };
         let token = state.acls().get(Kind::Token, accessor);
@@ -343,10 +362,13 @@ impl Guard {
         let _timing = quorate_base::telemetry::series::ACL_RESOLVE_TOKEN.time();
         let state = self.raft.shared_state();
         let rights_index = state.acls().rights_index();
+        let default = self.enforced_for(caller, &state);
         let cached = {
             let cache = lock(&self.cache);
             let cached = cache.by_secret.get(&caller.token);
-            let current = cached.filter(|entry| entry.rights_index == rights_index);
+            let current = cached.filter(|entry| {
+                entry.rights_index == rights_index && entry.grant.default == default
+            });
             current.map(|entry| Arc::clone(&entry.authorizer))
         };
         let authorizer = match cached {
