@@ -84,15 +84,9 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
     };
     let is_current = |seen: &&SeenConflict| {
         let addr = seen.conflict.theirs.addr;
-        let Some(theirs) = seen.conflict.theirs.cluster else {
-            return false;
-        };
-        // The clients of a replaced cluster also tell of its lost members, who never call again.
-        let is_replaced = components.membership.predecessors().clients_follow(theirs) == Some(true);
-        let fresh = if is_replaced { FRESH / 2 } else { FRESH };
         seen.conflict.kind == ConflictKind::Cluster
-            && theirs != ours
-            && (seen.last_seen.elapsed() < fresh || is_listed(addr))
+            && seen.conflict.theirs.cluster.is_some_and(|it| it != ours)
+            && (seen.last_seen.elapsed() < FRESH || is_listed(addr))
             && !has_live_member_at(members, addr)
     };
     let seen = components.gossip.conflicts().borrow().clone();

@@ -232,6 +232,9 @@ impl Admission {
             match table.apply_record(record) {
                 Ok(Update::New) => taught.push(node_id),
                 Ok(Update::Old) => {}
+                // A client of a replaced cluster still lists its lost members. Only an agent of
+                // another cluster that calls or answers shows that this cluster exists.
+                Err(conflict) if conflict.kind == ConflictKind::Cluster => {}
                 Err(conflict) => table.pending.conflicts.push(*conflict),
             }
         }

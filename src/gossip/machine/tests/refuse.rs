@@ -55,6 +55,17 @@ fn foreign_member_list_is_rejected_in_both_directions() {
 }
 
 #[test]
+fn member_of_another_cluster_that_a_peer_only_lists_is_left_out_without_a_conflict() {
+    let mut world = alone();
+    let mut listed = list(of_cluster("c", 2, 1));
+    listed.others.push(list(of_cluster("lost", 9, 2)).from);
+    world.step(1, |machine, now| machine.answer(now, listed));
+    assert_eq!(world.status(1, "c"), Some(MemberStatus::Alive));
+    assert_eq!(world.status(1, "lost"), None);
+    assert_eq!(world.conflicts(1), []);
+}
+
+#[test]
 fn received_rejection_is_counted() {
     let mut world = alone();
     let refusal = world.step(1, |machine, now| {
