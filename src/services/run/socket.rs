@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use quorate_base::definition::ProbeTls;
 use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
-use rustls::Error::AlertReceived;
+use rustls::Error::{AlertReceived, InvalidMessage};
+use rustls::InvalidMessage::InvalidContentType;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
@@ -63,6 +64,9 @@ pub(super) fn describe_error(error: &io::Error) -> String {
     if let Some(inner) = error.get_ref() {
         if let Some(inner) = inner.downcast_ref() {
             return describe_error(inner);
+        }
+        if inner.downcast_ref() == Some(&InvalidMessage(InvalidContentType)) {
+            return "the server answers without TLS".to_owned();
         }
         if let Some(AlertReceived(HandshakeFailure | ProtocolVersion | InsufficientSecurity)) =
             inner.downcast_ref()

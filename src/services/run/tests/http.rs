@@ -123,3 +123,23 @@ async fn malformed_headers_and_an_endless_body_do_not_fail_a_check() {
         assert_eq!(outcome, Outcome::passing(output));
     }
 }
+
+#[tokio::test]
+async fn https_to_a_plain_server_says_so() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let http = probe(format!("https://{}", listener.local_addr().unwrap()));
+    let plain = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream
+            .write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+            .await
+            .unwrap();
+        stream
+    };
+    let tls = Connector::default();
+    let (outcome, _open) = tokio::join!(run_http(&http, &tls, Duration::from_secs(2), 100), plain);
+    assert!(
+        outcome.output.ends_with("answers without TLS"),
+        "{outcome:?}"
+    );
+}
