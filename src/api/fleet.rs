@@ -74,6 +74,8 @@ pub struct FleetOverview {
     pub running: Fleet,
     #[serde(default)]
     pub left: NodeCount,
+    #[serde(default)]
+    pub notes: Vec<WarningGroup>,
 }
 
 /// The running agents that a caller may read.
@@ -118,6 +120,15 @@ pub struct WarningGroup {
 }
 
 impl Fleet {
+    /// Removes the notes, which travel among the warnings, and returns them.
+    pub fn take_notes(&mut self) -> Vec<WarningGroup> {
+        let is_note = |group: &mut WarningGroup| {
+            let mut codes = WarningCode::ALL.iter();
+            codes.any(|code| code.is_note() && code.as_str() == group.code)
+        };
+        self.warnings.extract_if(.., is_note).collect()
+    }
+
     /// Counts an agent. `warnings` is `None` if it has not reported.
     pub fn add(&mut self, node: &str, version: &str, warnings: Option<&[ListedWarning]>) {
         self.agents += 1;

@@ -44,7 +44,7 @@ pub(super) fn problem_rows(fleet: &Fleet, shown: &[(String, String)]) -> Vec<Row
         rows.push(("", UNKNOWN_ADVICE.to_owned()));
     }
     for group in &fleet.warnings {
-        let heading = format!("{} on {}", group.code, names(group.count, &group.nodes));
+        let heading = heading(group);
         if group.message == ListedWarning::HIDDEN
             || !shown
                 .iter()
@@ -59,6 +59,19 @@ pub(super) fn problem_rows(fleet: &Fleet, shown: &[(String, String)]) -> Vec<Row
     rows
 }
 
+pub(super) fn note_rows(notes: &[WarningGroup]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for group in notes {
+        rows.push(("Note", heading(group)));
+        rows.extend(quote(group));
+    }
+    rows
+}
+
+fn heading(group: &WarningGroup) -> String {
+    format!("{} on {}", group.code, names(group.count, &group.nodes))
+}
+
 /// Any node can write these texts, so each row names its author.
 fn quote(group: &WarningGroup) -> Vec<Row> {
     let author = group.nodes.first().map_or("", String::as_str);
@@ -70,6 +83,12 @@ fn quote(group: &WarningGroup) -> Vec<Row> {
         rows.push((
             "",
             format!("{author} advises: {}", single_spaced(&group.hint)),
+        ));
+    }
+    if let Some(other) = group.nodes.get(1) {
+        rows.push((
+            "",
+            format!("The others may differ; see `quorate status -node={other}`."),
         ));
     }
     rows

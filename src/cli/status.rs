@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_api::backups::{Destination, Report};
 use quorate_api::fleet::FleetOverview;
 use quorate_autojoin::why::ListedWarning;
-use quorate_base::types::ErrorKind;
+use quorate_base::types::{ErrorKind, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use quorate_http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -178,11 +178,11 @@ impl Cluster {
     }
 
     fn node_rows(&self, node: &str) -> Vec<Row> {
-        let fleet = match &self.fleet {
+        let (fleet, notes) = match &self.fleet {
             Ok(fleet) if fleet.running.agents == 0 && fleet.left.count > 0 => {
                 return vec![("Node", format!("{node} has left, and has not returned"))];
             }
-            Ok(fleet) => &fleet.running,
+            Ok(fleet) => (&fleet.running, &fleet.notes),
             Err(error) => return vec![("Node", format!("unknown: {error}"))],
         };
         let Some(version) = fleet.versions.keys().next() else {
@@ -205,6 +205,7 @@ impl Cluster {
         [
             vec![("Node", format!("{node} runs {version}{verdict}"))],
             problems,
+            fleet::note_rows(notes),
         ]
         .concat()
     }
@@ -234,6 +235,7 @@ impl Cluster {
                 rows.extend(fleet::version_rows(&fleet.running));
                 rows.extend(fleet::left_row(&fleet.left));
                 rows.extend(fleet::problem_rows(&fleet.running, &shown));
+                rows.extend(fleet::note_rows(&fleet.notes));
             }
             Err(error) => rows.push(("Agents", format!("unknown, as are their warnings: {error}"))),
         }
@@ -258,7 +260,7 @@ impl Cluster {
             _ if !agent.why.formed => unknown("the agent is in no cluster"),
             (Err(error), _) | (_, Err(error)) => unknown(error),
             (Ok(critical), Ok(warning)) => {
-                let count = format!("{} critical, {} warning", critical.len(), warning.len());
+                let count = count_checks(critical, warning);
                 let mut rows = if seen.may_hide() {
                     unknown(hidden)
                 } else if agent.why.ready {
@@ -346,6 +348,16 @@ fn backup(at: &Destination) -> Row {
     let error = at.error.as_ref().map(|it| format!("; failing: {it}"));
     let error = error.unwrap_or_default();
     ("Backup", format!("{}: {age}{error}", at.url))
+}
+
+fn count_checks(critical: &[Check], warning: &[Check]) -> String {
+    let count = format!("{} critical, {} warning", critical.len(), warning.len());
+    let is_planned =
+        |check: &&Check| check.id == NODE_MAINTENANCE || check.id.starts_with(SERVICE_MAINTENANCE);
+    match critical.iter().filter(is_planned).count() {
+        0 => count,
+        planned => format!("{count}; {planned} for maintenance"),
+    }
 }
 
 fn failing_checks(critical: &[Check], warning: &[Check]) -> Vec<Row> {

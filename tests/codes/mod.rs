@@ -12,7 +12,8 @@ use quorate_autojoin::why::WarningCode;
 const BEFORE: &str = include_str!("before.md");
 const CAUSES: &str = "These tell apart the mistakes that share a reason.";
 const WARNINGS: &str = "A warning changes neither the probes nor an exit code. It begins and ends with \
-    its cause, unless its entry gives a time. The log has `warning raised` and `warning cleared`.";
+    its cause, unless its entry gives a time. The log has `warning raised` and `warning cleared`. \
+    A note may be intended, so only `status` and the web page show it.";
 
 /// The chapters in their order.
 const STAGES: [Stage; 5] = [

@@ -34,7 +34,7 @@ const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 
 /// How long a TLS error is reported after it last happened. Agents connect to servers every few
 /// seconds, so a persistent error recurs within this time.
-const TLS_FRESH: Duration = Duration::from_secs(20);
+pub(crate) const TLS_FRESH: Duration = Duration::from_secs(20);
 
 /// How long a new agent may spend trying its own `retry_join` entries. After that, a cluster may
 /// add the agent as a member. The entries come first because they may point to a different cluster.

@@ -264,7 +264,7 @@ impl Operations for AgentNode {
     ) -> BoxFuture<'a, Result<FleetOverview, NodeError>> {
         let node = self.for_caller(caller.clone());
         async move {
-            let running = node.ask(call::fleet(only.clone())).await?;
+            let mut running = node.ask(call::fleet(only.clone())).await?;
             let mut names = self.components.why.left.recent();
             names.retain(|name| {
                 only.as_ref()
@@ -281,7 +281,12 @@ impl Operations for AgentNode {
                     left.add(name);
                 }
             }
-            Ok(FleetOverview { running, left })
+            let notes = running.take_notes();
+            Ok(FleetOverview {
+                running,
+                left,
+                notes,
+            })
         }
         .boxed()
     }

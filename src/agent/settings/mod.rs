@@ -260,7 +260,7 @@ impl Settings {
 }
 
 fn warn_of_unmet_needs(warnings: &Warnings, config: &AgentConfig) {
-    let advice = "Add what is missing, or remove what has no effect. Then reload the agent (`systemctl reload quorate`); it warns if it needs a restart.";
+    let advice = "Add what is missing, rename or move a skipped file, or remove what has no effect. Then reload the agent (`systemctl reload quorate`); it warns if it needs a restart.";
     let lines = &config.without_effect;
     let warning = (!lines.is_empty()).then(|| Warning::new(lines.join("; "), advice));
     warnings.set(WarningCode::SettingWithoutEffect, warning);

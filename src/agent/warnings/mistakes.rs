@@ -13,7 +13,7 @@ use quorate_server::protocol::upgrade;
 
 use super::issuer;
 use crate::components::Components;
-use crate::membership::conflicts::FRESH;
+use crate::membership::conflicts::{FRESH, TLS_FRESH};
 
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
 pub(super) fn held_clients(components: &Components) -> Option<Warning> {
@@ -221,8 +221,8 @@ pub(super) fn services_on_loopback(components: &Components) -> Option<Warning> {
     })?;
     Some(Warning::new(
         format!("other machines are given a loopback address for these services: {ids}"),
-        "Remove `address` from their definitions, so that they have the node's address, and let \
-         them listen there.",
+        "If other machines should use them, let them listen at the node's address, and remove \
+         `address` from their definitions.",
     ))
 }
 
@@ -231,7 +231,7 @@ pub(super) fn services_with_dots(components: &Components) -> Option<Warning> {
     let ids = services_with(components, |service| service.name.contains('.'))?;
     Some(Warning::new(
         format!("DNS cannot find these services, because their names have a dot: {ids}"),
-        "Replace the dots with hyphens. DNS takes the part before a dot for a tag.",
+        "If they should resolve, replace the dots with hyphens. DNS takes the part before a dot for a tag.",
     ))
 }
 
@@ -240,6 +240,28 @@ fn services_with(components: &Components, mistake: fn(&Service) -> bool) -> Opti
     let mut services = components.services.services();
     services.retain(|_, service| mistake(service));
     (!services.is_empty()).then(|| short_list(services.keys()))
+}
+
+/// The other server still gossips, but cannot report. Without a leader, readiness names the fault.
+pub(super) fn server_tls_mismatch(components: &Components) -> Option<Warning> {
+    components.raft_view.borrow().leader?;
+    let (servers, failures) = (
+        components.gossip.servers(),
+        components.tls.troubles(TLS_FRESH),
+    );
+    alive_servers(&servers).find_map(|(member, role)| {
+        let failure = failures.iter().find(|it| {
+            !it.is_caller && it.addr == role.rpc_addr && components.tls.is_mismatch(&it.fault)
+        })?;
+        let name = &member.says.name;
+        Some(Warning::new(
+            format!("TLS with {name} fails: {}", failure.fault),
+            format!(
+                "Give {name} the same secret file as the other servers, or a certificate from their \
+                 CA, and restart it. `quorate info -why` there tells more."
+            ),
+        ))
+    })
 }
 
 /// TLS that is introduced only halfway.

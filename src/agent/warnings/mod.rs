@@ -42,8 +42,7 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::CaExpiring,          mistakes::ca_expiring),
     (Code::OtherSecretFile,     mistakes::other_secret_file),
     (Code::NodesLackCa,         mistakes::lacking_ca),
-    (Code::ServiceOnLoopback,   mistakes::services_on_loopback),
-    (Code::ServiceNotInDns,     mistakes::services_with_dots),
+    (Code::ServerTlsMismatch,   mistakes::server_tls_mismatch),
     (Code::RaftIdConflict,      voters::conflict),
     (Code::DeadVoters,          voters::dead),
     (Code::FewVoters,           voters::few),
@@ -60,8 +59,15 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::ManyEnrolled,        |agent| issuer(agent)?.crowding()),
     (Code::SecureJoinDiffers,   |agent| issuer(agent)?.difference_warning()),
     (Code::EnrolmentRefused,    |agent| issuer(agent)?.refusal_warning()),
+    (Code::EnrolledNotJoined,   |agent| issuer(agent)?.not_joined_warning()),
     (Code::DnsRateLimited,      |agent| agent.denied_lookup.rate_warning()),
     (Code::RequestsRefused,     |agent| agent.router.workers().refusals().warning()),
+];
+
+/// These are only reported to the leader.
+const NOTES: &[(Code, Check)] = &[
+    (Code::ServiceOnLoopback, mistakes::services_on_loopback),
+    (Code::ServiceNotInDns, mistakes::services_with_dots),
 ];
 
 /// Runs until the agent stops.

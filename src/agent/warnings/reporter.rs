@@ -12,6 +12,7 @@ use quorate_base::types::{FleetInterval, Reason};
 use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
 
+use super::NOTES;
 use crate::components::Components;
 use crate::status::Why;
 
@@ -55,7 +56,7 @@ pub(crate) async fn run(components: Arc<Components>) {
             node_id: own.node_id,
             name: own.name,
             generation: own.generation,
-            warnings: problems(&components.why, is_stuck),
+            warnings: [problems(&components.why, is_stuck), notes(&components)].concat(),
         };
         // Only a server knows the leader. A new one learns a client's report when that is repeated.
         let current = Some((report.clone(), components.raft_view.borrow().leader));
@@ -112,4 +113,15 @@ fn problems(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
             .map(|(code, warning)| ListedWarning::new(code, warning)),
     );
     all
+}
+
+fn notes(components: &Components) -> Vec<ListedWarning> {
+    // An older leader would count a note as a warning.
+    if upgrade::has_server_before(upgrade::V0_8, &components.gossip.servers()) {
+        return Vec::new();
+    }
+    let notes = NOTES.iter();
+    notes
+        .filter_map(|(code, check)| Some(ListedWarning::new(*code, check(components)?)))
+        .collect()
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::tls::Fault;
 use quorate_base::types::{MemberStatus, Reason, short_list};
+use quorate_gossip::ConflictKind;
 
 use crate::components::Components;
 use crate::membership::conflicts::refused_agents;
@@ -28,6 +29,20 @@ pub(super) fn warning(components: &Components) -> Option<Warning> {
     for failure in components.tls.troubles(counts_for) {
         if failure.is_caller && matches!(failure.fault, Fault::Ours(_)) {
             causes.insert(failure.addr.ip().to_canonical(), failure.fault.to_string());
+        }
+    }
+    for seen in components.gossip.conflicts().borrow().iter() {
+        let conflict = &seen.conflict;
+        // If this server was refused, its own `retry_join` leads there, which `other-cluster` says.
+        let was_caller = conflict.refused_by.is_none();
+        if conflict.kind == ConflictKind::Datacenter
+            && was_caller
+            && seen.last_seen.elapsed() < counts_for
+        {
+            causes.insert(
+                conflict.theirs.addr.ip().to_canonical(),
+                conflict.to_string(),
+            );
         }
     }
     if causes.is_empty() {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use Timing::{After, For, While};
+use Timing::{After, For, Note, While};
 
 /// When a warning is shown. Times are in seconds.
 enum Timing {
@@ -13,6 +13,9 @@ enum Timing {
     After(u64),
     /// For this long after an event: longer than the pause after which its source tries again.
     For(u64),
+    /// Like `While`, but the cause may be intended. So only the fleet's overview shows it, and no
+    /// metric counts it.
+    Note,
 }
 
 /// A restore may happen while nobody looks, as in a holiday.
@@ -49,7 +52,7 @@ impl WarningCode {
     pub const fn raise_after(self) -> Duration {
         match self.timing() {
             After(seconds) => Duration::from_secs(seconds),
-            While | For(_) => Duration::ZERO,
+            While | For(_) | Note => Duration::ZERO,
         }
     }
 
@@ -57,8 +60,12 @@ impl WarningCode {
     pub const fn clear_after(self) -> Duration {
         match self.timing() {
             For(seconds) => Duration::from_secs(seconds),
-            While | After(_) => Duration::ZERO,
+            While | After(_) | Note => Duration::ZERO,
         }
+    }
+
+    pub const fn is_note(self) -> bool {
+        matches!(self.timing(), Note)
     }
 }
 
@@ -124,8 +131,6 @@ codes! {
         ReloadFailed, "reload-failed", While, "The last reload found a mistake, so a restart may fail. Correct it, and reload.";
         RestartNeeded, "restart-needed", While, "A changed setting cannot be reloaded. Restart the agent.";
         SettingWithoutEffect, "setting-without-effect", While, "A setting lacks another one, or the agent skips its file. `quorate validate` lists these settings.";
-        ServiceOnLoopback, "service-on-loopback", While, "Other machines get a loopback address for a service. Remove its `address`.";
-        ServiceNotInDns, "service-not-in-dns", While, "A service's name has a dot, so DNS cannot find it. Rename it.";
     }
     "Certificates and enrolment" {
         Unencrypted, "unencrypted-connections", While, "The agent has a certificate, but connects without TLS. Set `verify_outgoing` once all servers have certificates.";
@@ -137,7 +142,9 @@ codes! {
         OtherSecretFile, "other-secret-file", While, "The cluster's data was used with an unrelated secret file, whose management token still works. Put that file back on all servers, or else delete the named token.";
         NodesLackCa, "nodes-lack-ca", While, "Some enrolled nodes do not trust the new CA yet. Do not use it until they do.";
         ManyEnrolled, "many-enrolled-nodes", While, "At least 40,000 of 50,000 possible nodes are enrolled. Run `quorate secure-join forget -gone`.";
-        MachinesCannotJoin, "machines-cannot-join", For(45), "A machine rejects this server's certificate, or has no gossip key. Check its `datacenter` and its token.";
+        MachinesCannotJoin, "machines-cannot-join", For(45), "A machine rejects this server's certificate, has another `datacenter`, or has no gossip key.";
+        EnrolledNotJoined, "enrolled-not-joined", For(600), "Clients have enrolled, but have not joined. Check port 8301 and their `retry_join`.";
+        ServerTlsMismatch, "server-tls-mismatch", After(5), "TLS with another server fails. Give all servers the same secret file or CA.";
         NodesWithoutRule, "nodes-without-rule", While, "Running nodes match none of `secure_join.rules`, so they lose their services and DNS. Put the old rule back beside the new one, or revoke them.";
         NodesOutsideRule, "nodes-outside-rule", While, "Running nodes fail a rule's conditions, or show an unknown token. They still serve. Correct the cause, or revoke them.";
         MachineListFailed, "machine-list-failed", While, "A server cannot read a rule's `machines`, so that group's new machines cannot enrol.";
@@ -173,5 +180,9 @@ codes! {
         AclReplicationFailing, "acl-replication-failing", After(10), "The primary's ACLs cannot be copied. See `quorate acl replication status`.";
         AclReplicationHeld, "acl-replication-held", While, "The primary datacenter is a new cluster, whose ACLs would overwrite the copies here. Restore its backup, or save a snapshot here and run `quorate acl replication accept`.";
         AclApiOpen, "acl-api-open", While, "This client's own API needs no token. Set `acl.default_policy` to deny once its programs have tokens.";
+    }
+    "Notes" {
+        ServiceOnLoopback, "service-on-loopback", Note, "Other machines get a loopback address for a service.";
+        ServiceNotInDns, "service-not-in-dns", Note, "A service's name has a dot, so DNS cannot find it.";
     }
 }

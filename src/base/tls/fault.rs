@@ -155,7 +155,7 @@ fn of_alert(alert: AlertDescription) -> Fault {
         AlertDescription::CertificateExpired => OUT_OF_DATE_THERE,
         AlertDescription::BadCertificate => {
             "it has the wrong name or is damaged; a server's certificate must be for \
-             server.<datacenter>.consul"
+             server.<datacenter>.consul, so the two agents probably differ in `datacenter`"
         }
         AlertDescription::UnsupportedCertificate => "it was issued for another purpose",
         AlertDescription::CertificateUnknown | AlertDescription::CertificateRevoked => {

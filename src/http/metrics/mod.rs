@@ -126,7 +126,8 @@ fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
 
 /// Builds `quorate.warning`, with one series per code like `quorate.why`.
 fn warning_gauges(details: &Details) -> impl Iterator<Item = Gauge> {
-    WarningCode::ALL.iter().map(|code| {
+    let codes = WarningCode::ALL.iter().filter(|code| !code.is_note());
+    codes.map(|code| {
         let is_cause = details.cause() == Some(*code);
         let value = u8::from(is_cause || details.warnings.contains_key(code)).into();
         gauge("warning", value, "1 for each current warning or cause").with("code", code.as_str())

@@ -17,15 +17,20 @@ function fleetPanel(node) {
   return panel(node ? "Warnings" : "Warnings of all agents", fleetPath(node), trouble(answer), fleet && [
     h("p", { key: "summary", class: "tools" }, fleetSummary(answer, node),
       !node && h("span", {}, tags(Object.entries(fleet.Versions).map(([version, number]) => `version ${version || "unknown"}: ${count(number, "agent")}`)))),
-    fleet.Warnings.map((warning) => h("div", { class: "report" },
-      h("p", {}, state("warn", warning.Code), !node && [" on ", someNodes(warning)]),
-      (warning.Message || warning.Hint) && [
-        h("p", { class: "faint" }, h("bdi", {}, warning.Nodes[0]), " says:"),
-        h("blockquote", {}, [warning.Message, warning.Hint].map((text) => text && h("p", {}, text))),
-      ])),
+    fleet.Warnings.map((warning) => fleetReport("warn", warning, node)),
+    fleet.Notes?.map((note) => fleetReport("idle", note, node)),
     fleet.Unknown.Count > 0 && h("p", { key: "unknown", class: "report" }, state("idle", "Unknown"),
       ": there is no report from ", node ? "this node" : someNodes(fleet.Unknown), ". Agents of 0.6 and earlier send none."),
   ]);
+}
+
+function fleetReport(kind, group, node) {
+  return h("div", { class: "report" },
+    h("p", {}, state(kind, group.Code), !node && [" on ", someNodes(group)]),
+    (group.Message || group.Hint) && [
+      h("p", { class: "faint" }, h("bdi", {}, group.Nodes[0]), " says:"),
+      h("blockquote", {}, [group.Message, group.Hint].map((text) => text && h("p", {}, text))),
+    ]);
 }
 
 /** Green needs a current and complete answer, in which every agent has reported. */

@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::arrivals::Arrivals;
 use super::decide::Origin;
 use super::duties::Records;
 use super::majority::{Comparison, Digests};
@@ -108,6 +109,7 @@ pub struct Issuer {
     pub(super) ca_turn: tokio::sync::Mutex<()>,
     pub(super) refusals: Mutex<LogLimiter<String>>,
     refused_nodes: Mutex<Refusals>,
+    arrivals: Mutex<Arrivals>,
     /// The hosts that have asked to enrol while this server was in no cluster.
     waiting: Mutex<BTreeSet<IpAddr>>,
     /// The last other cluster that a joiner said it belongs to, and when.
@@ -192,6 +194,7 @@ impl Issuer {
             ca_turn: tokio::sync::Mutex::default(),
             refusals: Mutex::default(),
             refused_nodes: Mutex::default(),
+            arrivals: Mutex::default(),
             waiting: Mutex::default(),
             stranger: Mutex::default(),
             comparison: Mutex::default(),
@@ -341,6 +344,7 @@ impl Issuer {
         match self.enrol(server, request, challenge, caller).await {
             Ok(reply) => {
                 lock(&self.refused_nodes).forget(request.node_id, caller.advertised());
+                lock(&self.arrivals).note(request.name.clone(), request.node_id);
                 reply
             }
             Err(mut denial) => {
@@ -364,6 +368,11 @@ impl Issuer {
             *refused_nodes = Refusals::default();
         }
         refused_nodes.warning()
+    }
+
+    /// The warning about the nodes that this server has admitted as the leader, and has not seen since.
+    pub fn not_joined_warning(&self) -> Option<Warning> {
+        lock(&self.arrivals).warning(|node| self.gossip.knows(node))
     }
 
     /// Counts, logs and remembers a denial.

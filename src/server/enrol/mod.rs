@@ -14,6 +14,7 @@
 
 mod admin;
 mod admission;
+mod arrivals;
 mod backoff;
 mod decide;
 mod duties;

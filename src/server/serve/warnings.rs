@@ -65,15 +65,18 @@ impl Local {
         true
     }
 
-    /// The summary of all agents, while this server leads.
+    /// The summary of all agents without their notes, while this server leads.
     pub fn fleet(&self) -> Option<Arc<Fleet>> {
         if !self.is_leader() {
             return None;
         }
         let mut summary = lock(&self.reports.summary);
         summary.take_if(|(_, at)| at.elapsed() >= SUMMARY_KEPT);
-        let (fleet, _) =
-            summary.get_or_insert_with(|| (self.sum_up(None, |_| true).into(), Instant::now()));
+        let (fleet, _) = summary.get_or_insert_with(|| {
+            let mut fleet = self.sum_up(None, |_| true);
+            fleet.take_notes();
+            (fleet.into(), Instant::now())
+        });
         Some(Arc::clone(fleet))
     }
 
@@ -93,7 +96,8 @@ impl Local {
 
     /// Lists only the leader's own warnings.
     pub(super) fn list_warnings(&self, rights: &Authorizer) -> Response {
-        let own = self.sum_up(Some(self.gossip.own().name.as_str()), |_| true);
+        let mut own = self.sum_up(Some(self.gossip.own().name.as_str()), |_| true);
+        own.take_notes();
         // The sender tries again, and a new leader has its own report within a second.
         if !self.is_leader() || own.unknown.count > 0 {
             return Response::NotLeader;

@@ -539,3 +539,18 @@ async fn server_warns_of_machines_that_fail_before_they_can_enrol() {
         .await;
     }
 }
+
+#[tokio::test]
+#[ignore = "waits until the client is overdue"]
+async fn leader_warns_of_a_client_that_enrols_but_does_not_join() {
+    let mut site = Site::new().await;
+    let token = site.group("web", &site.network()).await;
+    site.start(&[]).await;
+    let server_port = format!("-retry-join={}:8300", site.world.addr(1));
+    let mut client = site.agent(2, &[&token, &server_port]);
+    site.warning("enrolled-not-joined", "have not joined: n2")
+        .await;
+    client.kill().await;
+    let _repaired = site.client(2, &[&token]);
+    site.warns("enrolled-not-joined", false).await;
+}

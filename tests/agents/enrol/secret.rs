@@ -508,3 +508,26 @@ async fn silent_servers_count_against_a_bootstrap_while_they_are_asked_for_their
         assert!(!server.log_text().contains("Attempting bootstrap"));
     }
 }
+
+#[tokio::test]
+#[ignore = "waits for the warning's delay"]
+async fn servers_name_one_that_restarts_with_another_secret_file() {
+    let world = World::new();
+    let (right, _) = init(&world, "right.secret").await;
+    let (wrong, _) = init(&world, "wrong.secret").await;
+    std::fs::copy(&right, world.path("cluster.secret")).unwrap();
+    let file = format!("-secret-file={}", world.path("cluster.secret").display());
+    let mut servers = world.servers(3, &[&file, SOON]);
+    for server in &servers {
+        says(server, "ready", "").await;
+    }
+    let show = ["secure-join", "show", "management-token", &right];
+    let root = quorate(&show, None).await.stdout;
+    for (file, is_warning) in [(&wrong, true), (&right, false)] {
+        restart_with_file(&world, &mut servers[2], file).await;
+        why_when(&servers[0], root.trim(), |why| {
+            (why.contains("server-tls-mismatch") && why.contains("TLS with n3")) == is_warning
+        })
+        .await;
+    }
+}

@@ -7,7 +7,7 @@ use quorate::types::{ClusterId, NodeId};
 use serde_json::json;
 
 use super::*;
-use crate::support::{STEADY, all_vote};
+use crate::support::{SOON, STEADY, all_vote};
 
 /// Waits until `status` with these flags prints all of `parts`.
 async fn shows(agent: &Agent, flags: &[&str], parts: &[&str]) -> String {
@@ -46,6 +46,7 @@ async fn warnings_of_clients_are_grouped_reach_a_new_leader_and_end_with_their_c
         "reload-failed on 2 agents: n4, n5",
         "n4 says: the last reload",
         "n4 advises: Correct",
+        "see `quorate status -node=n5`",
     ];
     for server in &servers {
         shows(server, &[], &warned).await;
@@ -296,7 +297,7 @@ async fn failing_checks_name_their_service_and_the_reason_for_maintenance() {
         )
         .await;
     let maintenance = "critical on n1, service db: Service Maintenance Mode: upgrade";
-    shows(&server, &[], &[maintenance]).await;
+    shows(&server, &[], &[maintenance, "; 1 for maintenance"]).await;
     let fields = [r#""ServiceName": "shop""#, r#""CheckID": "service:shop-2""#];
     shows(&server, &["-format=json"], &fields).await;
 }
@@ -309,9 +310,23 @@ async fn name_with_a_dot_and_watch_without_a_token_are_reported() {
         watches = [{ type = "service" service = "db" args = ["/bin/true"] },
                    { type = "service" service = "db" args = ["/bin/true"] token = "root" }]"#;
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, mistakes]);
-    let parts = ["have a dot: shop.api", "watch 1 fails: it has no token"];
+    let parts = [
+        "Note     service-not-in-dns on n1",
+        "have a dot: shop.api",
+        "watch 1 fails: it has no token",
+    ];
     let shown = shows(&server, &["-token=root"], &parts).await;
     assert!(!shown.contains("watch 2"), "{shown}");
+    // The name may be intended, so it fires no alert.
+    let metrics = "/v1/agent/metrics?format=prometheus&token=root";
+    let metrics = eventually("the leader counts the watch", || async {
+        let (_, metrics) = server.get(metrics).await;
+        metrics
+            .contains(r#"fleet_warning{code="watch-failed"} 1"#)
+            .then_some(metrics)
+    })
+    .await;
+    assert!(!metrics.contains("service-not-in-dns"), "{metrics}");
 }
 
 #[tokio::test]
@@ -323,4 +338,12 @@ async fn unknown_token_of_a_service_without_checks_is_reported() {
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, service]);
     let line = "do not know the token of the service shop";
     shows(&server, &["-token=root"], &[line]).await;
+}
+
+#[tokio::test]
+async fn client_of_another_datacenter_is_named() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    let _client = world.agent(2, &["-datacenter=other", SOON, &world.list([1])[0]]);
+    shows(&server, &[], &["machines-cannot-join", "n2", "other"]).await;
 }
