@@ -8,12 +8,11 @@ pub(crate) mod acl;
 pub(crate) mod clocks;
 mod disk;
 mod inbound;
+mod joining;
 mod members;
 mod mistakes;
 pub(crate) mod reporter;
 mod servers;
-mod sources;
-mod strangers;
 mod voters;
 
 use std::sync::Arc;
@@ -31,7 +30,7 @@ type Check = fn(&Components) -> Option<Warning>;
 
 #[rustfmt::skip]
 const CHECKS: &[(Code, Check)] = &[
-    (Code::JoinLookupFailed,    sources::failed_lookups),
+    (Code::JoinLookupFailed,    joining::failed_lookups),
     (Code::SameAddress,         mistakes::same_address),
     (Code::OtherCluster,        mistakes::other_cluster),
     (Code::SeveralBootstrap,    mistakes::several_bootstrap),
@@ -48,8 +47,8 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::FewVoters,           voters::few),
     (Code::VotersInOneZone,     voters::in_one_zone),
     (Code::ServerWithoutZone,   voters::without_zone),
-    (Code::MachinesCannotJoin,  strangers::warning),
-    (Code::DuplicateAgents,     strangers::duplicates),
+    (Code::MachinesCannotJoin,  joining::strangers),
+    (Code::DuplicateAgents,     joining::duplicates),
     (Code::NodeNameHeld,        acl::name_held),
     (Code::SyncRefused,         acl::sync_refused),
     (Code::AclNotEnforced,      acl::not_enforced),
@@ -98,8 +97,8 @@ async fn evaluate(components: &Components, reader: &Reader) {
         for (code, check) in CHECKS {
             warnings.set(*code, check(components));
         }
-        if !sources::is_busy(components) {
-            warnings.set(Code::ServerNotListed, sources::not_listed(components));
+        if !joining::is_busy(components) {
+            warnings.set(Code::ServerNotListed, joining::not_listed(components));
         }
         warnings.set(Code::CacheStale, reader.cache_warning());
         if let Some(local) = components.router.local() {

@@ -1,4 +1,5 @@
-//! Warns on a server of machines that cannot join, and so cannot report.
+//! Warns of what keeps machines from joining: join sources that fail or lack this server, which
+//! nobody misses until a machine has to find the cluster, and agents that a server turns away.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +9,14 @@ use quorate_base::types::{MemberStatus, Reason, short_list};
 use quorate_gossip::ConflictKind;
 
 use crate::components::Components;
+use crate::join::{SourceStatus, provider_lacking_self};
 use crate::membership::conflicts::refused_agents;
 
 const ADVICE: &str = "If that machine should join, check its `datacenter`, and that it has this \
     cluster's token, `ca_digest`, secret file, or key and certificate. If it belongs to another cluster, \
     correct its `retry_join`. `quorate preflight` there tells more.";
 
-pub(super) fn warning(components: &Components) -> Option<Warning> {
+pub(super) fn strangers(components: &Components) -> Option<Warning> {
     components.raft_view.borrow().leader?;
     let counts_for = WarningCode::MachinesCannotJoin.clear_after();
     let mut causes = BTreeMap::new();
@@ -87,4 +89,40 @@ pub(super) fn duplicates(components: &Components) -> Option<Warning> {
              its own `node_name`, and an empty data directory if that is a copy.",
         )
     })
+}
+
+const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quorate discover \
+    -explain` on this machine, as the agent's user.";
+const AFTERWARDS: &str = "After the repair, a reload (`systemctl reload quorate`) looks it up again. \
+    Restart the agent if \
+    the entry or a plug-in's keys have changed.";
+
+/// Behind a NAT, only the end of the join shows which of the listed addresses is this server's.
+pub(super) fn is_busy(components: &Components) -> bool {
+    let sources = components.why.sources();
+    sources.iter().any(|source| source.doing.is_busy())
+}
+
+pub(super) fn failed_lookups(components: &Components) -> Option<Warning> {
+    let statuses = components.why.source_statuses.borrow();
+    let failed = short_list(statuses.iter().filter_map(SourceStatus::failed_lookup));
+    let first = statuses
+        .iter()
+        .find(|entry| entry.failed_lookup().is_some())?;
+    let remedy = first.notes.remedy.as_deref().unwrap_or(UNKNOWN);
+    let line = format!("a retry_join entry fails: {failed}");
+    Some(Warning::new(line, format!("{remedy} {AFTERWARDS}")))
+}
+
+/// Without a leader, the agent's readiness tells what the lookups lack.
+pub(super) fn not_listed(components: &Components) -> Option<Warning> {
+    components.raft_view.borrow().leader?;
+    let statuses = components.why.source_statuses.borrow();
+    let provider = provider_lacking_self(&statuses)?;
+    let address = components.gossip.own().gossip_addr.ip();
+    Some(Warning::new(
+        format!("{provider} does not list this server ({address}), so new machines cannot find it"),
+        "Give this machine the tag or label that `retry_join` searches for. `quorate discover \
+         -explain` with that entry shows what the provider lists, and why it leaves a machine out.",
+    ))
 }
