@@ -14,7 +14,7 @@ use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
 use quorate_base::types::{Loose, short_list};
 use quorate_http::Api;
-use quorate_services::{hand_over, shell};
+use quorate_services::{run_handler, shell};
 use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -103,7 +103,7 @@ async fn follow(
     };
     let kind = &watch.watched.kind;
     let mut seen = Seen::default();
-    let (mut failures, mut has_handler_failed) = (0, false);
+    let (mut failures, mut handler_error) = (0, None);
     loop {
         // After a failure the query must not block, or the warning would outlast its cause.
         let asked = if failures == 0 { seen.index() } else { 0 };
@@ -126,13 +126,12 @@ async fn follow(
         let is_empty = answer.as_array().is_some_and(Vec::is_empty);
         let news = seen.news(&watch.watched, index, answer);
         if let Some(news) = &news {
-            has_handler_failed = !call_handler(&watch, index, news).await;
+            handler_error = call_handler(&watch, index, news).await.err();
         }
         let error = if is_empty && is_hidden(&components, &watch.watched, &token).await {
             Some("it has no token that may read its service")
         } else {
-            // The handler's output may quote the watched values.
-            has_handler_failed.then_some("its handler has failed; see this agent's log")
+            handler_error.as_deref()
         };
         failed.set(number, error);
         if news.is_none() {
@@ -153,12 +152,16 @@ async fn is_hidden(components: &Components, watched: &Watched, token: &str) -> b
 }
 
 /// Returns whether the handler has succeeded.
-async fn call_handler(watch: &WatchDefinition, index: u64, news: &Value) -> bool {
+async fn call_handler(watch: &WatchDefinition, index: u64, news: &Value) -> Result<(), String> {
     let kind = &watch.watched.kind;
-    let result = hand_over(&watch.handler, index, news).await;
+    let result = run_handler(&watch.handler, index, news).await;
     match &result {
         Ok(output) => debug!(target: "agent.watch", kind, output, "watch handler done"),
-        Err(why) => warn!(target: "agent.watch", kind, error = why, "Failed to run watch handler"),
+        Err(why) => {
+            warn!(target: "agent.watch", kind, error = why.message, "Failed to run watch handler");
+        }
     }
-    result.is_ok()
+    result
+        .map(drop)
+        .map_err(|error| format!("its handler has failed: {}", error.cause))
 }

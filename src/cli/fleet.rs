@@ -95,7 +95,7 @@ fn quote(group: &WarningGroup) -> Vec<Row> {
 }
 
 /// With padding, a text that wraps could look like a row of its own.
-fn single_spaced(text: &str) -> String {
+pub(super) fn single_spaced(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

@@ -19,9 +19,11 @@ use super::format::{Format, print_json};
 use super::out::sanitize_line;
 use super::{DONE, Failure, NOT_READY, World, why};
 
-/// How many failing checks are listed, and how many characters of each one's output.
+/// How many failing checks are listed.
 const CHECKS_SHOWN: usize = 10;
-const OUTPUT_SHOWN: usize = 80;
+/// How many characters of a long output are shown from each end. A request names its failure at the
+/// start, and a script at the end.
+const OUTPUT_END: usize = 120;
 /// How long the servers may take while the agent is not ready. Without a leader they would hold a
 /// request for seconds, and this command is needed most then.
 const PATIENCE: Duration = Duration::from_millis(400);
@@ -33,7 +35,7 @@ const PATIENCE: Duration = Duration::from_millis(400);
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate status -node=web-1")]
 pub(super) struct Status {
-    /// Show only the warnings and failing checks of this node
+    /// Show only the warnings of this node, and its failing checks with their whole output
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
     #[command(flatten)]
@@ -86,7 +88,7 @@ impl Status {
             Some(node) => cluster.node_rows(node),
             None => [agent_rows(&report), cluster.leader_rows(&report)].concat(),
         };
-        rows.extend(cluster.check_rows(&report));
+        rows.extend(cluster.check_rows(&report, self.node.is_some()));
         for (label, text) in rows {
             world.out.line(sanitize_line(&format!("{label:<9}{text}")));
         }
@@ -248,7 +250,7 @@ impl Cluster {
         rows
     }
 
-    fn check_rows(&self, agent: &WarnedWhyJson) -> Vec<Row> {
+    fn check_rows(&self, agent: &WarnedWhyJson, shows_whole: bool) -> Vec<Row> {
         let unknown = |why: &str| vec![("Checks", format!("unknown: {why}"))];
         let seen = Seen::so_far();
         let hidden = if seen.has_token {
@@ -270,7 +272,7 @@ impl Cluster {
                         "the agent is not ready; one server last knew {count}"
                     ))
                 };
-                rows.extend(failing_checks(critical, warning));
+                rows.extend(failing_checks(critical, warning, shows_whole));
                 rows
             }
         }
@@ -360,28 +362,43 @@ fn count_checks(critical: &[Check], warning: &[Check]) -> String {
     }
 }
 
-fn failing_checks(critical: &[Check], warning: &[Check]) -> Vec<Row> {
+fn failing_checks(critical: &[Check], warning: &[Check], shows_whole: bool) -> Vec<Row> {
     let mut rows = Vec::new();
     let mut failing = critical.iter().chain(warning);
     for check in failing.by_ref().take(CHECKS_SHOWN) {
-        // Maintenance has its reason in the notes.
-        let mut lines = check.output.lines().chain(check.notes.lines());
-        let output = lines.next().unwrap_or_default();
-        let output: String = output.chars().take(OUTPUT_SHOWN).collect();
         let service = match check.service_name.as_str() {
             "" => String::new(),
             name if name == check.service_id => format!(", service {name}"),
             name => format!(", service {name} ({})", check.service_id),
         };
         let line = format!(
-            "{} on {}{service}: {}: {output}",
-            check.status, check.node, check.name
+            "{} on {}{service}: {}: {}",
+            check.status,
+            check.node,
+            check.name,
+            output_line(check, shows_whole)
         );
-        rows.push(("", line.trim_end_matches([':', ' ']).to_owned()));
+        rows.push(("", line));
     }
     match failing.count() {
         0 => {}
         more => rows.push(("", format!("and {more} more; the web page lists them all"))),
     }
     rows
+}
+
+/// A check's output on one line. Maintenance has its reason in the notes.
+fn output_line(check: &Check, shows_whole: bool) -> String {
+    let text = [&check.output, &check.notes]
+        .into_iter()
+        .find(|text| !text.is_empty());
+    let text = fleet::single_spaced(text.map_or("no result yet, or an empty one", String::as_str));
+    let head = text.char_indices().nth(OUTPUT_END).map(|(at, _)| at);
+    let tail = text.char_indices().nth_back(OUTPUT_END).map(|(at, _)| at);
+    match head.zip(tail) {
+        Some((head, tail)) if head < tail && !shows_whole => {
+            format!("{} [...] {}", text.split_at(head).0, text.split_at(tail).1)
+        }
+        _ => text,
+    }
 }

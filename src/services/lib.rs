@@ -34,7 +34,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
@@ -51,7 +51,7 @@ use quorate_base::tls;
 use quorate_base::types::{Health, Service};
 use quorate_state::{CheckEntry, NodeInfo};
 pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
-pub use run::{hand_over, shell};
+pub use run::{HandlerError, hand_over, run_handler, shell};
 pub use sync::Catalogue;
 
 use sync::Progress;
@@ -208,6 +208,33 @@ impl Services {
             let mut checks = table.checks.iter();
             let (id, _) = checks.find(|(_, row)| row.check.status == Health::Critical)?;
             Some(format!("the check {id:?} is critical"))
+        })
+    }
+
+    /// The ids of the services that the configuration files define, but that are not registered.
+    #[doc(hidden)]
+    pub fn removed_since_loaded(&self) -> Vec<String> {
+        self.read(|table| {
+            let loaded = table.loaded_services.iter();
+            loaded
+                .filter(|id| !table.services.contains_key(*id))
+                .cloned()
+                .collect()
+        })
+    }
+
+    /// The services with a passing check that connects to this machine's loopback.
+    #[doc(hidden)]
+    pub fn passing_on_loopback(&self) -> Vec<Arc<Service>> {
+        self.read(|table| {
+            let passing = table.checks.values().filter(|row| {
+                let definition = row.definition.as_ref();
+                row.check.status == Health::Passing
+                    && definition.is_some_and(|it| run::is_on_loopback(&it.probe))
+            });
+            let ids: BTreeSet<_> = passing.map(|row| &row.check.service_id).collect();
+            let rows = ids.into_iter().filter_map(|id| table.services.get(id));
+            rows.map(|row| Arc::clone(&row.service)).collect()
         })
     }
 

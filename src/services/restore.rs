@@ -48,6 +48,10 @@ impl Services {
         let (mut old_services, mut old_checks) = self.read(own);
         let mut overridden = Vec::new();
         self.change(|table, at| {
+            table.loaded_services = services
+                .iter()
+                .map(|(it, _)| it.service.id.clone())
+                .collect();
             let mut of_services = Vec::new();
             for (
                 ServiceDefinition {

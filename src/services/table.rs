@@ -130,6 +130,8 @@ pub(super) struct Table {
     pub(super) node_sync: SyncStatus,
     pub(super) services: BTreeMap<String, ServiceRow>,
     pub(super) checks: BTreeMap<String, CheckRow>,
+    /// The ids of the services that the configuration files define.
+    pub(super) loaded_services: BTreeSet<String>,
     /// The ids of the services that still have to be removed from the catalog.
     pub(super) gone_services: BTreeSet<String>,
     /// The checks that still have to be removed from the catalog. Maps each check id to its
@@ -174,6 +176,7 @@ impl Table {
             },
             services: BTreeMap::new(),
             checks: BTreeMap::new(),
+            loaded_services: BTreeSet::new(),
             gone_services: BTreeSet::new(),
             gone_checks: BTreeMap::new(),
             refused_removals: Vec::new(),

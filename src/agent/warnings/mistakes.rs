@@ -1,11 +1,11 @@
-//! Warns of mistakes in the settings that show in the member list, in refused joins, in
-//! services or in certificates.
+//! Warns of mistakes in the settings that show in the member list, in refused joins or in
+//! certificates.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use quorate_autojoin::why::Warning;
 use quorate_base::tls::Tls;
-use quorate_base::types::{Announcement, MemberStatus, Reason, Service, short_list};
+use quorate_base::types::{Announcement, MemberStatus, Reason, short_list};
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{ConflictKind, Roster, SeenConflict};
 use quorate_server::protocol::cluster_version::Versions;
@@ -206,40 +206,6 @@ pub(super) fn several_bootstrap(components: &Components) -> Option<Warning> {
              `bootstrap_expect` and the number of servers.",
         )
     })
-}
-
-pub(super) fn services_on_loopback(components: &Components) -> Option<Warning> {
-    let gossip = &components.gossip;
-    if gossip.own().gossip_addr.ip().is_loopback() || gossip.roster().alive() < 2 {
-        return None;
-    }
-    let ids = services_with(components, |service| {
-        service
-            .address
-            .parse()
-            .is_ok_and(|ip: IpAddr| ip.is_loopback())
-    })?;
-    Some(Warning::new(
-        format!("other machines are given a loopback address for these services: {ids}"),
-        "If other machines should use them, let them listen at the node's address, and remove \
-         `address` from their definitions.",
-    ))
-}
-
-pub(super) fn services_with_dots(components: &Components) -> Option<Warning> {
-    components.config.dns.port?;
-    let ids = services_with(components, |service| service.name.contains('.'))?;
-    Some(Warning::new(
-        format!("DNS cannot find these services, because their names have a dot: {ids}"),
-        "If they should resolve, replace the dots with hyphens. DNS takes the part before a dot for a tag.",
-    ))
-}
-
-/// The ids of this agent's services that have a mistake; `None` if there are none.
-fn services_with(components: &Components, mistake: fn(&Service) -> bool) -> Option<String> {
-    let mut services = components.services.services();
-    services.retain(|_, service| mistake(service));
-    (!services.is_empty()).then(|| short_list(services.keys()))
 }
 
 /// The other server still gossips, but cannot report. Without a leader, readiness names the fault.

@@ -13,6 +13,7 @@ mod members;
 mod mistakes;
 pub(crate) mod reporter;
 mod servers;
+mod services;
 mod voters;
 
 use std::sync::Arc;
@@ -42,6 +43,9 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::OtherSecretFile,     mistakes::other_secret_file),
     (Code::NodesLackCa,         mistakes::lacking_ca),
     (Code::ServerTlsMismatch,   mistakes::server_tls_mismatch),
+    (Code::ServiceOnLoopback,   services::on_loopback),
+    (Code::ServiceNotInDns,     services::with_dots),
+    (Code::ServiceRemoved,      services::removed),
     (Code::RaftIdConflict,      voters::conflict),
     (Code::DeadVoters,          voters::dead),
     (Code::FewVoters,           voters::few),
@@ -63,12 +67,6 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::RequestsRefused,     |agent| agent.router.workers().refusals().warning()),
 ];
 
-/// These are only reported to the leader.
-const NOTES: &[(Code, Check)] = &[
-    (Code::ServiceOnLoopback, mistakes::services_on_loopback),
-    (Code::ServiceNotInDns, mistakes::services_with_dots),
-];
-
 /// Runs until the agent stops.
 pub(crate) async fn run(components: Arc<Components>, reader: Reader) {
     tokio::join!(
@@ -77,6 +75,7 @@ pub(crate) async fn run(components: Arc<Components>, reader: Reader) {
         members::run(&components),
         servers::ask_reasons(&components),
         servers::send_large(&components),
+        services::watch_ports(&components),
     );
 }
 

@@ -12,7 +12,6 @@ use quorate_base::types::{FleetInterval, Reason};
 use quorate_server::protocol::{call, upgrade};
 use tokio::time::{Instant, sleep};
 
-use super::NOTES;
 use crate::components::Components;
 use crate::status::Why;
 
@@ -120,8 +119,8 @@ fn notes(components: &Components) -> Vec<ListedWarning> {
     if upgrade::has_server_before(upgrade::V0_8, &components.gossip.servers()) {
         return Vec::new();
     }
-    let notes = NOTES.iter();
+    let notes = components.why.warnings.notes().into_iter();
     notes
-        .filter_map(|(code, check)| Some(ListedWarning::new(*code, check(components)?)))
+        .map(|(code, note)| ListedWarning::new(code, note))
         .collect()
 }

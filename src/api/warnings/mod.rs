@@ -25,6 +25,8 @@ pub const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Default)]
 pub struct Warnings {
     raised: watch::Sender<BTreeMap<WarningCode, Warning>>,
+    /// Only the report to the leader has these.
+    notes: Arc<Mutex<BTreeMap<WarningCode, Warning>>>,
     /// Since when each cause has been observed.
     began: Arc<Mutex<BTreeMap<WarningCode, Instant>>>,
     /// When each event has last happened.
@@ -59,6 +61,11 @@ impl Warnings {
     }
 
     fn show(&self, code: WarningCode, warning: Option<Warning>) {
+        if code.is_note() {
+            let mut notes = lock(&self.notes);
+            notes.remove(&code);
+            return notes.extend(warning.map(|note| (code, note)));
+        }
         let reason = code.as_str();
         self.raised.send_if_modified(|all| {
             let Some(warning) = warning else {
@@ -79,6 +86,10 @@ impl Warnings {
 
     pub fn now(&self) -> BTreeMap<WarningCode, Warning> {
         self.raised.borrow().clone()
+    }
+
+    pub fn notes(&self) -> BTreeMap<WarningCode, Warning> {
+        lock(&self.notes).clone()
     }
 
     pub fn watch(&self) -> watch::Receiver<BTreeMap<WarningCode, Warning>> {

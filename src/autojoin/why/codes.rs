@@ -184,5 +184,7 @@ codes! {
     "Notes" {
         ServiceOnLoopback, "service-on-loopback", Note, "Other machines get a loopback address for a service.";
         ServiceNotInDns, "service-not-in-dns", Note, "A service's name has a dot, so DNS cannot find it.";
+        ServiceNotListening, "service-not-listening", Note, "A service passes its check on loopback, but does not listen at its address and port. Only on Linux.";
+        ServiceRemoved, "service-removed", Note, "A service of the configuration files was deregistered.";
     }
 }

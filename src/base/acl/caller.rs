@@ -56,6 +56,7 @@ impl fmt::Debug for Secret {
 
 /// The sender of a request. The default has no token.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct ApiCaller {
     pub token: Option<Secret>,
     /// Set by an agent that denies by default. A server that enforces no ACLs refuses such a

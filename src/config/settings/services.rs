@@ -1,5 +1,7 @@
 //! Settings of services, checks and sessions.
 
+use std::collections::BTreeMap;
+
 use quorate_base::definition::{
     CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition,
 };
@@ -127,7 +129,28 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
         }
         all.push(json);
     }
+    if key == "services" {
+        warn_of_shared_ids(it, &all);
+    }
     Some(all)
+}
+
+/// As in Consul, the last of several services with one id replaces the others.
+fn warn_of_shared_ids(it: &mut Reader<'_>, services: &[Value]) {
+    let mut by_id = BTreeMap::new();
+    for json in services {
+        if let Ok(fields) = Loose::new(json.clone())
+            && let Ok(ServiceDefinition { service, .. }) = ServiceDefinition::read(fields)
+            && by_id
+                .insert(service.id.clone(), json)
+                .is_some_and(|earlier| earlier != json)
+        {
+            it.report.warn_without_effect(format!(
+                "services: several have the id `{}`, and only the last counts; give each its own `id`",
+                service.id
+            ));
+        }
+    }
 }
 
 fn script_checks(it: &Reader<'_>) -> ScriptChecks {

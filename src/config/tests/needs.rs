@@ -131,3 +131,16 @@ fn service_in_a_subfolder_is_a_lasting_warning_unless_that_is_read() {
     let both = config(&[&files.flag(""), &files.flag("web")]);
     assert_eq!(both.without_effect, [""; 0]);
 }
+
+#[test]
+fn service_that_another_one_replaces_is_without_effect() {
+    let first = r#"service { name = "web" port = 80 }"#;
+    for (second, is_replaced) in [
+        (r#"service { name = "web" port = 81 }"#, true),
+        (r#"service { name = "web" port = 81 id = "web-2" }"#, false),
+        (first, false),
+    ] {
+        let warning = without_effect(&[first, second]).concat();
+        assert_eq!(warning.contains("the id `web`"), is_replaced, "{second}");
+    }
+}

@@ -5,6 +5,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use quorate_base::definition::Probe;
 use tokio::net::lookup_host;
 
 /// The ports that are known even where `/etc/services` is missing, as in many containers.
@@ -26,6 +27,21 @@ pub(super) fn is_wildcard(host: &str) -> bool {
 /// The name by which a server knows `host`, for TLS and for the `Host` header.
 pub(super) fn server_name(host: &str) -> &str {
     if is_wildcard(host) { "localhost" } else { host }
+}
+
+/// Whether a check connects to a port of this machine's loopback.
+pub(crate) fn is_on_loopback(probe: &Probe) -> bool {
+    let target = match probe {
+        Probe::Http(http) => http
+            .url
+            .split_once("://")
+            .map_or("", |(_scheme, rest)| rest),
+        Probe::Tcp { address, .. } | Probe::H2Ping { address, .. } => address,
+        Probe::Grpc { target, .. } => target,
+        _ => return false,
+    };
+    let (host, _port) = split(target.split('/').next().unwrap_or_default());
+    server_name(host) == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// [`server_name`] as it is written in a URL.

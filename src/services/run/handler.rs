@@ -23,9 +23,38 @@ const OUTPUT_MAX: usize = 4 << 10;
 /// # Errors
 /// The handler could not be invoked, or it failed. The message includes any output.
 pub async fn hand_over(handler: &Handler, index: u64, answer: &Value) -> Result<String, String> {
+    let result = run_handler(handler, index, answer).await;
+    result.map_err(|error| error.message)
+}
+
+/// Why a handler has failed.
+#[derive(Debug)]
+pub struct HandlerError {
+    /// Without the handler's output, which may quote the watched values.
+    pub cause: String,
+    pub message: String,
+}
+
+impl From<String> for HandlerError {
+    fn from(cause: String) -> Self {
+        let message = cause.clone();
+        Self { cause, message }
+    }
+}
+
+/// Like [`hand_over`], with an error that can also be shown without the output.
+pub async fn run_handler(
+    handler: &Handler,
+    index: u64,
+    answer: &Value,
+) -> Result<String, HandlerError> {
     match handler {
         Handler::Program(args) => run(args, index, answer).await,
-        Handler::Http { request, within } => send(request, *within, index, answer).await,
+        Handler::Http { request, within } => {
+            let sent = send(request, *within, index, answer).await;
+            let cause = "see this agent's log".to_owned();
+            sent.map_err(|message| HandlerError { cause, message })
+        }
     }
 }
 
@@ -42,8 +71,10 @@ fn usable_shell(shell: String) -> String {
     }
 }
 
-async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, String> {
-    let (program, rest) = args.split_first().ok_or("no command specified")?;
+async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, HandlerError> {
+    let (program, rest) = args
+        .split_first()
+        .ok_or_else(|| "no command specified".to_owned())?;
     let spawned = command(program, rest)
         .env("CONSUL_INDEX", index.to_string())
         .stdin(Stdio::piped())
@@ -61,8 +92,11 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
     let output = output.text_with_count();
     match ended {
         Ok(status) if status.success() => Ok(output),
-        Ok(status) => Err(format!("{program:?} failed with {status}: {output}")),
-        Err(error) => Err(format!("wait for {program:?}: {error}")),
+        Ok(status) => Err(HandlerError {
+            cause: format!("{program:?} failed with {status}; this agent's log has its output"),
+            message: format!("{program:?} failed with {status}: {output}"),
+        }),
+        Err(error) => Err(format!("wait for {program:?}: {error}").into()),
     }
 }
 

@@ -347,3 +347,45 @@ async fn client_of_another_datacenter_is_named() {
     let _client = world.agent(2, &["-datacenter=other", SOON, &world.list([1])[0]]);
     shows(&server, &[], &["machines-cannot-join", "n2", "other"]).await;
 }
+
+#[tokio::test]
+async fn long_output_keeps_both_ends_and_is_whole_for_one_node() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    server.led().await;
+    let output = format!("first\n{} middle {0}\nlast", "ü".repeat(200));
+    let check = json!({"Name": "disk", "Status": "critical", "Output": output});
+    let body = json!({"Node": "db", "Address": "192.0.2.1", "Check": check});
+    server.put("/v1/catalog/register", &body.to_string()).await;
+    shows(&server, &[], &["disk: first ü", "ü [...] ü", "ü last\n"]).await;
+    shows(&server, &["-node=db"], &["ü middle ü"]).await;
+}
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+#[ignore = "waits for a look at the machine's sockets"]
+async fn healthy_service_that_others_cannot_use_is_noted() {
+    let world = World::new();
+    let (local, open) = (
+        std::net::TcpListener::bind("127.0.0.1:0"),
+        std::net::TcpListener::bind((world.addr(1), 0)),
+    );
+    let (local, open) = (local.unwrap(), open.unwrap());
+    let [local_port, open_port] = [&local, &open].map(|it| it.local_addr().unwrap().port());
+    let check = format!(r#"check {{ tcp = "localhost:{local_port}" interval = "1s" }}"#);
+    let settings = format!(
+        r#"-hcl=services {{ name = "local" port = {local_port} {check} }}
+        services {{ name = "open" port = {open_port} {check} }}
+        watches = [{{ type = "nodes" args = ["/no/handler"] }}]"#
+    );
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", &settings]);
+    let only_local = format!("address and port: local (port {local_port})\n");
+    shows(
+        &server,
+        &[],
+        &[&only_local, "\"/no/handler\": No such file"],
+    )
+    .await;
+    server.put("/v1/agent/service/deregister/open", "").await;
+    shows(&server, &[], &["were deregistered: open\n"]).await;
+}
