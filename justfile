@@ -161,7 +161,7 @@ simulate-datacenters SEED:
 simulate-many N="200" FIRST="0":
     cargo run --release -p quorate-simulation -- --many {{N}} {{FIRST}}
 
-# Build the program for distribution: about two thirds of the size of `cargo build --release`.
+# Build the program for distribution: smaller than that of `cargo build --release`.
 dist *ARGS:
     cargo build --profile dist --bin quorate {{ARGS}}
 
