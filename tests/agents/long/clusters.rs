@@ -87,14 +87,18 @@ impl Apart {
         self.pair.world.wipe(5);
         self.pair.world.wipe(number);
         let [x, y] = [0, 1].map(|side| [source(&self.lists[side])]);
+        // The client joins first: once x6 is a member, the list of y leads to both clusters.
         self.pair.start_with("y6", 5, &y, false);
+        self.wait_until_member("y6", 1).await;
         self.pair.start_with("x6", number, &x, true);
-        for (name, side) in [("x6", 0), ("y6", 1)] {
-            eventually(&format!("{name} is in its cluster"), || async {
-                (cluster(self.pair.agent(name)).await == self.ids[side]).then_some(())
-            })
-            .await;
-        }
+        self.wait_until_member("x6", 0).await;
+    }
+
+    async fn wait_until_member(&self, name: &str, side: usize) {
+        eventually(&format!("{name} is in its cluster"), || async {
+            (cluster(self.pair.agent(name)).await == self.ids[side]).then_some(())
+        })
+        .await;
     }
 
     /// A server of x moves to another address, and gets the join list and gossip key of y. It keeps
