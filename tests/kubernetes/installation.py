@@ -102,9 +102,10 @@ class Installation:
         return self.run(example(heading, text))
 
     def set_values(self, yaml: str) -> None:
-        """Sets one section's keys in values.yaml, and keeps its other keys."""
-        section, *entries = re.split(r"\n  (?=\w)", yaml.strip())
-        self.values.setdefault(section, {}).update({entry.split(":")[0]: entry for entry in entries})
+        """Sets keys of sections in values.yaml, and keeps their other keys."""
+        for block in re.split(r"\n(?=\w)", yaml.strip()):
+            section, *entries = re.split(r"\n  (?=\w)", block)
+            self.values.setdefault(section, {}).update({entry.split(":")[0]: entry for entry in entries})
         sections = ["\n  ".join([name, *keys.values()]) for name, keys in self.values.items()]
         (self.folder / "values.yaml").write_text("\n".join(sections))
 
