@@ -20,18 +20,16 @@ edits ROUNDS="3":
 mutants *ARGS:
     cargo mutants --in-place --package quorate-autojoin --exclude testing.rs --cargo-arg=--lib --cargo-arg=--package=quorate-simulation --output "${CARGO_TARGET_DIR:-target}" {{ARGS}}
 
-# Compile everything except the cloud SDKs.
+# Check the format, run clippy and run the unit tests, without the cloud SDKs. For use before every commit.
 check:
-    cargo check --workspace --all-targets {{small}}
+    cargo fmt --all --check
+    cargo clippy --workspace --all-targets {{small}} -- -D warnings
+    cargo test --workspace --lib {{small}}
 
 # Run every lint, with warnings as errors.
 lint:
     cargo clippy --workspace --all-targets -- -D warnings
     cargo clippy --workspace --all-targets {{small}} -- -D warnings
-
-# Show what `just fix` would reformat.
-fmt:
-    cargo fmt --all --check
 
 # Run the tests, except the slow ones of `just long`.
 test *ARGS:
@@ -42,30 +40,22 @@ walk RUNS="20":
     cargo build --release --bin quorate
     tests/walk.sh "${CARGO_TARGET_DIR:-target}/release/quorate" {{RUNS}}
 
-# Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a | 286fcc0e | b9d64a6a | d6308a12 | 9c2223c1 | 624c95ee]
-upgrade COMMIT="21413b87":
-    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade {{ if COMMIT == "286fcc0e" { "released::acl::upgrade" } else if COMMIT =~ "9c2223c1|624c95ee|21413b87" { "--skip before_0_5" } else { "" } }}
-
-# Compare the public items of `quorate` and `quorate-providers` with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
-public-api *ARGS:
-    tests/released/public-api/check {{small}} {{ARGS}}
-
-# Check that programs written for a released commit compile with the current providers; needs `cargo install cargo-semver-checks`.
-semver COMMIT="21413b87":
-    cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --release-type minor --only-explicit-features --features conformance
+# Upgrade a cluster of the last release one agent at a time, while a client writes.
+upgrade:
+    QUORATE_RELEASED="$(tests/released/build)" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade
 
 # Test network cuts, in separate network namespaces, and the owners of files; needs root and `ip`.
-netns:
-    cargo test {{small}} --test main -- --ignored agents::partition by_root --test-threads=1 --nocapture
+root:
+    cargo test {{small}} --test main -- --ignored root:: --test-threads=1 --nocapture
 
 # Form clusters on networks as people build them; needs root, `ip`, `dnsmasq` and `nft`: just networks [swarm]
 networks *NAMES:
     cargo build --bin quorate
     tests/networks/check-networks "${CARGO_TARGET_DIR:-target}/debug/quorate" {{NAMES}}
 
-# Run the tests that wait for ten seconds to several minutes, side by side; `long::churn` needs root, and an hour or QUORATE_CHURN_MINUTES: just long [agents::long::moved]
-long FILTER="agents::":
-    cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --skip stand_ins:: --skip by_root --test-threads=16
+# Run the tests that wait for ten seconds to several minutes, side by side; `long::churn` needs root, and an hour or QUORATE_CHURN_MINUTES: just long [long::moved]
+long FILTER="agents:: long::":
+    cargo test {{small}} --test main -- --ignored {{FILTER}} --test-threads=16
 
 # Test the providers against real programs (BIND, moto, Prometheus, a Kubernetes API server), which are first installed into a cache folder.
 stand-ins *ARGS:
@@ -105,61 +95,9 @@ browser *ARGS:
 crowd:
     cargo test --release -p quorate-gossip --lib crowd -- --ignored --nocapture
 
-# Run one simulation with random faults, and print it line by line: just simulate 7
-simulate SEED:
-    cargo run --release -p quorate-simulation -- {{SEED}}
-
-# Run one simulated cold start with a slow join source, and print it line by line: just simulate-cold 7
-simulate-cold SEED:
-    cargo run --release -p quorate-simulation -- --cold {{SEED}}
-
-# Run one simulated start with failing lookups and a split network, and print it line by line: just simulate-discovery 7
-simulate-discovery SEED:
-    cargo run --release -p quorate-simulation -- --discovery {{SEED}}
-
-# Run one simulated replacement of a cluster, and print it line by line: just simulate-succession 7
-simulate-succession SEED:
-    cargo run --release -p quorate-simulation -- --succession {{SEED}}
-
-# Run one simulated cluster whose agents know their cloud, and print it line by line: just simulate-cloud 7
-simulate-cloud SEED:
-    cargo run --release -p quorate-simulation -- --cloud {{SEED}}
-
-# Lose all servers of one simulated cluster that has backups, and print it line by line: just simulate-disaster 7
-simulate-disaster SEED:
-    cargo run --release -p quorate-simulation -- --disaster {{SEED}}
-
-# Take simulated servers through a year in a scaling group, and print it line by line: just simulate-rehearsal 7
-simulate-rehearsal SEED:
-    cargo run --release -p quorate-simulation -- --rehearsal {{SEED}}
-
-# Copy or revert the disks of simulated servers, or let the cloud deny them, and print it line by line: just simulate-fork 2
-simulate-fork SEED:
-    cargo run --release -p quorate-simulation -- --fork {{SEED}}
-
-# Run a year in a scaling group with and without cloud.enabled, and fail if the setting makes it worse: just simulate-comparison 7
-simulate-comparison SEED:
-    cargo run --release -p quorate-simulation -- --comparison {{SEED}}
-
-# Count the lookups of a simulated fleet, and replace all its servers; an odd seed names a successor: just simulate-fleet 500 1
-simulate-fleet CLIENTS SEED:
-    cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}
-
-# Replace the simulated clients of a group with a lasting token, and count the provider's calls: just simulate-churn 500 60 0
-simulate-churn CLIENTS MINUTES SEED:
-    cargo run --release -p quorate-simulation -- --quiet --churn {{CLIENTS}} {{MINUTES}} {{SEED}}
-
-# Run three simulated datacenters with faults between them, and print it line by line: just simulate-wan 7
-simulate-wan SEED:
-    cargo run --release -p quorate-simulation -- --wan {{SEED}}
-
-# Measure the idle traffic and a remote read among twenty simulated datacenters: just simulate-datacenters 7
-simulate-datacenters SEED:
-    cargo run --release -p quorate-simulation -- --quiet --datacenters {{SEED}}
-
-# Run many simulations of all kinds, each in its own process, and print what failed: just simulate-many 2000 [FIRST]
-simulate-many N="200" FIRST="0":
-    cargo run --release -p quorate-simulation -- --many {{N}} {{FIRST}}
+# Run a simulation; docs/internals/simulation.md has the kinds: just simulate 7, just simulate --wan 7, just simulate --many 200
+simulate *ARGS:
+    cargo run --release -p quorate-simulation -- {{ARGS}}
 
 # Build the program for distribution: smaller than that of `cargo build --release`.
 dist *ARGS:
@@ -191,7 +129,7 @@ modules *ARGS:
 # Operate the Helm chart on five real kubelets, for most of an hour; needs root, `nft` and micromamba: just kubernetes [drain scale]
 kubernetes *STEPS:
     cargo build --profile ci --bin quorate
-    tests/kubernetes/run "${CARGO_TARGET_DIR:-target}/ci/quorate" "$(tests/released/build 21413b87)" {{STEPS}}
+    tests/kubernetes/run "${CARGO_TARGET_DIR:-target}/ci/quorate" "$(tests/released/build)" {{STEPS}}
 
 # Test the entrypoint without a container engine; needs root and tini.
 containers:
@@ -225,10 +163,6 @@ etcd *ARGS:
 # Measure large catalogs, thousands of watchers and large snapshots: just scale --size 20000 --only reads --beside PROGRAM
 scale *ARGS:
     cargo bench --profile dist {{small}} --bench agents -- scale {{ARGS}}
-
-# Run the tests one at a time, and allow their bounds on wall time no slack. Needs an idle machine, root and Chromium: just timings [recovery::]
-timings FILTER="":
-    QUORATE_TIMINGS=1 cargo test --workspace --no-fail-fast --test main --test browser -- --include-ignored --test-threads=1 --nocapture {{FILTER}} --skip long:: --skip stand_ins:: --skip released::
 
 # Measure the time from the repair of a fault until all agents are ready: just cure 3 --only port
 cure *ARGS:

@@ -135,6 +135,11 @@ encrypt_verify_incoming = true
 # If a gossip key is set, encrypt outgoing gossip. Set to false while some members have no key.
 encrypt_verify_outgoing = true
 
+# The only networks whose agents may join, such as 10.0.0.0/8. By default, an agent without
+# credentials admits private networks, the members, and the machines that it is told to join.
+# Flag: -serf-lan-allowed-cidrs.
+#serf_lan_allowed_cidrs = ["10.0.0.0/8"]
+
 # Neither read nor write the keyring in the data directory. A restart then undoes the changes
 # made with `quorate keyring`. Flag: -disable-keyring-file.
 disable_keyring_file = false
@@ -172,8 +177,8 @@ gossip_lan {
 
 ports {
   # Quorate does not listen on this port, which Consul uses for WAN gossip. If a WAN join
-  # address has this port or no port, Quorate connects to ports.server instead. Set -1 to close
-  # this server to other datacenters. Flag: -serf-wan-port.
+  # address has this port or no port, Quorate connects to ports.server instead. Set -1 or 0 to
+  # close this server to other datacenters. Flag: -serf-wan-port.
   serf_wan = 8302
 }
 
@@ -190,6 +195,10 @@ retry_interval_wan = "30s"
 
 # How long a datacenter stays listed while none of its servers answers. At least 8h.
 reconnect_timeout_wan = "72h"
+
+# Like serf_lan_allowed_cidrs, for the servers of other datacenters. Flag:
+# -serf-wan-allowed-cidrs.
+#serf_wan_allowed_cidrs = ["10.0.0.0/8"]
 
 # In HTTP and DNS, show the wan addresses of nodes and services in other datacenters.
 translate_wan_addrs = false
@@ -285,10 +294,11 @@ tls {
 ### Access control
 
 acl {
-  # Enforce access control lists. Set it on the servers first, then on the clients.
+  # Enforce access control lists. Clients follow their servers.
   #enabled = true
 
-  # What a token may do where it has no rule: allow or deny.
+  # What a token may do where it has no rule: allow or deny. A server with acl.enabled must
+  # state it, unless it has a secret file.
   default_policy = "allow"
 
   # How a client treats a token that it cannot check because no server answers. With
@@ -312,9 +322,9 @@ acl {
   # not enough.
   enable_key_list_policy = false
 
-  # Store the agent's tokens in the data directory when they are set through the API, so that
-  # they survive a restart. Stored tokens override those in acl.tokens.
-  enable_token_persistence = false
+  # Tokens that are set through the API are stored, and override those in acl.tokens until these
+  # are edited. With true they also outlast such an edit, and with false they are not stored.
+  #enable_token_persistence = true
 }
 
 # The datacenter that holds the ACL policies, roles and global tokens for all linked
@@ -330,7 +340,8 @@ acl {
     # Former name of acl.tokens.initial_management.
     #master = "..."
 
-    # A management token that the leader creates if it is missing.
+    # A management token that the leader creates if it is missing. While it is set, that token
+    # cannot be deleted.
     #initial_management = "..."
 
     # The token for requests that have none. Reloadable.
@@ -504,20 +515,21 @@ client_addr = "127.0.0.1"
 #serf_lan = "10.0.0.8"
 
 ports {
-  # Port for RPC and raft traffic between agents. 0 picks a free port. Flag: -server-port.
+  # Port for RPC and raft traffic between agents. "auto" picks a free port. Flag: -server-port.
   server = 8300
 
-  # Port for gossip, over TCP and UDP. 0 picks a free port. Flag: -serf-lan-port.
+  # Port for gossip, over TCP and UDP. "auto" picks a free port. Flag: -serf-lan-port.
   serf_lan = 8301
 
-  # Port for the HTTP API. -1 disables it. 0 picks a free port. Flag: -http-port.
+  # Port for the HTTP API. -1 or 0 disables it. "auto" picks a free port. Flag: -http-port.
   http = 8500
 
-  # Port for the HTTP API over TLS. -1 disables it. Needs cert_file and key_file in tls.https or
-  # tls.defaults. Flag: -https-port.
+  # Port for the HTTP API over TLS. -1 or 0 disables it. Needs cert_file and key_file in
+  # tls.https or tls.defaults. Flag: -https-port.
   https = -1
 
-  # Port for DNS, over UDP and TCP. -1 disables it. 0 picks a free port. Flag: -dns-port.
+  # Port for DNS, over UDP and TCP. -1 or 0 disables it. "auto" picks a free port. Flag:
+  # -dns-port.
   dns = 8600
 }
 
@@ -559,6 +571,10 @@ http_config {
   # those of unix sockets, may only read. By default, all clients may write. Flag:
   # -allow-write-http-from.
   #allow_write_http_from = ["127.0.0.0/8"]
+
+  # Host names under which a browser may use an API that needs no token, through a proxy on this
+  # machine. Other names are refused, because a web page can point its own name at 127.0.0.1.
+  #allowed_hosts = ["consul.example.org"]
 
   # Answer requests with ?cached from the agent's cache.
   use_cache = true
@@ -619,6 +635,10 @@ domain = "consul."
 #recursors = ["10.0.0.2"]
 
 dns_config {
+  # Networks besides loopback whose queries a server answers with the token from its secret
+  # file, such as 10.0.0.0/8. Whoever is in them can look up all names. Reloadable.
+  #trusted_cidrs = ["10.0.0.0/8"]
+
   # Allow any server to answer DNS queries, not only the leader. Reloadable.
   allow_stale = true
 

@@ -73,6 +73,7 @@
 )]
 
 mod common;
+pub mod internal;
 #[cfg(test)]
 mod tests;
 
@@ -110,47 +111,38 @@ mod vultr;
 
 use std::path::PathBuf;
 
-use common::{aws_identity, grammar, names, redaction, registry};
+use common::redaction;
+#[cfg(any(feature = "aws", feature = "azure"))]
+use common::rest::code;
+#[cfg_attr(
+    not(test),
+    expect(
+        clippy::wildcard_imports,
+        reason = "providers import all from the root"
+    )
+)]
+use internal::*;
 
 #[cfg(any(test, feature = "conformance"))]
 pub use common::conformance;
 pub use common::watch;
-pub use exec::plugins;
 
-#[doc(hidden)]
-pub use common::answer::Presence;
 pub use common::answer::{
     Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen, Starting,
 };
-pub use common::aws_identity::{AwsCredentials, AwsSource};
 pub use common::cloud::{MachineAnswer, MachineId, MachineState, Machines, Notice, Place};
 pub use common::error::{Kind, ResolveError, Retry};
-pub use common::grammar::{
-    Broken, GrammarError, KEYS_MAX, Mistake, Pairs, Picture, TEXT_BYTES_MAX, is_plain,
-};
-pub use common::instance::{detect_cloud, instance_metadata};
-pub use common::io::{
-    BoxFuture, Clock, Command, Dns, DnsError, Environment, Exec, ExecError, FakeClock, FakeDns,
-    FakeExec, FakeFiles, File, FileError, Files, Found, Http, HttpError, Identity, Io, Kept, Known,
-    Multicast, Output, Question, RealHttp, Record, RecordData, RecordKind, Reply, Request, Route,
-    SystemClock, SystemDns, SystemExec, SystemFiles, SystemMulticast,
-};
-pub use common::keys::{Check, Key, Keys, Need};
+pub use common::grammar::{GrammarError, Picture};
+pub use common::io::{BoxFuture, Environment, Io, RealHttp, Reply, SystemDns};
+pub use common::keys::{Key, Keys};
 pub use common::options::{HTTP_KEYS, LOGIN_KEYS};
 pub use common::own_cloud::OwnCloud;
-pub use common::policy::{ADDRESS_KEYS, AddressPolicy};
+pub use common::policy::ADDRESS_KEYS;
 pub use common::provider::{About, Cost, Limits, Lookup, Pace, Provider};
 pub use common::query::{Query, QueryError};
 pub use common::registry::Registry;
-#[cfg(any(feature = "aws", feature = "azure"))]
-use common::rest::code;
-#[cfg(feature = "aws")]
-use common::rest::element;
-pub use common::rest::{Call, Judge, Pages, Rest, escape, judge_status};
+pub use common::rest::{Call, Judge, Pages, Rest, escape};
 pub use common::secret::Secret;
-pub use common::storage::StorageAccess;
-pub use common::text::{TextError, decode_text};
-pub use common::time::parse_duration;
 
 /// The providers of this build, sorted by name.
 pub const PROVIDERS: &[&dyn Provider] = &[
@@ -187,11 +179,6 @@ pub const PROVIDERS: &[&dyn Provider] = &[
     &vultr::Vultr,
 ];
 
-/// The providers of this build, followed by the [plug-ins](plugins) that this process has loaded.
-pub fn providers() -> Vec<&'static dyn Provider> {
-    PROVIDERS.iter().copied().chain(plugins::loaded()).collect()
-}
-
 impl Query {
     /// Parses a `provider=... key=value` string, and validates it as far as possible without I/O.
     ///
@@ -224,22 +211,6 @@ impl Query {
     }
 }
 
-/// Splits a config string into keys and values, in their order. It checks only the grammar, not
-/// whether the provider or its keys exist. Secrets are returned as they are; see [`is_secret`].
-///
-/// # Errors
-/// [`GrammarError`] at the first violation of the grammar. It shows no part of a secret.
-pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
-    redaction::read(text, &tables(&providers()))
-}
-
-/// Returns `true` if the value of `key` must be redacted. If `provider` defines the key, that
-/// definition decides. Any other key is secret if some provider marks it as secret, or if the key's
-/// name suggests a secret.
-pub fn is_secret(provider: &str, key: &str) -> bool {
-    redaction::is_secret(provider, key, &tables(&providers()))
-}
-
 /// Renders a config string with secrets redacted and a `^` under the error's position. Returns
 /// `None` if there is nothing to point at, as with a missing key.
 pub fn picture(text: &str, error: &QueryError) -> Option<Picture> {
@@ -253,37 +224,10 @@ pub fn folders(query: &Query) -> Vec<PathBuf> {
     find(query.provider(), &providers()).map_or_else(Vec::new, |provider| provider.folders(query))
 }
 
-/// How much load a lookup of this query puts on other systems. An unknown provider is assumed to
-/// call a remote API.
-pub fn cost(query: &Query) -> Cost {
-    find(query.provider(), &providers()).map_or(Cost::Calls, Provider::cost)
-}
-
 /// Returns the minimum delays between repeated lookups of `query`. An unknown provider has no
 /// minimum.
 pub fn pace(query: &Query) -> Pace {
     find(query.provider(), &providers()).map_or_else(Pace::default, |provider| provider.pace(query))
-}
-
-/// Prepares any string for logging: replaces possible secrets with `****`, and puts the result on
-/// one line.
-///
-/// In a `provider=...` string, even an invalid one, only known key names and non-secret values stay
-/// visible. In any other string, such as an address, the text after a `=` or after a word like
-/// `token` is hidden. In URLs, `user:password` and the query string are always hidden.
-pub fn redact(text: &str) -> String {
-    redact_as(text, grammar::MASK)
-}
-
-/// Like [`redact`], with another mask.
-pub fn redact_as(text: &str, mask: &str) -> String {
-    redaction::redacted(text, mask, &tables(&providers()))
-}
-
-/// Returns one value of a config string for display, redacted if it is secret. For an unknown
-/// provider, the value is redacted only if the key's name suggests a secret.
-pub fn redact_value(provider: &str, key: &str, value: &str) -> String {
-    redaction::value(provider, key, value, &tables(&providers()))
 }
 
 /// Resolves a query within the default [`Limits`].
@@ -295,86 +239,6 @@ pub fn redact_value(provider: &str, key: &str, value: &str) -> String {
 /// Dropping the future ends the lookup and leaves nothing behind.
 pub async fn resolve(query: &Query, io: &Io) -> Result<Answer, ResolveError> {
     resolve_within(query, io, &Limits::default()).await
-}
-
-/// Like [`resolve`], with other limits.
-///
-/// # Errors
-/// Like [`resolve`].
-pub async fn resolve_within(
-    query: &Query,
-    io: &Io,
-    limits: &Limits,
-) -> Result<Answer, ResolveError> {
-    registry::resolve_among(&providers(), Lookup { query, io, limits }).await
-}
-
-/// Returns all addresses of a host name, IPv4 and IPv6, within the default time limit. An IP
-/// address is returned as it is. If the lookup of one address family fails, the answer has a
-/// [`Gap`].
-///
-/// # Errors
-/// [`ResolveError`] if there is no address or the resolver does not answer; never an empty list.
-pub async fn lookup(host: &str, io: &Io) -> Result<Answer, ResolveError> {
-    names::lookup(host, io, &Limits::default()).await
-}
-
-/// Finds the AWS region of this program: that of `AWS_REGION` or `AWS_DEFAULT_REGION`, or else the
-/// one that `source` leads to.
-///
-/// # Errors
-/// [`ResolveError`] if there is none.
-pub async fn aws_region(io: &Io, source: AwsSource) -> Result<String, ResolveError> {
-    if let Some(region) = aws_identity::named_region(io) {
-        return Ok(region);
-    }
-    #[cfg(feature = "aws")]
-    if source == AwsSource::Chain && matches!(io.environment(), Environment::Process) {
-        return Box::pin(aws::own::region(io)).await;
-    }
-    Box::pin(aws_identity::instance_region(io, source)).await
-}
-
-/// Finds the AWS credentials of this program. A web identity is exchanged at the STS of `region`.
-///
-/// # Errors
-/// [`ResolveError`] if `source` has none, or does not answer.
-#[cfg_attr(
-    not(feature = "aws"),
-    expect(unused_variables, reason = "only the SDK knows web identities")
-)]
-pub async fn aws_credentials(
-    io: &Io,
-    source: AwsSource,
-    region: &str,
-) -> Result<AwsCredentials, ResolveError> {
-    #[cfg(feature = "aws")]
-    if source == AwsSource::Chain && matches!(io.environment(), Environment::Process) {
-        return Box::pin(aws::own::credentials(io, region)).await;
-    }
-    Box::pin(aws_identity::credentials(io, source)).await
-}
-
-/// Fetches a token for the object storage of `provider`, which is `azure` or `gce`. It finds the
-/// credentials as a lookup without keys does.
-///
-/// # Errors
-/// There are no credentials, they are refused, or this build lacks the provider.
-pub async fn storage_token(io: &Io, provider: &str) -> Result<Secret, ResolveError> {
-    StorageAccess::new(io, provider, &[])?.token().await
-}
-
-/// The proxies and root certificates that a lookup without keys uses.
-///
-/// # Errors
-/// A file of certificates that a variable names cannot be read.
-pub async fn default_route(io: &Io) -> Result<Route, ResolveError> {
-    let lookup = Lookup {
-        query: &common::instance::own_query()?,
-        io,
-        limits: &Limits::default(),
-    };
-    common::options::route(lookup).await
 }
 
 fn tables(providers: &[&dyn Provider]) -> Vec<(&'static str, Keys)> {

@@ -36,7 +36,7 @@ pub(super) async fn run(
     for n in 1..=4 {
         let (name, mut flags) = describe(n, port, ec2, dir);
         flags.retain(|it| !it.starts_with("--dns-port"));
-        flags.push("--dns-port=0".to_owned());
+        flags.push("--dns-port=auto".to_owned());
         let agent = if n < 4 {
             Agent::start(configure(flags)?).await?
         } else {

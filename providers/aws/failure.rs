@@ -10,7 +10,7 @@ use std::error::Error;
 use aws_sdk_ec2::config::http::HttpResponse;
 use aws_sdk_ec2::error::SdkError;
 
-use crate::common::error::{causes, chain};
+use crate::common::error::{chain, sources};
 use crate::{HttpError, Kind, Reply, ResolveError, code, judge_status};
 
 use super::NAME;
@@ -32,7 +32,7 @@ pub(super) fn call<E: Error + Send + Sync + 'static>(
     operation: &'static str,
     error: &SdkError<E, HttpResponse>,
 ) -> ResolveError {
-    if let Some(own) = chain(error).find_map(|link| link.downcast_ref::<ResolveError>()) {
+    if let Some(own) = sources(error).find_map(|link| link.downcast_ref::<ResolveError>()) {
         return own.clone();
     }
     let kind = match error {
@@ -40,19 +40,19 @@ pub(super) fn call<E: Error + Send + Sync + 'static>(
         SdkError::TimeoutError(_) => Kind::Timeout,
         _ => Kind::Answer,
     };
-    ResolveError::new(kind, NAME, operation).with("cause", &causes(error))
+    ResolveError::new(kind, NAME, operation).with("cause", &chain(error))
 }
 
 /// Converts an error from the AWS SDK's search for credentials. Distinguishes missing credentials
 /// from a timeout or an outage.
 pub(super) fn credentials(error: &(dyn Error + 'static), has_timed_out: bool) -> ResolveError {
-    let failed = |kind| ResolveError::new(kind, NAME, LOAD).with("cause", &causes(error));
+    let failed = |kind| ResolveError::new(kind, NAME, LOAD).with("cause", &chain(error));
     if has_timed_out {
         return failed(Kind::Timeout).with("hint", HOP_LIMIT_HINT);
     }
     // Loading credentials can require a request to AWS, for a web identity or a profile's role. If
     // that request could not be completed, report an outage instead of missing credentials.
-    if chain(error).any(<dyn Error>::is::<HttpError>) {
+    if sources(error).any(<dyn Error>::is::<HttpError>) {
         return failed(Kind::Unavailable);
     }
     failed(Kind::Credentials).with_remedy(

@@ -20,7 +20,7 @@ use aws_smithy_types::body::SdkBody;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Url};
 
-use crate::{Io, Kind, Limits, Lookup, Query, Reply, ResolveError, Rest, Secret, element};
+use crate::{Io, Kind, Limits, Lookup, Query, Reply, ResolveError, Rest, Secret, xml_element};
 
 use super::NAME;
 use super::clock::Clock;
@@ -162,7 +162,7 @@ impl Transport {
             self.clock.learn(&reply);
         }
         let id = reply.header(REQUEST_ID_HEADER).map(str::to_owned);
-        let id = id.or_else(|| element(&reply.body, "RequestID").map(str::to_owned));
+        let id = id.or_else(|| xml_element(&reply.body, "RequestID"));
         call.accept(reply).map_err(|error| match id {
             Some(id) => error.with("request id", &id),
             None => error,

@@ -228,18 +228,24 @@ impl Error for ResolveError {
 }
 
 /// An error, followed by its sources.
-pub(crate) fn chain<'a>(
+pub fn sources<'a>(
     error: &'a (dyn Error + 'static),
 ) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source())
 }
 
+/// The last of an error's sources, or the error itself.
+pub fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+    sources(error).last().unwrap_or(error)
+}
+
 /// Formats an error and its first few causes on one line. Omits repeated messages, because many
 /// errors already include their cause's text.
-pub(crate) fn causes(error: &(dyn Error + 'static)) -> String {
+pub fn chain(error: &dyn Error) -> String {
     const CAUSES_MAX: usize = 8;
     let mut messages: Vec<String> = Vec::new();
-    for message in chain(error).take(CAUSES_MAX).map(ToString::to_string) {
+    let all = std::iter::successors(Some(error), |&error| error.source());
+    for message in all.take(CAUSES_MAX).map(ToString::to_string) {
         if !messages.iter().any(|earlier| earlier.contains(&message)) {
             messages.push(message);
         }

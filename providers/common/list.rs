@@ -84,8 +84,7 @@ where
     Option::deserialize(value).map(Option::unwrap_or_default)
 }
 
-/// The value of a label. It need not be a string: YAML parses `7` as a number and `true` as a
-/// boolean.
+/// The value of a label. It need not be a string.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Scalar {

@@ -121,7 +121,6 @@ pub(crate) fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> Resolve
             Kind::Unavailable,
             "the name servers failed or did not respond",
         ),
-        DnsError::Shut { .. } => (Kind::Internal, "this lookup cannot ask name servers"),
     };
     lookup
         .error(kind, "look up")

@@ -89,11 +89,7 @@ impl Provider for Program {
             let program = command.argv.first().cloned().unwrap_or_default();
             let error = |kind| ResolveError::new(kind, NAME, CALL).with("program", &program);
             let mut stderr = Vec::new();
-            let output = lookup
-                .io
-                .exec()
-                .run_keeping_stderr(command, None, &mut stderr)
-                .await;
+            let output = lookup.io.exec().run(command, None, &mut stderr).await;
             let output = output.map_err(|cause| {
                 run::with_last_line(error(kind(&cause)), &stderr).with_source(cause)
             })?;

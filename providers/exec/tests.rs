@@ -166,7 +166,12 @@ async fn partial_code_gives_incomplete_result() {
 struct Notes(Arc<Mutex<Vec<Command>>>);
 
 impl Exec for Notes {
-    fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>> {
+    fn run<'a>(
+        &'a self,
+        command: Command,
+        _input: Option<Vec<u8>>,
+        _stderr: &'a mut Vec<u8>,
+    ) -> BoxFuture<'a, Result<Output, ExecError>> {
         self.0.lock().unwrap().push(command);
         Box::pin(std::future::ready(Ok(output(0, "10.0.0.1", ""))))
     }
@@ -256,6 +261,12 @@ fn command_is_split_by_quotes_only() {
 
 #[test]
 fn argument_containing_exec_is_preserved() {
+    assert!(
+        split("/bin/peers --rack #1 --zone a")
+            .unwrap_err()
+            .contains("`#`")
+    );
+    assert_eq!(split("/p a#1 '#2'").unwrap(), ["/p", "a#1", "#2"]);
     let argv = split("/bin/peers --run exec=a exec=b").unwrap();
     assert_eq!(argv, ["/bin/peers", "--run", "exec=a", "exec=b"]);
 }

@@ -14,7 +14,7 @@ use google_cloud_auth::credentials::{
 };
 use serde_json::Value;
 
-use crate::common::error::causes;
+use crate::common::error::chain;
 use crate::{Kind, ResolveError, Secret};
 
 use super::NAME;
@@ -61,14 +61,14 @@ fn fetch_blocking(
 
 async fn fetch(json: Value, scope: &str) -> Result<Secret, ResolveError> {
     let credentials = build(json, scope)
-        .map_err(|failed| error(Kind::Credentials).with("cause", &causes(&failed)))?;
+        .map_err(|failed| error(Kind::Credentials).with("cause", &chain(&failed)))?;
     let token = credentials.access_token().await.map_err(|failed| {
         let kind = if failed.is_transient() {
             Kind::Unavailable
         } else {
             Kind::Credentials
         };
-        error(kind).with("cause", &causes(&failed))
+        error(kind).with("cause", &chain(&failed))
     })?;
     Ok(Secret::new(token.token))
 }

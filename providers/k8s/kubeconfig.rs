@@ -119,30 +119,11 @@ pub(super) struct Variable {
     pub(super) value: String,
 }
 
-/// Converts YAML numbers to strings, so that `token: 12345` deserialises as a string. Skips
-/// `extensions`, the only part of a kubeconfig that can have numeric fields.
-fn numbers_to_strings(value: Value) -> Value {
-    match value {
-        Value::Number(number) => Value::String(number.to_string()),
-        Value::Array(list) => list.into_iter().map(numbers_to_strings).collect(),
-        Value::Object(map) => map
-            .into_iter()
-            .map(|(key, value)| match key.as_str() {
-                "extensions" => (key, value),
-                _ => (key, numbers_to_strings(value)),
-            })
-            .collect(),
-        other => other,
-    }
-}
-
 /// Parses a kubeconfig, resolving its relative paths against `directory`. The error is a sentence
-/// fragment about the file, such as `is not a valid kubeconfig`.
+/// fragment about the file, such as `is empty`.
 pub(super) fn read(bytes: &[u8], directory: &Path) -> Result<File, String> {
     let text = decode_text(bytes).map_err(|error| error.to_string())?;
-    // serde's error is dropped, because it may quote a secret.
-    let mut file: File = serde_json::from_value(numbers_to_strings(yaml::parse(&text)?))
-        .map_err(|_with_values| "is not a valid kubeconfig".to_owned())?;
+    let mut file: File = yaml::parse(&text)?;
     file.resolve_paths(directory);
     Ok(file)
 }
@@ -288,12 +269,20 @@ mod tests {
                 None,
                 "has no `current-context`; select one with `context`",
             ),
-            ("- hush", None, "is not a valid kubeconfig"),
-            ("users: hush", None, "is not a valid kubeconfig"),
+            (
+                "- hush",
+                None,
+                "has a missing or unexpected value in line 1",
+            ),
+            (
+                "users: hush",
+                None,
+                "has a missing or unexpected value in line 1",
+            ),
             (
                 "a: 1\n---\nhush: 2",
                 None,
-                "has a second document in line 2",
+                "has a second document in line 3",
             ),
             ("{hush: 1, hush: 2}", None, "has a duplicate key in line 1"),
         ];

@@ -126,7 +126,6 @@ fn failed(name: &str, error: DnsError) -> ResolveError {
     let kind = match error {
         DnsError::NoAddress { .. } | DnsError::NoName { .. } => Kind::Absent,
         DnsError::Unavailable { .. } => Kind::Unavailable,
-        DnsError::Shut { .. } => Kind::Internal,
     };
     let failed = ResolveError::new(kind, NAME, OPERATION);
     failed.with("name", name).with_source(error)

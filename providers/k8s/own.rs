@@ -2,8 +2,7 @@
 //! by SIGTERM.
 //!
 //! A pod's scope is `CLUSTER/NAMESPACE/NAME`, because the same manifest gives pods the same names in
-//! every Kubernetes cluster. Versions before 0.7 wrote only the last two parts. They refuse a scope
-//! with three, so they never take such a pod for gone.
+//! every Kubernetes cluster. Versions before 0.7 stored only the last two parts.
 
 use std::collections::BTreeMap;
 use std::path::Path;

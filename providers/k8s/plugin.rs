@@ -67,7 +67,7 @@ pub(super) async fn run(
     let about = plugin.provide_cluster_info;
     let about = about.then(|| cluster_info(cluster, login.roots_pem.as_deref()));
     let command = command(lookup, plugin, about);
-    let output = lookup.io.exec().run(command).await;
+    let output = lookup.io.exec().run(command, None, &mut Vec::new()).await;
     let output =
         output.map_err(|error| invalid("it failed to start or finish").with_source(error))?;
     if output.code != Some(0) {

@@ -120,16 +120,18 @@ impl Pod {
         if self.is_left_out() {
             return None;
         }
-        if self.metadata.deletion_timestamp.is_some() {
+        let is_deleted = self.metadata.deletion_timestamp.is_some();
+        let mut owners = self.metadata.owner_references.iter().flatten();
+        if is_deleted && owners.any(|owner| owner.kind == "StatefulSet") {
             // Its successor gets the same volume, and cannot be created before this pod is gone.
-            let mut owners = self.metadata.owner_references.iter().flatten();
-            let has_successor = owners.any(|owner| owner.kind == "StatefulSet");
-            return has_successor.then_some("is being deleted, and may be replaced");
+            return Some("is being deleted, and may be replaced");
         }
         let status = self.status.as_ref()?;
         match status.phase.as_deref()? {
-            "Pending" => Some("is Pending"),
+            "Pending" => (!is_deleted).then_some("is Pending"),
             "Succeeded" | "Failed" => None,
+            // A node that has lost contact with the API keeps its pods running.
+            _ if is_deleted => Some(super::keys::STILL_RUNS),
             _ => (!status.is_ready()).then_some(super::keys::NOT_READY),
         }
     }

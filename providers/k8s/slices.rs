@@ -16,6 +16,9 @@ use crate::{Address, AddressKind, Instance};
 
 pub(super) const OPERATION: &str = "list endpoint slices";
 
+/// The state of an endpoint whose pod is being deleted.
+pub(super) const TERMINATING: &str = "terminating";
+
 /// The label that names the Service to which an `EndpointSlice` belongs.
 pub(super) const SERVICE: &str = "kubernetes.io/service-name";
 
@@ -184,7 +187,7 @@ impl Conditions {
     /// returns why.
     fn state(self, wanted: &Wanted) -> (&'static str, Option<String>) {
         if self.terminating == Some(true) {
-            return ("terminating", Some("is terminating".to_owned()));
+            return (TERMINATING, Some("is terminating".to_owned()));
         }
         if self.ready.unwrap_or(true) {
             return ("ready", None);

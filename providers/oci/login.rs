@@ -6,6 +6,8 @@ use std::path::Path;
 
 use serde::Deserialize;
 
+use ini::{Ini, Properties};
+
 use super::sign::{self, Rsa};
 use super::{NAME, principal};
 use crate::common::machine::{self, Cloud};
@@ -145,33 +147,27 @@ async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>,
         decode_text(&file.bytes).map_err(|why| failed().with("cause", &format!("it {why}")))?;
     let wanted = lookup.value("profile");
     let wanted = wanted.as_deref().unwrap_or("DEFAULT");
-    let found = section(&text, wanted);
-    found
+    // A backslash belongs to a path on Windows.
+    let file = Ini::load_from_str_noescape(&text).map_err(|error| {
+        failed().with("cause", &format!("line {} is not valid INI", error.line))
+    })?;
+    section(&file, wanted)
         .map(Some)
         .ok_or_else(|| failed().with("no section", wanted))
 }
 
-/// Parses the section named `wanted` in an INI file. The section inherits any missing keys from
-/// `[DEFAULT]`.
-fn section(text: &str, wanted: &str) -> Option<BTreeMap<String, String>> {
-    let mut sections: BTreeMap<&str, BTreeMap<String, String>> = BTreeMap::new();
-    let mut current = "";
-    for line in text.lines().map(str::trim) {
-        if let Some(name) = line
-            .strip_prefix('[')
-            .and_then(|rest| rest.strip_suffix(']'))
-        {
-            current = name.trim();
-            sections.entry(current).or_default();
-        } else if let Some((key, value)) = line.split_once('=').filter(|_| !line.starts_with('#')) {
-            let pair = (key.trim().to_owned(), value.trim().to_owned());
-            sections.entry(current).or_default().extend([pair]);
-        }
-    }
-    let own = sections.get(wanted)?.clone();
-    let mut all = sections.remove("DEFAULT").unwrap_or_default();
-    all.extend(own);
-    Some(all)
+/// Returns the section named `wanted`, which inherits any missing keys from `[DEFAULT]`.
+fn section(file: &Ini, wanted: &str) -> Option<BTreeMap<String, String>> {
+    file.section(Some(wanted))?;
+    let sections = file
+        .section_all(Some("DEFAULT"))
+        .chain(file.section_all(Some(wanted)));
+    let pairs = sections.flat_map(Properties::iter);
+    Some(
+        pairs
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect(),
+    )
 }
 
 /// Creates a request signer for an Oracle Cloud user. `profile` is a section of Oracle's
@@ -213,8 +209,9 @@ mod tests {
     #[test]
     fn section_inherits_default_keys() {
         let text = "[DEFAULT]\nregion = a\nuser=u\n# region=c\n[OTHER]\nregion=b\n";
-        let found = section(text, "OTHER").unwrap();
+        let file = Ini::load_from_str_noescape(text).unwrap();
+        let found = section(&file, "OTHER").unwrap();
         assert_eq!((&*found["region"], &*found["user"]), ("b", "u"));
-        assert_eq!(section(text, "NONE"), None);
+        assert_eq!(section(&file, "NONE"), None);
     }
 }

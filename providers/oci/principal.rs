@@ -53,9 +53,11 @@ pub(super) async fn log_in(
         tenancy(&certificate).ok_or_else(|| invalid("a certificate without a tenancy"))?;
     let id = format!("{tenancy}/fed-x509/{}", fingerprint(&certificate));
     let instance_key = key(&pem)?;
+    let intermediate = CertificateDer::from_pem_slice(&read("intermediate").await?);
+    let intermediate = intermediate.map_err(|_no_pem| invalid("no intermediate certificate"))?;
     let body = json!({
         "certificate": BASE64_STANDARD.encode(&certificate),
-        "intermediateCertificates": [inner(&read("intermediate").await?)],
+        "intermediateCertificates": [BASE64_STANDARD.encode(&intermediate)],
         "publicKey": BASE64_STANDARD.encode(public_key(instance_key.public().as_ref())),
     });
     let signing = server.clone().signed_by(Rsa {
@@ -67,13 +69,6 @@ pub(super) async fn log_in(
         id: format!("ST${}", issued.token),
         key: key(&pem)?,
     })
-}
-
-/// Returns the Base64 body of a PEM file as one line, without the `BEGIN` and `END` markers.
-fn inner(pem: &[u8]) -> String {
-    let text = String::from_utf8_lossy(pem);
-    let lines = text.lines().filter(|line| !line.starts_with("-----"));
-    lines.map(str::trim).collect()
 }
 
 /// Extracts the tenancy (Oracle account) id from a DER certificate by searching for the prefix
@@ -135,7 +130,9 @@ mod tests {
     #[test]
     fn public_key_matches_openssl() {
         let key = sign::key(include_bytes!("testdata/key.pem")).unwrap();
-        let found = BASE64_STANDARD.encode(public_key(key.public().as_ref()));
-        assert_eq!(found, inner(include_bytes!("testdata/public.pem")));
+        let wanted = rustls::pki_types::SubjectPublicKeyInfoDer::from_pem_slice(include_bytes!(
+            "testdata/public.pem"
+        ));
+        assert_eq!(public_key(key.public().as_ref()), *wanted.unwrap());
     }
 }

@@ -7,8 +7,8 @@ use super::{End, Scripted, parse};
 use crate::common::resolve::run;
 use crate::tests::mock::contact_list;
 use crate::{
-    Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Found, Io, Kind, Limits, Lookup, Notes,
-    Question, Record, RecordData, RecordKind, ResolveError, lookup,
+    Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Io, Kind, Limits, Lookup, Notes, Question,
+    Record, RecordData, RecordKind, ResolveError, lookup,
 };
 
 fn closed() -> Io {
@@ -112,7 +112,7 @@ async fn deadline_keeps_contacts_found_so_far() {
 struct HangingDns;
 
 impl Dns for HangingDns {
-    fn addresses<'a>(&'a self, _host: &'a str) -> BoxFuture<'a, Found> {
+    fn ask(&self, _question: Question) -> BoxFuture<'_, Result<Vec<Record>, crate::DnsError>> {
         Box::pin(std::future::pending())
     }
 }

@@ -4,9 +4,11 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use futures_util::future::join_all;
-use quorate_autojoin::address::{Choice, JoinAddress, LocalAddress, Machine};
+use if_addrs::IfAddr;
+use ipnet::IpNet;
+use quorate_autojoin::address::{Assigned, Choice, Interfaces, JoinAddress, LocalAddress, Machine};
 use quorate_base::datadir::{DataDir, DataDirError};
-use quorate_config::AgentConfig;
+use quorate_config::Config;
 
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
@@ -16,17 +18,27 @@ const RECORD: &str = "address";
 /// Routes are asked for one by one, and a source may list thousands of clients.
 const ROUTES_MAX: usize = 64;
 
-pub(crate) fn local_addresses() -> Vec<LocalAddress> {
-    let found = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-    let local = |one: if_addrs::Interface| LocalAddress {
-        ip: one.ip(),
-        interface: one.name,
+fn interfaces() -> Interfaces {
+    let assigned = |one: if_addrs::Interface| {
+        let prefix = match &one.addr {
+            IfAddr::V4(addr) => addr.prefixlen,
+            IfAddr::V6(addr) => addr.prefixlen,
+        };
+        let net = IpNet::new(one.ip(), prefix).ok()?;
+        let interface = one.name;
+        Some(Assigned { interface, net })
     };
-    found.map(local).collect()
+    let found = if_addrs::get_if_addrs().unwrap_or_default();
+    Interfaces(found.into_iter().filter_map(assigned).collect())
+}
+
+/// The machine's addresses, without the floating ones.
+pub(crate) fn local_addresses() -> Vec<LocalAddress> {
+    interfaces().fixed()
 }
 
 /// The address that the agent has picked before, if it is a member of a cluster.
-pub(crate) fn kept(config: &AgentConfig) -> Option<LocalAddress> {
+pub(crate) fn kept(config: &Config) -> Option<LocalAddress> {
     let dir = config.data_dir.as_deref()?;
     DataDir::peek(dir, RECORD).filter(|_| config.picks_address && is_member(dir))
 }
@@ -48,14 +60,16 @@ pub(crate) fn store(dir: &DataDir, ip: IpAddr) -> Result<(), DataDirError> {
     dir.store(RECORD, own)
 }
 
-pub(crate) fn machine(config: &AgentConfig, sources: &Sources) -> Machine {
+pub(crate) fn machine(config: &Config, sources: &Sources) -> Machine {
     let mut addresses = local_addresses();
     // 0.0.0.0 stands for both families.
     addresses.retain(|own| config.bind_addr.is_ipv4() || own.ip.is_ipv6());
+    let is_fixed = |ip: &IpAddr| addresses.iter().any(|own| own.ip == *ip);
     Machine {
+        only_private: Some(config.advertise_addr).filter(is_fixed),
         addresses,
+        doubtful: interfaces().doubtful(),
         kept: kept(config),
-        only_private: Some(config.advertise_addr).filter(|ip| !ip.is_unspecified()),
         has_join_sources: sources.configured().next().is_some(),
     }
 }

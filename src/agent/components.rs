@@ -4,14 +4,13 @@
 use std::sync::Arc;
 
 use quorate_api::{AccessControl as _, ErrorKind, NodeError};
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::acl::DefaultPolicy;
+use quorate_base::acl::{ApiCaller, DefaultPolicy};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{Clock, Host};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
-use quorate_base::types::{Address, Reason, join_with};
-use quorate_config::{AgentConfig, ApiPlace, JoinSource};
+use quorate_base::types::{Address, Reason, Warning, WarningCode, join_with};
+use quorate_config::{ApiPlace, Config, JoinSource};
 use quorate_gossip::Gossip;
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
@@ -30,6 +29,7 @@ use crate::membership::conflicts;
 use crate::membership::evidence::Evidence;
 use crate::peers::Peers;
 use crate::route::Router;
+use crate::server::admission::{ServerAdmission, tell_servers};
 use crate::server::bootstrap::BootstrapDriver;
 use crate::settings::Settings;
 use crate::status::Why;
@@ -37,7 +37,7 @@ use crate::status::Why;
 /// The components of a running agent, shared by its tasks.
 #[derive(Debug)]
 pub(crate) struct Components {
-    pub(crate) config: AgentConfig,
+    pub(crate) config: Config,
     pub(crate) dir: DataDir,
     pub(crate) membership: Arc<Membership>,
     pub(crate) gossip: Gossip,
@@ -81,6 +81,7 @@ pub(crate) struct Components {
 pub(crate) struct ServerComponents {
     pub(crate) raft: Raft,
     pub(crate) bootstrap: Arc<BootstrapDriver>,
+    pub(crate) admission: Arc<ServerAdmission>,
     /// Answers requests from this server's own state and log.
     pub(crate) local: Local,
     /// Set if the server takes backups.
@@ -128,6 +129,43 @@ impl Components {
         open.collect()
     }
 
+    /// Says in one line what keeps strangers out, as far as this agent knows.
+    pub(crate) fn protection(&self) -> String {
+        let has_key = self.gossip.keys().is_some() && self.config.encrypt_verify_incoming;
+        // A client cannot see whether the servers ask for its certificate.
+        let (has_tls, tls) = match self.server {
+            Some(_) => (self.tls.takes_tls_only(), "mutual TLS"),
+            None => (self.tls.dials_tls(), "TLS"),
+        };
+        let denies = self.access.default_policy() == Some(DefaultPolicy::Deny);
+        let all = [
+            (has_tls, tls),
+            (has_key, "gossip encryption"),
+            (denies, "default deny"),
+        ];
+        let on: Vec<_> = all
+            .iter()
+            .filter(|(is_on, _)| *is_on)
+            .map(|(_, name)| name)
+            .collect();
+        let credentials = if on.is_empty() {
+            "no credentials".to_owned()
+        } else {
+            join_with(on.iter(), ", ")
+        };
+        let allowed = &self.config.gossip_lan.allowed;
+        if !allowed.is_empty() {
+            format!(
+                "{credentials}; only machines in {} can join",
+                join_with(allowed.iter(), ", ")
+            )
+        } else if has_key {
+            credentials
+        } else {
+            format!("{credentials}; any machine on a private network can join")
+        }
+    }
+
     /// Returns the bootstrap state for `quorate info`, as a code such as `formed`. The code is
     /// derived from the agent's readiness status, so the two always agree.
     ///
@@ -146,7 +184,11 @@ impl Components {
 
     /// Joins the agents at an operator-supplied address. Returns how many agents were reached, not
     /// counting this agent itself.
-    pub(crate) async fn join_manually(&self, address: &str) -> Result<usize, NodeError> {
+    pub(crate) async fn join_manually(
+        &self,
+        address: &str,
+        caller: ApiCaller,
+    ) -> Result<usize, NodeError> {
         let parsed = join_address(address)?;
         let found = self.lookup.address(&parsed).await;
         let found = found.map_err(|why| {
@@ -166,6 +208,15 @@ impl Components {
             };
             warn!(target: "agent", number_of_nodes = 0, error = %error, "(LAN) couldn't join");
             return Err(NodeError::Failed(error));
+        }
+        let joined: Vec<_> = report.contacted.iter().map(|(_, node)| *node).collect();
+        tell_servers(&self.gossip, self.router.pool(), &caller, &joined).await;
+        if let Some(server) = &self.server {
+            server
+                .admission
+                .joined(&joined)
+                .await
+                .map_err(NodeError::Failed)?;
         }
         info!(target: "agent", number_of_nodes = reached, "(LAN) joined");
         Ok(reached)

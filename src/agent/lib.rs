@@ -43,12 +43,13 @@ mod watches;
 mod why;
 
 pub use error::{AgentError, End};
-#[doc(hidden)]
 pub use lifecycle::internals::Internals;
-pub use lifecycle::run::{await_address, await_interfaces, report_failed_start, run, run_agent};
+pub use lifecycle::run::{await_address, await_interfaces, report_failed_start, run};
 pub use lifecycle::{Agent, testing};
 pub use membership::cluster_id::is_member;
+pub use node::embedded::{Api, Node};
 pub use server::recover;
+pub use settings::Reloader;
 pub use settings::changed_files::loaded_files;
-pub use settings::{Reload, Reloader};
+pub use settings::outcome::{RELOAD_OUTCOME, RUNTIME_DIRECTORY};
 pub use tasks::runtime::as_client;

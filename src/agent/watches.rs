@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use quorate_api::warnings::Warnings;
 use quorate_api::{AccessControl as _, Resolution};
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::acl::{ApiCaller, Level, Resource};
 use quorate_base::definition::{Seen, WatchDefinition, Watched};
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
-use quorate_base::types::{Loose, short_list};
+use quorate_base::types::{Loose, Warning, WarningCode, short_list};
 use quorate_http::Api;
 use quorate_services::{run_handler, shell};
 use serde_json::Value;
@@ -67,14 +66,12 @@ pub(crate) async fn run(api: Api, components: Arc<Components>) {
                 // Parse errors can be ignored: invalid watches are rejected when the configuration
                 // is loaded.
                 let block = Loose::new(block.clone()).ok();
-                let token = block.clone().and_then(|mut block| block.text("token").ok());
-                let read = block.map(|block| WatchDefinition::read_with_shell(block, &shell()));
+                let read = block.map(|block| WatchDefinition::read(block, &shell()));
                 if let Some(Ok(watch)) = read {
                     running.spawn(follow(
                         api.clone(),
                         Arc::clone(&components),
                         watch,
-                        token.unwrap_or_default(),
                         number,
                         Arc::clone(&failed),
                     ));
@@ -94,7 +91,6 @@ async fn follow(
     api: Api,
     components: Arc<Components>,
     watch: WatchDefinition,
-    token: String,
     number: usize,
     failed: Arc<FailedWatches>,
 ) {
@@ -108,7 +104,7 @@ async fn follow(
         // After a failure the query must not block, or the warning would outlast its cause.
         let asked = if failures == 0 { seen.index() } else { 0 };
         let began = Instant::now();
-        let (index, answer) = match api.ask_for(&token, &question, asked).await {
+        let (index, answer) = match api.ask(watch.token.expose(), &question, asked).await {
             Ok(answered) => answered,
             Err(why) => {
                 failures += 1;
@@ -128,11 +124,12 @@ async fn follow(
         if let Some(news) = &news {
             handler_error = call_handler(&watch, index, news).await.err();
         }
-        let error = if is_empty && is_hidden(&components, &watch.watched, &token).await {
-            Some("it has no token that may read its service")
-        } else {
-            handler_error.as_deref()
-        };
+        let error =
+            if is_empty && is_hidden(&components, &watch.watched, watch.token.expose()).await {
+                Some("it has no token that may read its service")
+            } else {
+                handler_error.as_deref()
+            };
         failed.set(number, error);
         if news.is_none() {
             sleep(seen.pause(asked, began.elapsed())).await;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use quorate_base::acl::{
     self, ApiCaller, Authorizer, DefaultPolicy, Denial, Grant, Kind, Object, Secret, TokenSetting,
 };
@@ -18,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::NodeError;
+use super::node::Pending;
 
 /// How an agent finds the rights of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,8 +85,6 @@ pub struct ReplicationStatus {
     /// The primary's new cluster, and how many stored objects it would delete or overwrite.
     pub held: Option<(ClusterId, usize)>,
 }
-
-type Pending<'a, T> = BoxFuture<'a, Result<T, NodeError>>;
 
 /// The ACLs of an agent. Except in `identify`, a caller has been through `identify`.
 pub trait AccessControl: Send + Sync {

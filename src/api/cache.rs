@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
+use quorate_base::types::Warning;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -76,8 +76,7 @@ impl Cache {
         options: Options,
     ) -> Result<(Reading, Option<Duration>), NodeError> {
         let key = Arc::clone(upstream.slot().key());
-        let access = upstream.source.access();
-        if access.is_some_and(|access| access.is_revoked(&upstream.caller)) {
+        if upstream.node.access().is_revoked(&upstream.caller) {
             return Ok((upstream.current(None).await?, None));
         }
         let (mut latest, mut is_hit) = if let Some(latest) = self.get(&key) {
@@ -85,7 +84,7 @@ impl Cache {
         } else {
             let reading = upstream.current(None).await?;
             let latest = self.insert(key, upstream, reading);
-            self.trim(upstream.source.workers().memory());
+            self.trim(upstream.node.workers().memory());
             (latest, false)
         };
         if let Some(min) = options
@@ -228,7 +227,7 @@ async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<L
             return;
         }
         if has_grown {
-            cache.trim(upstream.source.workers().memory());
+            cache.trim(upstream.node.workers().memory());
         }
     }
     if let Some(cache) = cache.upgrade() {
@@ -264,65 +263,4 @@ async fn next_reading(upstream: &Upstream, latest: &watch::Sender<Latest>) -> Op
         }
     }
     None
-}
-
-#[cfg(test)]
-mod tests {
-    use futures_util::FutureExt as _;
-    use futures_util::future::{BoxFuture, pending};
-    use quorate_state::Answer;
-
-    use super::*;
-    use crate::{ApiCaller, Data, Outcome, Reader, Select, Selected, Source, Workers, query};
-
-    /// Answers the first read with 10 KiB, and the first refresh with `grown_kib`, if any.
-    struct Growing {
-        workers: Workers,
-        grown_kib: Option<usize>,
-    }
-
-    impl Source for Growing {
-        fn select<'a>(&'a self, _caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
-            let (index, kib) = match (select.min_index, self.grown_kib) {
-                (None, _) => (1, 10),
-                (Some(1), Some(kib)) => (2, kib),
-                _ => return pending().boxed(),
-            };
-            let keys = Data::Answer(Answer::Keys(vec!["x".repeat(kib << 10)]));
-            let data = Some(Selected::new(keys, false));
-            let reading = Reading {
-                data,
-                index,
-                known_leader: true,
-                last_contact_ms: 0,
-            };
-            std::future::ready(Ok(reading)).boxed()
-        }
-
-        fn workers(&self) -> &Workers {
-            &self.workers
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn newest_entries_stay_within_an_eighth_of_the_memory_also_when_they_grow() {
-        for (grown_kib, expected) in [(None, 7), (Some(40), 2), (Some(200), 0)] {
-            let workers = Workers::with_memory(800 << 10);
-            let reader = Reader::new(Arc::new(Growing { workers, grown_kib }));
-            let options = Options {
-                is_cached: true,
-                ..Options::default()
-            };
-            let read = |number: usize| reader.read(query::keys(number.to_string(), None), options);
-            for number in (0..20).rev() {
-                read(number).await.unwrap();
-                sleep(RETRY_DELAY).await;
-            }
-            let mut hits = 0;
-            while read(hits).await.unwrap().cache_age.is_some() {
-                hits += 1;
-            }
-            assert_eq!(hits, expected, "{grown_kib:?}");
-        }
-    }
 }

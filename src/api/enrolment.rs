@@ -24,9 +24,9 @@ pub enum Operation {
     /// Deletes the join token with this id.
     DeleteToken(String),
     /// Asks whether the node with this name, which has the CAs with these digests, should renew to
-    /// get the leader's, or to show which rule admits it. Since version 0.4.
+    /// get the leader's, or to show which rule admits it.
     HasOtherCas(String, Vec<[u8; 32]>),
-    /// Like `CreateToken`, with rights for the nodes that it admits. Since version 0.4.
+    /// Like `CreateToken`, with rights for the nodes that it admits.
     CreateGrantingToken {
         ttl: Duration,
         uses: u32,
@@ -34,43 +34,32 @@ pub enum Operation {
         is_prefix: bool,
         rights: quorate_base::acl::NodeRights,
     },
-    /// Asks which of these nodes get their gossip keys from the servers. Since version 0.5.
+    /// Asks which of these nodes get their gossip keys from the servers.
     GettingKeys(Vec<String>),
-    /// Like `Revoke`, and then lets another machine take the name. Since version 0.5.
+    /// Like `Revoke`, and then lets another machine take the name.
     FreeName(String),
-    /// Asks the leader how far a rotation of the secret file has come. Since version 0.5.
+    /// Asks the leader how far a rotation of the secret file has come.
     Status,
-    /// Asks one server where its own secret file stands. Since version 0.5.
+    /// Asks one server where its own secret file stands.
     Stage,
-    /// Deletes some records of nodes that do not run. Since version 0.5.
+    /// Deletes some records of nodes that do not run.
     ForgetGone,
-    /// Asks one server for digests of its own rules and secret file. Since version 0.5.
+    /// Asks one server for digests of its own rules and secret file.
     Digests,
-    /// From a leader that cannot reach a platform: asks another server to verify a proof. Since
-    /// version 0.5.
+    /// From a leader that cannot reach a platform: asks another server to verify a proof.
     Verify {
         platform: String,
         bearer: quorate_base::acl::Secret,
         challenge: String,
         name: String,
     },
-    /// From a server: an enrolment of a client that cannot reach the leader. Since version 0.5.
+    /// From a server: an enrolment of a client that cannot reach the leader.
     Relay(quorate_base::acl::Secret),
-    /// Like `Revoke`, also if the name has no record. Since version 0.8.
+    /// Like `Revoke`, also if the name has no record.
     RevokeName(String),
 }
 
 impl Operation {
-    /// The result where enrolment does not exist: no CAs, and otherwise an error.
-    pub fn unsupported(&self, reason: &str) -> Result<serde_json::Value, super::NodeError> {
-        match self {
-            Self::Roots => {
-                Ok(serde_json::json!({ "ActiveRootID": "", "TrustDomain": "", "Roots": [] }))
-            }
-            _ => Err(super::NodeError::Failed(reason.to_owned())),
-        }
-    }
-
     /// What a new join token grants.
     pub const fn rights(&self) -> Option<&quorate_base::acl::NodeRights> {
         match self {

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_autojoin::why::{ListedWarning, WarningCode};
-use quorate_base::types::{FleetInterval, NodeId, NodeName, Reason};
+use quorate_base::types::{FleetInterval, ListedWarning, NodeId, NodeName, Reason, WarningCode};
 use serde::{Deserialize, Serialize};
 
 /// How often an agent repeats an unchanged report.
@@ -162,7 +161,7 @@ fn add_name(names: &mut Vec<String>, name: &str) {
 
 #[cfg(test)]
 mod tests {
-    use quorate_autojoin::why::Warning;
+    use quorate_base::types::Warning;
 
     use super::*;
 

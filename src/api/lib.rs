@@ -1,7 +1,7 @@
 //! The one path that requests take from HTTP, DNS and watches to the cluster.
 //!
 //! ```text
-//!  handler --> Reader --> cache --> equal reads share a request --> Source --> a server:
+//!  handler --> Reader --> cache --> equal reads share a request --> Node ----> a server:
 //!  (query::*)  (caller)   (?cached)                                 (agent)    Selection::run
 //! ```
 //!
@@ -28,10 +28,10 @@ pub mod query;
 mod queue;
 mod reader;
 mod refusals;
+mod select;
 mod selected;
 mod selection;
 mod sharing;
-mod source;
 #[cfg(test)]
 mod tests;
 mod upstream;
@@ -44,14 +44,14 @@ pub use access::{
 };
 pub use budget::allocate;
 pub use decoding::check_result_size;
-pub use node::{Consistency, NodeError};
+pub use node::{Consistency, Node, NodeError};
 pub use queue::{FairQueue, Turn};
 pub use quorate_base::acl::ApiCaller;
 pub use quorate_base::types::ErrorKind;
 pub use reader::{Options, ReadResult, Reader};
 pub use refusals::{Refusals, overloaded};
+pub use select::{Outcome, Reading, Select};
 pub use selected::Selected;
 pub use selection::{Criteria, Data, Selection, Usage};
 pub use sharing::{Slot, Slots, Versioned};
-pub use source::{Operations, Outcome, Reading, Select, Source, select_by_queries};
 pub use workers::{INLINE_BYTES_MAX, ROW_BYTES, Workers};

@@ -1,4 +1,4 @@
-//! What the HTTP API needs from the agent, as the released trait [`Node`].
+//! What HTTP and DNS need from the agent: the trait [`Node`], and the types that it returns.
 //!
 //! Agents also send many of these types to each other (see `protocol`). The `postcard`
 //! encoding identifies fields and variants by position. Never add, remove or reorder fields. Add
@@ -6,20 +6,28 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use quorate_autojoin::why::{Details, Report, ServerWord};
+use quorate_autojoin::why::{Report, ServerWord};
 use quorate_base::types::{
-    Announcement, ClusterId, Coordinate, ErrorKind, Member, MemberStatus, NodeId, RaftId, SessionId,
+    Announcement, ClusterId, Coordinate, ErrorKind, ListedWarning, Member, MemberStatus, NodeId,
+    RaftId, SessionId,
 };
 use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
-use quorate_gossip::{KeyChange, MemberKeys};
+use quorate_gossip::{KeyChange, KeyringReport};
 use quorate_services::Services;
 use quorate_state::{Answer, Applied, Command, Query, SessionEntry};
 use serde::{Deserialize, Serialize};
+
+use super::audit::AgentChange;
+use super::backups::{self, Replaced, Replacement};
+use super::fleet::FleetOverview;
+use super::wan::Wan;
+use super::{AccessControl, ApiCaller, Outcome, Select, Workers, enrolment, limits};
 
 /// Why a request failed. These messages are sent to API clients, so they match Consul's wording
 /// wherever Consul has the same error.
@@ -44,7 +52,6 @@ pub enum NodeError {
 
 impl NodeError {
     /// The kind, from which callers choose a status, a retry or advice.
-    #[doc(hidden)]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoLeader => ErrorKind::NoLeader,
@@ -56,19 +63,16 @@ impl NodeError {
     }
 
     /// Whether the caller's token is unknown or lacks a permission.
-    #[doc(hidden)]
     pub fn is_refusal(&self) -> bool {
         self.kind().is_refusal()
     }
 
     /// Whether a rate or a server's load has held the request back, so that it can be repeated.
-    #[doc(hidden)]
     pub fn is_limit(&self) -> bool {
         matches!(self.kind(), ErrorKind::RateLimited | ErrorKind::Overloaded)
     }
 
     /// An error of this kind. `detail` follows the kind's words, and brings its own punctuation.
-    #[doc(hidden)]
     pub fn of_kind(kind: ErrorKind, detail: &str) -> Self {
         match kind {
             ErrorKind::NoLeader => Self::NoLeader,
@@ -236,9 +240,22 @@ pub struct Own {
     pub stats: Stats,
 }
 
-/// The operations that the HTTP API needs from the agent. The implementation forwards any request
-/// that needs the leader. If there is no leader, it waits for an election.
+/// A result that has to be awaited.
+pub type Pending<'a, T> = BoxFuture<'a, Result<T, NodeError>>;
+
+/// The agent, acting for one caller. It forwards any request that needs the leader. If there is no
+/// leader, it waits for an election.
 pub trait Node: Send + Sync + 'static {
+    /// The same agent for another caller.
+    fn for_caller(self: Arc<Self>, caller: ApiCaller) -> Arc<dyn Node>;
+
+    fn access(&self) -> &dyn AccessControl;
+
+    fn wan(&self) -> &dyn Wan;
+
+    /// The threads for large work.
+    fn workers(&self) -> &Workers;
+
     /// Describes this agent.
     fn own(&self) -> Own;
 
@@ -246,145 +263,119 @@ pub trait Node: Send + Sync + 'static {
     fn members(&self) -> Vec<Member>;
 
     /// The address of the leader's server port.
-    fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>>;
+    fn leader(&self) -> Pending<'_, Option<SocketAddr>>;
 
     /// Returns the addresses of the raft voters. The list is empty until the cluster has been
     /// bootstrapped.
-    fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>>;
+    fn peers(&self) -> Pending<'_, Vec<SocketAddr>>;
 
     /// Joins the cluster through an operator-supplied address. Returns the number of other agents
     /// that were reached.
-    fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>>;
+    fn join<'a>(&'a self, address: &'a str) -> Pending<'a, usize>;
 
     /// Leaves the cluster, and returns a message for each step taken. The process exits soon
     /// afterwards. Without `force`, fails if the remaining servers would have no quorum.
-    fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>>;
+    fn leave(&self, force: bool) -> Pending<'_, Vec<String>>;
 
     /// Marks a failed member as left, or forgets it if `prune` is set.
-    fn force_leave<'a>(
-        &'a self,
-        name: &'a str,
-        prune: bool,
-    ) -> BoxFuture<'a, Result<(), NodeError>>;
+    fn force_leave<'a>(&'a self, name: &'a str, prune: bool) -> Pending<'a, ()>;
 
     /// Submits a command to the leader. Returns once it is committed and applied.
-    fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>>;
+    fn apply(&self, command: Command) -> Pending<'_, Applied>;
 
-    /// Performs a read.
-    fn read(&self, read: Read) -> BoxFuture<'_, Result<Found, NodeError>>;
+    /// Performs a read for a [`Reader`](crate::Reader), which serves all callers. A blocking read may
+    /// fail with `NoLeader` as soon as its server cannot go on.
+    fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome>;
+
+    /// Whether this agent answers such a read from its own state, so that sharing saves no request.
+    fn is_local(&self, consistency: Consistency) -> bool;
 
     /// Renews a session; `None` if it does not exist.
-    fn renew_session(
-        &self,
-        id: SessionId,
-    ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
-        let text = format!("cannot renew {id}: this agent does not support sessions");
-        Box::pin(async { Err(NodeError::Failed(text)) })
-    }
+    fn renew_session(&self, id: SessionId) -> Pending<'_, Option<SessionEntry>>;
 
     /// Requests a snapshot of the state from a server.
-    fn save_snapshot(
-        &self,
-        _consistency: Consistency,
-    ) -> BoxFuture<'_, Result<SnapshotDownload, NodeError>> {
-        let text = "this agent does not support snapshots".to_owned();
-        Box::pin(async { Err(NodeError::Failed(text)) })
-    }
+    fn save_snapshot(&self, consistency: Consistency) -> Pending<'_, SnapshotDownload>;
 
     /// Counts the objects in this server's state machine by kind, such as nodes and services.
     /// Returns an empty list on a client agent.
-    fn state_counts(&self) -> Vec<(&'static str, usize)> {
-        Vec::new()
-    }
+    fn state_counts(&self) -> Vec<(&'static str, usize)>;
 
     /// The current settings for metrics.
-    fn telemetry(&self) -> TelemetryConfig {
-        TelemetryConfig::default()
-    }
+    fn telemetry(&self) -> TelemetryConfig;
 
     /// Reads the raft configuration from the leader. If `stale` is set, any server may answer.
-    fn raft_configuration(
-        &self,
-        stale: bool,
-    ) -> BoxFuture<'_, Result<RaftConfiguration, NodeError>>;
+    fn raft_configuration(&self, stale: bool) -> Pending<'_, RaftConfiguration>;
 
     /// Server health from the leader.
-    fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>>;
+    fn autopilot(&self) -> Pending<'_, AutopilotReport>;
 
     /// Requests that the leader remove a server from the raft configuration.
-    fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>>;
+    fn remove_peer(&self, peer: PeerName) -> Pending<'_, ()>;
 
     /// Transfers leadership to the server with the given node id or raft id. With `None`, picks the
     /// server with the longest log.
-    fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>>;
+    fn transfer_leader(&self, to: Option<String>) -> Pending<'_, ()>;
 
     /// Reloads the configuration and waits for the result. An error lists every invalid setting.
-    fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>>;
+    fn reload(&self) -> Pending<'_, ()>;
 
-    /// Lists or changes the gossip keys of all live members. The default implementation returns an
-    /// empty list.
-    fn keyring(&self, _change: Option<KeyChange>) -> BoxFuture<'_, Vec<MemberKeys>> {
-        Box::pin(std::future::ready(Vec::new()))
-    }
+    /// Lists or changes the gossip keys of the members.
+    fn keyring(&self, change: Option<KeyChange>) -> BoxFuture<'_, KeyringReport>;
+
+    /// Carries out an operation on enrolment.
+    fn enrolment(&self, operation: enrolment::Operation) -> Pending<'_, serde_json::Value>;
+
+    /// Reports the quota and the heaviest callers.
+    fn limits(&self) -> Pending<'_, limits::Report>;
+
+    fn leader_warnings(&self) -> Pending<'_, Vec<ListedWarning>>;
+
+    /// Sums up the warnings of all agents, or of one.
+    fn fleet(&self, only: Option<String>) -> Pending<'_, FleetOverview>;
+
+    /// Tells a server about a change, for its audit log. The caller has been identified already.
+    fn audit(&self, caller: ApiCaller, change: AgentChange) -> Pending<'_, ()>;
+
+    /// Tells operators that a snapshot from this time has been restored through this agent.
+    fn show_restore(&self, taken_ms: Option<u64>);
+
+    /// Reports the leader's scheduled backups.
+    fn backups(&self) -> Pending<'_, backups::Report>;
+
+    /// Lets a server that waits to restore a backup go on. Returns `None`, and does nothing, on any
+    /// other agent.
+    fn replace_from_backup(&self, replacement: Replacement) -> Pending<'_, Option<Replaced>>;
 
     /// This agent's network coordinate; `None` if coordinates are disabled.
-    fn coordinate(&self) -> Option<Coordinate> {
-        Some(Coordinate::initial())
-    }
+    fn coordinate(&self) -> Option<Coordinate>;
 
-    /// The services and checks of this agent; `None` if the agent supports neither.
-    fn services(&self) -> Option<&Services> {
-        None
-    }
+    /// The services and checks of this agent.
+    fn services(&self) -> &Services;
 
     /// Reports whether this agent is ready to serve, and if not, why. Does not block.
     fn why(&self) -> Report;
 
-    /// Reports the progress of joining and bootstrapping the cluster. This includes the addresses
-    /// that were found for each `retry_join` entry or other source of peers. Does not block.
-    fn why_details(&self) -> Details {
-        Details::default()
-    }
-
-    /// Completes when the result of [`Self::why`] or [`Self::why_details`] may have changed. Fields
-    /// that merely count elapsed time do not trigger this.
-    fn why_changed(&self) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
-    }
+    /// Completes when the result of [`Self::why`] may have changed. Fields that merely count elapsed
+    /// time do not trigger this.
+    fn why_changed(&self) -> BoxFuture<'static, ()>;
 
     /// Collects every server's readiness report, sorted by name. Servers are queried concurrently,
     /// with a timeout of one second.
-    fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
-        Box::pin(async { Vec::new() })
-    }
+    fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>>;
 
     /// The settings of the web page.
-    fn ui(&self) -> UiConfig {
-        UiConfig {
-            enabled: false,
-            content_path: "/ui/".to_owned(),
-            label: None,
-        }
-    }
+    fn ui(&self) -> UiConfig;
 
     /// The current settings of the API.
-    fn http(&self) -> HttpConfig {
-        HttpConfig::default()
-    }
+    fn http(&self) -> HttpConfig;
 
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 
     /// Names this server's cluster as the successor of the lost cluster `old`. Unless
     /// `clients_follow` is set, the clients of `old` wait for another call.
-    fn replace_cluster(
-        &self,
-        _old: ClusterId,
-        _clients_follow: bool,
-    ) -> BoxFuture<'_, Result<(), NodeError>> {
-        Box::pin(async { Err(NodeError::Invalid("this agent is not a server".to_owned())) })
-    }
+    fn replace_cluster(&self, old: ClusterId, clients_follow: bool) -> Pending<'_, ()>;
 
     /// Withdraws this server from a stuck attempt to bootstrap a cluster.
-    fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>>;
+    fn abandon_founding(&self) -> Pending<'_, Abandoned>;
 }

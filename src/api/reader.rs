@@ -8,18 +8,16 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use quorate_base::acl::Authorizer;
-use quorate_gossip::{KeyChange, KeyringReport};
 use quorate_state::PreparedAnswer;
 
 use super::cache::Cache;
-use super::fleet::FleetOverview;
 use super::query::{Pick, Typed};
+use super::select::mismatch;
 use super::selection::Data;
-use super::source::mismatch;
 use super::upstream::Upstream;
 use super::wan::{FailedOver, Failover, Wan};
 use super::{
-    AccessControl, ApiCaller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
+    AccessControl, ApiCaller, Consistency, Node, NodeError, Reading, Resolution, Slots, Workers,
 };
 
 /// How to read.
@@ -40,7 +38,7 @@ pub struct Options {
 #[derive(Clone)]
 pub struct Reader {
     caller: ApiCaller,
-    source: Arc<dyn Source>,
+    node: Arc<dyn Node>,
     slots: Slots,
     cache: Arc<Cache>,
 }
@@ -53,10 +51,10 @@ impl fmt::Debug for Reader {
 
 impl Reader {
     /// The reader for the anonymous caller.
-    pub fn new(source: Arc<dyn Source>) -> Self {
+    pub fn new(node: Arc<dyn Node>) -> Self {
         Self {
             caller: ApiCaller::default(),
-            source,
+            node,
             slots: Slots::default(),
             cache: Arc::default(),
         }
@@ -70,14 +68,12 @@ impl Reader {
         }
     }
 
-    /// The agent's ACLs; `None` if its backend knows none.
-    pub fn access(&self) -> Option<&dyn AccessControl> {
-        self.source.access()
+    pub fn access(&self) -> &dyn AccessControl {
+        self.node.access()
     }
 
-    /// The agent's way to other datacenters; `None` if its backend has none.
-    pub fn wan(&self) -> Option<&dyn Wan> {
-        self.source.wan()
+    pub fn wan(&self) -> &dyn Wan {
+        self.node.wan()
     }
 
     /// The reader of the same caller for another datacenter.
@@ -105,7 +101,7 @@ impl Reader {
             consistency,
             index: found.reading.index,
         };
-        let tried = self.wan()?.fail_over(self.caller(), failover).await;
+        let tried = self.wan().fail_over(self.caller(), failover).await;
         Some(tried).filter(|it| it.as_ref().err().is_none_or(NodeError::is_limit))
     }
 
@@ -116,103 +112,26 @@ impl Reader {
 
     /// The caller, with the agent's token for it if it has none of its own.
     pub fn caller(&self) -> ApiCaller {
-        let identified = self.access().map(|access| access.identify(&self.caller));
-        identified.unwrap_or_else(|| self.caller.clone())
+        self.access().identify(&self.caller)
     }
 
     /// The caller's rights, for requests that no server sees.
     pub async fn authorizer(&self, how: Resolution) -> Result<Arc<Authorizer>, NodeError> {
-        match self.access() {
-            Some(access) => access.authorizer(self.caller(), how).await,
-            None => Ok(Authorizer::unrestricted()),
-        }
+        self.access().authorizer(self.caller(), how).await
     }
 
     /// The threads for this caller's large work.
     pub fn workers(&self) -> Workers {
-        self.source.workers().for_caller(&self.caller)
-    }
-
-    /// Carries out an operation on enrolment.
-    pub async fn enrolment(
-        &self,
-        operation: super::enrolment::Operation,
-    ) -> Result<serde_json::Value, NodeError> {
-        match self.source.operations() {
-            Some(agent) => agent.enrolment(&self.caller, operation).await,
-            None => operation.unsupported("this agent has no secure join"),
-        }
-    }
-
-    /// Reports the quota and the heaviest callers.
-    pub async fn limits(&self) -> Result<super::limits::Report, NodeError> {
-        match self.source.operations() {
-            Some(agent) => agent.limits(&self.caller).await,
-            None => Err(NodeError::Failed("this agent has no limits".to_owned())),
-        }
-    }
-
-    /// Sums up the warnings of all agents, or of one.
-    pub async fn fleet(&self, only: Option<String>) -> Result<FleetOverview, NodeError> {
-        match self.source.operations() {
-            Some(agent) => agent.fleet(&self.caller, only).await,
-            None => Err(NodeError::Failed(
-                "this agent collects no warnings".to_owned(),
-            )),
-        }
-    }
-
-    /// Lists the leader's warnings.
-    pub async fn leader_warnings(
-        &self,
-    ) -> Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError> {
-        match self.source.operations() {
-            Some(agent) => agent.leader_warnings(&self.caller).await,
-            None => Ok(Vec::new()),
-        }
+        self.node.workers().for_caller(&self.caller)
     }
 
     /// Tells a server about a change by [`Self::sender`], for its audit log.
     pub async fn audit(&self, change: super::audit::AgentChange) -> Result<(), NodeError> {
-        match self.source.operations() {
-            Some(agent) => agent.audit(self.caller.clone(), change).await,
-            None => Ok(()),
-        }
-    }
-
-    /// See [`super::Operations::show_restore`].
-    pub fn show_restore(&self, taken_ms: Option<u64>) {
-        if let Some(agent) = self.source.operations() {
-            agent.show_restore(taken_ms);
-        }
-    }
-
-    /// Reports the leader's scheduled backups.
-    pub async fn backups(&self) -> Result<super::backups::Report, NodeError> {
-        match self.source.operations() {
-            Some(agent) => agent.backups(&self.caller).await,
-            None => Ok(super::backups::Report::default()),
-        }
-    }
-
-    /// See [`super::Operations::replace_from_backup`].
-    pub async fn replace_from_backup(
-        &self,
-        replacement: crate::backups::Replacement,
-    ) -> Result<Option<crate::backups::Replaced>, NodeError> {
-        match self.source.operations() {
-            Some(agent) => agent.replace_from_backup(replacement).await,
-            None => Ok(None),
-        }
-    }
-
-    /// Lists or changes the gossip keys of the members.
-    pub async fn keyring(&self, change: Option<KeyChange>) -> KeyringReport {
-        self.source.keyring(&self.caller, change).await
+        self.node.audit(self.caller.clone(), change).await
     }
 
     /// The warning about cached results that cannot be refreshed, if there are any.
-    pub fn cache_warning(&self) -> Option<quorate_autojoin::why::Warning> {
+    pub fn cache_warning(&self) -> Option<quorate_base::types::Warning> {
         self.cache.warning()
     }
 
@@ -223,7 +142,7 @@ impl Reader {
         options: Options,
     ) -> impl Future<Output = Result<ReadResult<T>, NodeError>> {
         let upstream = Upstream {
-            source: Arc::clone(&self.source),
+            node: Arc::clone(&self.node),
             slots: self.slots.clone(),
             caller: self.caller(),
             selection: query.selection,

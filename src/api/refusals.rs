@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
+use quorate_base::types::Warning;
 use quorate_state::limits::Rule;
 use quorate_state::limits::callers::PERIOD;
 use tokio::time::Instant;

@@ -103,16 +103,6 @@ pub struct Usage {
     pub native: usize,
 }
 
-/// The results of the queries that a selection is made from.
-pub(super) struct Inputs {
-    /// The result of [`Selection::query`].
-    pub(super) answer: Answer,
-    /// All nodes, if [`Selection::needs_nodes`].
-    pub(super) nodes: Vec<CatalogNode>,
-    /// All coordinates, if the selection is sorted by distance.
-    pub(super) coordinates: Vec<(String, Coordinate)>,
-}
-
 impl Selection {
     /// All items of a subject.
     pub(super) fn new(subject: Subject) -> Self {
@@ -123,19 +113,6 @@ impl Selection {
     /// What a plain read asks for.
     pub fn plain(query: Query) -> Self {
         Self::new(Subject::Plain(query))
-    }
-
-    /// Whether the result leaves out the outputs of checks.
-    pub fn omits_outputs(&self) -> bool {
-        matches!(self.subject, Subject::WithoutOutputs(_))
-    }
-
-    /// The same selection with whole checks, which servers before version 0.6 understand too.
-    pub fn with_outputs(mut self) -> Self {
-        if self.omits_outputs() {
-            Arc::make_mut(&mut self.0).subject = Subject::Query(self.query());
-        }
-        self
     }
 
     /// Checks that `authorizer` may read this at all. `guards_lists` is `acl.enable_key_list_policy`.
@@ -401,18 +378,11 @@ impl Selection {
             }
             Subject::NodeServices(_) => state.answer_for(&self.query(), &view),
         };
-        let nodes = self.needs_nodes().then(|| state.catalog_nodes());
-        let coordinates = self.criteria.near.as_ref().map(|_| state.coordinates(None));
-        let inputs = Inputs {
-            answer,
-            nodes: nodes.unwrap_or_default(),
-            coordinates: coordinates.unwrap_or_default(),
-        };
-        self.narrow(inputs, &view)
+        self.narrow(answer, state, &view)
     }
 
     /// Whether the result needs nodes that [`Self::query`] does not return.
-    pub(super) fn needs_nodes(&self) -> bool {
+    fn needs_nodes(&self) -> bool {
         match &self.subject {
             Subject::Query(Query::Checks(of)) => {
                 !matches!(of, ChecksOf::Node(_)) && !self.criteria.node_meta.is_empty()
@@ -426,38 +396,21 @@ impl Selection {
     }
 
     /// Applies the criteria, and drops what the subject does not show.
-    pub(super) fn narrow(
+    fn narrow(
         &self,
-        inputs: Inputs,
+        mut answer: Answer,
+        state: &State,
         view: &View<'_>,
     ) -> Result<Arc<Selected>, NodeError> {
-        let Inputs {
-            mut answer,
-            nodes,
-            coordinates,
-        } = inputs;
+        let nodes = self.needs_nodes().then(|| state.catalog_nodes());
+        let nodes = nodes.unwrap_or_default();
         self.retain(&mut answer, &nodes)?;
         if let Some(near) = &self.criteria.near {
-            sort_by_distance(&mut answer, near, &coordinates);
+            sort_by_distance(&mut answer, near, &state.coordinates(None));
         }
         let data = match (&self.subject, answer) {
-            (Subject::ServiceTags, Answer::Services(services)) => {
-                Data::ServiceTags(services.into_iter().map(|it| (it.name, it.tags)).collect())
-            }
             (Subject::ServiceTags, Answer::Instances(instances)) => service_tags(&instances),
             (Subject::Usage, Answer::Instances(instances)) => usage(nodes.len(), &instances),
-            (Subject::Owners(address), Answer::Instances(instances)) => {
-                let is_it = |text: &str| text.parse() == Ok(*address);
-                let nodes = nodes
-                    .iter()
-                    .map(|it| &it.info)
-                    .filter(|it| is_it(&it.address));
-                let services = services_of(&instances).filter(|it| is_it(&it.address));
-                owners(
-                    nodes.map(|it| it.name.as_str()),
-                    services.map(|it| &*it.name),
-                )
-            }
             (Subject::WithoutOutputs(_), answer) => Data::Answer(without_outputs(answer)),
             (_, answer) => Data::Answer(answer),
         };

@@ -1,10 +1,8 @@
-//! Selections, computed from the state and from plain queries.
-
-use std::time::Duration;
+//! Selections, computed from the state.
 
 use quorate_base::types::{Coordinate, Health, Real, Service};
 use quorate_state::testing::{after, check, on_node, service};
-use quorate_state::{Answer, ChecksOf, Command, State};
+use quorate_state::{Answer, Command, State};
 
 use super::*;
 
@@ -32,65 +30,6 @@ fn catalog() -> Vec<Command> {
         on_node("close", service("web", "web"), Vec::new()),
         Command::SetCoordinates(vec![at("here", 0.0), at("far", 0.9), at("close", 0.1)]),
     ]
-}
-
-#[tokio::test]
-async fn older_servers_give_the_same_results_through_plain_queries() {
-    let state = &after(&catalog());
-    let filter = |text: &str| Criteria {
-        filter: text.to_owned(),
-        ..Criteria::default()
-    };
-    let near = Criteria {
-        near: Some("far".to_owned()),
-        ..Criteria::default()
-    };
-    let in_rack = Criteria {
-        node_meta: vec![("rack".into(), "a".into())],
-        ..Criteria::default()
-    };
-    for selection in [
-        query::service_tags().into_selection(),
-        query::service_tags()
-            .with(filter("primary in ServiceTags"))
-            .into_selection(),
-        query::instances("web".into()).with(near).into_selection(),
-        query::checks(ChecksOf::State(None))
-            .with(in_rack)
-            .into_selection(),
-        query::owners([10, 0, 0, 7].into()).into_selection(),
-        query::owners([10, 0, 0, 9].into()).into_selection(),
-        query::instances("web".into())
-            .without_outputs()
-            .into_selection(),
-        query::usage().into_selection(),
-        query::checks(ChecksOf::State(None))
-            .with(filter("CheckID == c"))
-            .into_selection(),
-        query::checks(ChecksOf::State(None))
-            .with(filter("ServiceName == web"))
-            .into_selection(),
-    ] {
-        let expected = selection.run(state, None).unwrap();
-        let select = Select {
-            selection,
-            consistency: Consistency::Default,
-            min_index: None,
-            wait: Duration::ZERO,
-            known_index: None,
-        };
-        let read = async |read: node::Read| {
-            let (index, answer) = state.query(&read.query);
-            Ok(node::Found {
-                answer,
-                index,
-                known_leader: true,
-                last_contact_ms: 0,
-            })
-        };
-        let found = select_by_queries(select, &Workers::default(), read).await;
-        assert_eq!(found.unwrap().data.unwrap().data, expected.data);
-    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Sends one read to the source, sharing requests with equal reads of the same caller.
+//! Sends one read to a server, sharing requests with equal reads of the same caller.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::select::mismatch;
 use super::sharing::Flight;
-use super::source::mismatch;
 use super::{
-    ApiCaller, Consistency, ErrorKind, NodeError, Outcome, Reading, Select, Selection, Slot, Slots,
-    Source,
+    ApiCaller, Consistency, ErrorKind, Node, NodeError, Outcome, Reading, Select, Selection, Slot,
+    Slots,
 };
 
 /// The pause after a blocking read has failed, so that a persistent failure is no busy loop.
@@ -19,7 +19,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// One read of one caller, which can be sent any number of times.
 #[derive(Clone)]
 pub(super) struct Upstream {
-    pub(super) source: Arc<dyn Source>,
+    pub(super) node: Arc<dyn Node>,
     pub(super) slots: Slots,
     pub(super) caller: ApiCaller,
     pub(super) selection: Selection,
@@ -52,11 +52,10 @@ impl Upstream {
     }
 
     async fn read(&self) -> Result<Reading, NodeError> {
-        let is_local =
-            || self.caller.datacenter.is_none() && self.source.is_local(self.consistency);
+        let is_local = || self.caller.datacenter.is_none() && self.node.is_local(self.consistency);
         let reading = if self.selection.is_single() || is_local() {
             let select = self.select(None, Duration::ZERO);
-            self.source.select(&self.caller, select).await?
+            self.node.select(&self.caller, select).await?
         } else {
             let slot = self.slot();
             let send = || self.clone().send(Arc::clone(&slot), None, Duration::ZERO);
@@ -86,7 +85,7 @@ impl Upstream {
             // Most keys have a single watcher. It saves a task by sending its own request.
             let (polling, is_own) = if self.selection.is_key() && Arc::strong_count(&slot) == 1 {
                 let select = self.select(Some(index), wait);
-                (self.source.select(&self.caller, select), true)
+                (self.node.select(&self.caller, select), true)
             } else {
                 let (flight, is_own) = self.poll(&slot, index, wait);
                 (flight.outcome().boxed(), is_own)
@@ -134,7 +133,7 @@ impl Upstream {
             known_index: known.as_ref().map(|(index, _)| *index),
             ..self.select(min_index, wait)
         };
-        let mut reading = self.source.select(&self.caller, select).await?;
+        let mut reading = self.node.select(&self.caller, select).await?;
         reading.data = match reading.data {
             Some(data) if is_versioned => Some(slot.record(reading.index, data)),
             data => data.or_else(|| known.map(|(_, data)| data)),

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use quorate_autojoin::peers::datacenters::Listed;
 use quorate_base::types::{Datacenter, Member};
 use quorate_state::{Answer, CatalogNode, Instance, ServiceEntry};
 use serde::{Deserialize, Serialize};
 
+use super::node::Pending;
 use super::{ApiCaller, Consistency, NodeError};
-
-type Pending<'a, T> = BoxFuture<'a, Result<T, NodeError>>;
 
 /// The error for a datacenter that the servers do not know, in Consul's words.
 pub fn no_path() -> NodeError {

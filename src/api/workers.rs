@@ -61,8 +61,8 @@ impl Workers {
         Self::new(host.cores().max(1), host.memory())
     }
 
-    #[cfg(test)]
-    pub(super) fn with_memory(memory: usize) -> Self {
+    /// For tests: the threads of an agent with this many bytes of memory.
+    pub fn with_memory(memory: usize) -> Self {
         Self::new(2, memory)
     }
 

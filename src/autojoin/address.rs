@@ -10,10 +10,14 @@
 //!
 //! Rules 1 and 2 need no lookup. A container bridge is chosen only if it has the machine's only
 //! private address, and no join address lies beyond the bridge.
+//!
+//! No rule takes a floating address, which keepalived and similar programs move between machines. One
+//! that only looks like it does not count for rule 3 if the join sources list nothing else.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use quorate_base::types::short_list;
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +78,66 @@ impl LocalAddress {
     }
 }
 
+/// An address with its prefix length, as it is assigned to an interface.
+#[derive(Debug, Clone)]
+pub struct Assigned {
+    pub interface: String,
+    pub net: IpNet,
+}
+
+/// The addresses of a machine, in the kernel's order: an interface's primary IPv4 address comes first.
+#[derive(Debug, Clone)]
+pub struct Interfaces(pub Vec<Assigned>);
+
+impl Interfaces {
+    /// The addresses that stay with this machine, as far as it can tell.
+    pub fn fixed(&self) -> Vec<LocalAddress> {
+        let local = |own: &Assigned| LocalAddress {
+            interface: own.interface.clone(),
+            ip: own.net.addr(),
+        };
+        let fixed = self.0.iter().filter(|own| !self.floats(own));
+        fixed.map(local).collect()
+    }
+
+    /// The addresses that may float: each has no network of its own, or shares its network or its
+    /// interface with another address.
+    pub fn doubtful(&self) -> BTreeSet<IpAddr> {
+        let is_doubtful = |own: &&Assigned| {
+            let is_beside = |other: &Assigned| {
+                other.net.contains(&own.net.addr())
+                    || other.interface == own.interface
+                        && other.net.addr().is_ipv4() == own.net.addr().is_ipv4()
+                        && is_private(other.net.addr()) == is_private(own.net.addr())
+            };
+            own.net.prefix_len() == own.net.max_prefix_len() || self.before(own).any(is_beside)
+        };
+        let doubtful = self.0.iter().filter(is_doubtful);
+        doubtful.map(|own| own.net.addr()).collect()
+    }
+
+    /// Whether an address is on keepalived's own interface, or was added to the network of another.
+    fn floats(&self, own: &Assigned) -> bool {
+        let is_single = own.net.prefix_len() == own.net.max_prefix_len();
+        let surrounds = |other: &Assigned| {
+            other.net.contains(&own.net) && other.net.prefix_len() < own.net.prefix_len()
+        };
+        // The kernel lists IPv6 addresses newest first, so their order tells nothing.
+        let is_primary = |other: &Assigned| {
+            other.interface == own.interface
+                && other.net.addr().is_ipv4()
+                && other.net.contains(&own.net)
+        };
+        let is_added =
+            is_single && self.0.iter().any(surrounds) || self.before(own).any(is_primary);
+        own.interface.starts_with("vrrp") || is_added && !own.net.addr().is_loopback()
+    }
+
+    fn before(&self, own: &Assigned) -> impl Iterator<Item = &Assigned> {
+        self.0.iter().take_while(|other| other.net != own.net)
+    }
+}
+
 /// An address that a join source lists.
 #[derive(Debug, Clone, Copy)]
 pub struct JoinAddress {
@@ -87,6 +151,8 @@ pub struct JoinAddress {
 pub struct Machine {
     /// The addresses that `bind_addr` covers.
     pub addresses: Vec<LocalAddress>,
+    /// See [`Interfaces::doubtful`].
+    pub doubtful: BTreeSet<IpAddr>,
     /// The address of the last run, if the agent is a member of a cluster.
     pub kept: Option<LocalAddress>,
     /// The address that Consul would take, if there is one.
@@ -129,7 +195,10 @@ impl Machine {
         let mut candidates: BTreeSet<IpAddr> = usable.map(|own| own.ip).collect();
 
         let is_listed = |ip: &IpAddr| listed.iter().any(|one| one.ip == *ip);
-        if candidates.iter().any(is_listed) {
+        // Operators give all machines one floating address to join, and this machine may hold it now.
+        let may_float =
+            others.is_empty() && listed.iter().all(|one| self.doubtful.contains(&one.ip));
+        if candidates.iter().any(is_listed) && !may_float {
             candidates.retain(is_listed);
             if let Some(ip) = only_of_first_family(&candidates) {
                 return Ok(choice(ip, "a join source lists this machine under it"));
@@ -228,6 +297,7 @@ mod tests {
         Machine {
             only_private: only(ips.filter(|ip| ip.is_ipv4() && is_private(*ip))),
             addresses,
+            doubtful: BTreeSet::new(),
             kept: None,
             has_join_sources: true,
         }
@@ -327,5 +397,51 @@ mod tests {
     #[test]
     fn bytes_of_the_kept_address_are_pinned() {
         quorate_formats::pin::<LocalAddress>("record-address");
+    }
+
+    /// The choice of a machine with these `INTERFACE ADDRESS/PREFIX`, whose sources list only `listed`.
+    fn choice_beside(assigned: &[&str], listed: &str) -> Result<String, String> {
+        let parse = |text: &&str| {
+            let (interface, net) = text.split_once(' ').unwrap();
+            let (interface, net) = (interface.to_owned(), net.parse().unwrap());
+            Assigned { interface, net }
+        };
+        let interfaces = Interfaces(assigned.iter().map(parse).collect());
+        let machine = Machine {
+            addresses: interfaces.fixed(),
+            doubtful: interfaces.doubtful(),
+            kept: None,
+            only_private: None,
+            has_join_sources: true,
+        };
+        let ip = listed.parse().unwrap();
+        let chosen = machine.choose(&[JoinAddress { ip, from: Some(ip) }]);
+        chosen.map(|choice| choice.ip.to_string())
+    }
+
+    #[test]
+    fn floating_address_is_never_chosen() {
+        for floating in [
+            "eth0 10.5.0.30/32",
+            "eth0 10.5.0.30/24",
+            "vrrp.51 10.5.0.30/24",
+            "dummy0 10.5.0.30/32",
+        ] {
+            let chosen = choice_beside(&["eth0 10.5.0.1/24", floating], "10.5.0.30");
+            assert_eq!(chosen.as_deref(), Ok("10.5.0.1"), "{floating}");
+        }
+        for doubtful in ["eth0 10.9.0.30/24", "dummy0 10.9.0.30/32"] {
+            let error = choice_beside(&["eth0 10.5.0.1/24", doubtful], "10.9.0.30").unwrap_err();
+            assert!(error.contains("bind_addr"), "{doubtful}: {error}");
+        }
+    }
+
+    #[test]
+    fn second_card_is_chosen_if_it_is_the_only_listed_address() {
+        let cards = ["eth0 10.0.2.15/24", "eth1 192.168.56.10/24"];
+        assert_eq!(
+            choice_beside(&cards, "192.168.56.10").as_deref(),
+            Ok("192.168.56.10")
+        );
     }
 }

@@ -4,7 +4,6 @@
 //! `quorate::gossip=debug`. So the module `quorate_gossip::driver` logs as `quorate::gossip::driver`.
 
 // For the macros. A crate that logs does not depend on `tracing`, so it cannot bypass them.
-#[doc(hidden)]
 pub use tracing;
 
 pub use crate::{debug, error, info, trace, warn};
@@ -57,7 +56,6 @@ const fn after<'a>(prefix: &str, text: &'a str) -> Option<&'a str> {
 }
 
 /// Logs an event of this level, with the given target or else with that of the calling module.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! event {
     ($level:ident, target: $($event:tt)+) => { $crate::log::tracing::$level!(target: $($event)+) };

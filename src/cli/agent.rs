@@ -7,7 +7,7 @@ use quorate_base::host::{is_disk_full, raise_descriptor_limit};
 use quorate_base::telemetry::{self, Format, Level, Outputs};
 use quorate_base::types::chain;
 use quorate_config::{
-    self as config, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode, ProofKind, Unchecked,
+    self as config, Config, ConfigError, ConfigErrors, LogLevel, Mode, ProofKind, Unchecked,
 };
 use quorate_providers::Query;
 use tracing::warn;
@@ -52,7 +52,7 @@ async fn load_and_run(
         Format::Text
     };
     let outputs = outputs(&config, &mut warnings)?;
-    let log_level = telemetry::init_to(level(config.log_level), format, outputs)
+    let log_level = telemetry::init(level(config.log_level), format, outputs)
         .map_err(|error| Failure::new(format!("==> {error}")))?;
     raise_descriptor_limit();
     let has_address = Box::pin(await_address(&mut config)).await;
@@ -78,7 +78,7 @@ async fn load_and_run(
         set_log_level: Box::new(move |to| log_level.set(level(to))),
     };
     let mode = config.mode;
-    let agent = Box::pin(quorate_agent::run_agent(config, reload));
+    let agent = Box::pin(quorate_agent::run(config, reload));
     let ended = if mode == Mode::Server {
         agent.await
     } else {
@@ -88,7 +88,7 @@ async fn load_and_run(
 }
 
 /// Opens the configured log file and syslog output. A full disk only causes a warning.
-fn outputs(config: &AgentConfig, warnings: &mut Vec<String>) -> Result<Outputs, Failure> {
+fn outputs(config: &Config, warnings: &mut Vec<String>) -> Result<Outputs, Failure> {
     let mut outputs = Outputs::default();
     if let Some(path) = &config.log_file {
         match Outputs::default().with_file(path, config.log_rotation) {
@@ -115,7 +115,7 @@ pub(super) fn check_query(text: &str) -> Result<(), String> {
 ///
 /// Missing or conflicting settings are not reported, because a misspelt flag may have caused them.
 pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {
-    let errors = config::load_agent(matches, check_query).err();
+    let errors = config::load(matches, check_query).err();
     let errors = errors.iter().flat_map(ConfigErrors::iter);
     errors
         .filter(|error| matches!(error, ConfigError::Value { .. } | ConfigError::Shape { .. }))
@@ -134,7 +134,7 @@ fn in_one_line(errors: &ConfigErrors) -> String {
     texts.join("; ")
 }
 
-fn banner(config: &AgentConfig, world: &mut World) {
+fn banner(config: &Config, world: &mut World) {
     let is_server = config.mode == Mode::Server;
     world.out.line("==> Starting Quorate agent...");
     let mut line = |name: &str, value: String| world.out.line(format!("{name:>22}: {value}"));

@@ -207,15 +207,17 @@ fn only_default(name: &str) -> Result<String, &'static str> {
 
 fn token_in(path: &Path) -> Result<Token, String> {
     let fail = |error| format!("token file {}: {error}", path.display());
-    let mut token = String::new();
+    let mut bytes = Vec::new();
     let file = File::open(path).map_err(fail)?;
     let mut limited = file.take(TOKEN_BYTES_MAX + 1);
-    limited.read_to_string(&mut token).map_err(fail)?;
+    limited.read_to_end(&mut bytes).map_err(fail)?;
     if limited.limit() == 0 {
         let why = format!("larger than {} KiB", TOKEN_BYTES_MAX / 1024);
         return Err(fail(std::io::Error::other(why)));
     }
-    let token = token.trim_start_matches('\u{feff}').trim();
+    let text = quorate_providers::internal::decode_text(&bytes);
+    let text = text.map_err(|error| format!("token file {} {error}", path.display()))?;
+    let token = text.trim();
     // This is no error, because scripts also name a file where no token is needed.
     if token.is_empty() {
         quorate_http::Seen::note_empty_file();

@@ -1,14 +1,14 @@
 //! The rows of `status` about all agents: their versions, and their warnings by cause.
 
 use quorate_api::fleet::{Fleet, LEFT_SHOWN_FOR, NodeCount, WarningGroup};
-use quorate_autojoin::why::ListedWarning;
+use quorate_base::types::ListedWarning;
 use quorate_base::types::short_list;
 
 /// A label, and the text beside it.
 pub(super) type Row = (&'static str, String);
 
 const UNKNOWN_ADVICE: &str = "To do: If this lasts for two minutes, check that they reach the server \
-    port (8300), and that they and all servers run version 0.7 or later.";
+    port (8300).";
 
 pub(super) fn version_rows(fleet: &Fleet) -> Vec<Row> {
     let versions = fleet.versions.iter().rev();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WarnedWhyJson};
+use quorate_http::{Client, ClientError, SelfJson, Stats, WhyJson};
 use serde::de::DeserializeOwned;
 
 use super::connect::AgentOptions;
@@ -94,27 +94,24 @@ impl Info {
             }
             return Ok(DONE);
         }
-        let is_ready = if self.format.is_json() {
-            let why: DetailedWhyJson = fetch(&client, WHY).await?;
-            print_json(&why, world)?;
-            why.ready
+        let report: WhyJson = fetch(&client, WHY).await?;
+        if self.format.is_json() {
+            print_json(&report, world)?;
         } else {
-            let report: WarnedWhyJson = fetch(&client, WHY).await?;
             world.out.lines(why::lines(&report));
-            report.why.ready
-        };
-        Ok(if is_ready { DONE } else { NOT_READY })
+        }
+        Ok(if report.ready { DONE } else { NOT_READY })
     }
 
     /// Fetches the agent's state for one refresh of `-watch`.
     async fn frame(&self, client: &Client, is_drawn: bool) -> Result<Frame, Failure> {
         if self.why {
-            let report: WarnedWhyJson = fetch(client, WHY).await?;
-            let findings = report.other_findings().into_iter().map(|finding| {
+            let report: WhyJson = fetch(client, WHY).await?;
+            let findings = report.other_findings().map(|finding| {
                 let line = format!("{}: {}", finding.code, finding.line);
-                (finding.code, line)
+                (finding.code.clone(), line)
             });
-            let headline = ("why".to_owned(), why::headline(&report.why));
+            let headline = ("why".to_owned(), why::headline(&report));
             return Ok(Frame {
                 lines: findings.chain([headline]).collect(),
                 parts: vec![text(why::lines(&report))],

@@ -11,10 +11,9 @@ use super::{Failure, World};
 
 const PATH: &str = "/v1/operator/keyring";
 
-/// Backups hold no keyring, and a restore at bootstrap has no operator who could change the key again.
-const REMOVAL_NOTE: &str = "Note: new servers that restore a backup start with the gossip key of their \
-    secret file or `encrypt` setting. If that is the removed key, it then comes back. To prevent that, \
-    rotate the secret file with `quorate secure-join rotate`, or change `encrypt`.";
+/// Only servers with a secret file take the key from a backup.
+const REMOVAL_NOTE: &str = "Note: if `encrypt` names the removed key, change it too. A new agent would \
+    start with that key.";
 
 /// List and rotate the gossip encryption keys
 ///

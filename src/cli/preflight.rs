@@ -3,7 +3,7 @@
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use quorate_agent::preflight::{self, Check, CheckResult, Outcome};
 use quorate_base::types::hide_secrets;
-use quorate_config::{self as config, AgentConfig, Mode, Unchecked};
+use quorate_config::{self as config, Config, Mode, Unchecked};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -62,7 +62,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     Ok(if failed == 0 { DONE } else { FAILED })
 }
 
-fn load(matches: &ArgMatches, report: &mut impl FnMut(CheckResult)) -> Option<AgentConfig> {
+fn load(matches: &ArgMatches, report: &mut impl FnMut(CheckResult)) -> Option<Config> {
     let loaded = Unchecked::from_matches(matches).and_then(|settings| {
         for path in &settings.paths {
             if let Some(finding) = preflight::unread_environment(path) {
@@ -96,7 +96,7 @@ fn load(matches: &ArgMatches, report: &mut impl FnMut(CheckResult)) -> Option<Ag
     }
 }
 
-fn role(config: &AgentConfig) -> String {
+fn role(config: &Config) -> String {
     let node = format!(
         "{} in the datacenter {}",
         config.node_name, config.datacenter

@@ -5,10 +5,7 @@ use std::error::Error;
 
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
-use quorate_base::types::short_list;
 use quorate_http::{Client, ClientError};
-use quorate_state::Version;
-use quorate_state::enrolment::SINCE_0_8;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
@@ -265,12 +262,6 @@ impl Cluster {
                 client
                     .put("/v1/secure-join/rotate-ca", "", &[], Bytes::new())
                     .await?;
-                if let Some(names) = clients_without_chain(client).await {
-                    world.out.problem(format_args!(
-                        "Warning: {names} run a version before 0.8. Upgrade them, or restart the programs \
-                         that call them over HTTPS, before their certificates are renewed."
-                    ));
-                }
                 "Created a new node CA".to_owned()
             }
         };
@@ -281,15 +272,10 @@ impl Cluster {
 
 impl Create {
     fn body(&self) -> Value {
-        let mut body = json!({
+        json!({
             "TTL": self.ttl, "Uses": self.uses, "Node": self.node, "NodePrefix": self.node_prefix,
             "Services": self.grants.services, "Policies": self.grants.policies, "DNS": self.grants.dns,
-        });
-        // Agents of version 0.3 refuse the last three.
-        if let Some(fields) = body.as_object_mut() {
-            fields.retain(|_, value| *value != json!([]) && *value != json!(false));
-        }
-        body
+        })
     }
 }
 
@@ -309,34 +295,10 @@ async fn revoke(
     if !frees_name {
         return Ok(format!("Revoked {name}"));
     }
-    // An older agent only revokes. It responds with `true`, which is an error here.
     let renamed: String = got.json()?;
     Ok(format!(
         "Revoked {name} and freed the name; the machine is listed as {renamed}"
     ))
-}
-
-/// The running clients that do not show how the old CA vouches for the new one. This only adds a hint to a
-/// command that has succeeded.
-async fn clients_without_chain(client: &Client) -> Option<String> {
-    let got = client.get("/v1/agent/members", "", &[]).await.ok()?;
-    let members: Vec<Value> = got.json().ok()?;
-    let old = members.iter().filter(|member| {
-        let tag = |name| {
-            member
-                .pointer(name)
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-        };
-        let version = tag("/Tags/build")
-            .rsplit(':')
-            .next()
-            .and_then(Version::of_build);
-        tag("/Tags/role") == "node"
-            && member.get("Status") == Some(&json!(1))
-            && version < Some(SINCE_0_8)
-    });
-    Some(short_list(old.map(|member| cell(member.get("Name"))))).filter(|names| !names.is_empty())
 }
 
 /// Each request forgets some, and the last one none.
@@ -366,7 +328,7 @@ async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<String, C
     Ok(table::columns(&rows).join("\n"))
 }
 
-/// A table of where the nodes are, and of what they have shown. Servers before version 0.8 tell none of it.
+/// A table of where the nodes are, and of what they have shown.
 async fn details(client: &Client) -> Result<String, ClientError> {
     let nodes: Vec<Value> = client.get(NODES, "", &[]).await?.json()?;
     let header = [

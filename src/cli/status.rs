@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use quorate_api::backups::{Destination, Report};
 use quorate_api::fleet::FleetOverview;
-use quorate_autojoin::why::ListedWarning;
 use quorate_base::types::{ErrorKind, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
-use quorate_http::{AutopilotStateJson, Client, ClientError, Seen, WarnedWhyJson};
+use quorate_http::{AutopilotStateJson, Client, ClientError, Seen, WhyJson};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -66,8 +65,6 @@ struct Cluster {
     warning: Result<Vec<Check>, String>,
     backups: Result<Report, String>,
     fleet: Result<FleetOverview, String>,
-    /// Asked for only if `fleet` is unknown, as with a leader of 0.6.
-    leader_warnings: Vec<ListedWarning>,
 }
 
 impl Status {
@@ -79,7 +76,7 @@ impl Status {
             Box::pin(Cluster::fetch(&client, self.node.as_deref(), &done))
         );
         let report = report.map_err(Failure::context("Error querying agent"))?;
-        let code = if report.why.ready { DONE } else { NOT_READY };
+        let code = if report.ready { DONE } else { NOT_READY };
         if self.format.is_json() {
             print_json(&cluster.to_json(&report), world)?;
             return Ok(code);
@@ -97,10 +94,10 @@ impl Status {
 }
 
 /// The findings of the agent that answers. They need no leader.
-fn agent_rows(report: &WarnedWhyJson) -> Vec<Row> {
-    let mut rows = vec![("Agent", why::headline(&report.why))];
-    if !report.why.ready {
-        rows.extend(to_do(&report.why.advice));
+fn agent_rows(report: &WhyJson) -> Vec<Row> {
+    let mut rows = vec![("Agent", why::headline(report))];
+    if !report.ready {
+        rows.extend(to_do(&report.advice));
     }
     for finding in report.other_findings() {
         let label = match finding.result.as_str() {
@@ -110,6 +107,9 @@ fn agent_rows(report: &WarnedWhyJson) -> Vec<Row> {
         };
         rows.push((label, format!("{}: {}", finding.code, finding.line)));
         rows.extend(to_do(&finding.advice));
+    }
+    if !report.protection.is_empty() {
+        rows.push(("Security", report.protection.clone()));
     }
     if !report.open_api.is_empty() {
         let addresses = report.open_api.join(", ");
@@ -123,15 +123,12 @@ fn agent_rows(report: &WarnedWhyJson) -> Vec<Row> {
 
 /// Reads the agent's report until the servers have answered. If the agent is not ready, or loses its
 /// leader meanwhile, this ends the wait for them.
-async fn watch_agent(
-    client: &Client,
-    done: &CancellationToken,
-) -> Result<WarnedWhyJson, ClientError> {
+async fn watch_agent(client: &Client, done: &CancellationToken) -> Result<WhyJson, ClientError> {
     let _ends_the_wait = done.clone().drop_guard();
     loop {
         let pause = sleep(PATIENCE);
-        let report: WarnedWhyJson = fetch(client, "/v1/agent/why", &[]).await?;
-        if done.run_until_cancelled(pause).await.is_none() || !report.why.ready {
+        let report: WhyJson = fetch(client, "/v1/agent/why", &[]).await?;
+        if done.run_until_cancelled(pause).await.is_none() || !report.ready {
             return Ok(report);
         }
     }
@@ -152,11 +149,6 @@ impl Cluster {
             until(done, fetch(client, "/v1/operator/backups", &[])),
             until(done, fetch(client, "/v1/operator/fleet", &only)),
         );
-        let mut leader_warnings = Vec::new();
-        if state.is_ok() && fleet.is_err() {
-            let listed = until(done, fetch(client, "/v1/operator/warnings", &[])).await;
-            leader_warnings = listed.unwrap_or_default();
-        }
         done.cancel();
         Self {
             state,
@@ -164,11 +156,10 @@ impl Cluster {
             warning: warning.map(|checks| of_node(checks, node)),
             backups,
             fleet,
-            leader_warnings,
         }
     }
 
-    fn to_json(&self, agent: &WarnedWhyJson) -> Value {
+    fn to_json(&self, agent: &WhyJson) -> Value {
         json!({
             "Agent": agent,
             "Servers": or_error(&self.state),
@@ -213,7 +204,7 @@ impl Cluster {
     }
 
     /// The servers, the backups and the warnings of all agents.
-    fn leader_rows(&self, agent: &WarnedWhyJson) -> Vec<Row> {
+    fn leader_rows(&self, agent: &WhyJson) -> Vec<Row> {
         let mut rows = match &self.state {
             Ok(state) => servers(state),
             Err(error) => {
@@ -229,8 +220,7 @@ impl Cluster {
         }
         let shown: Vec<_> = agent
             .other_findings()
-            .into_iter()
-            .map(|own| (own.code, own.line))
+            .map(|own| (own.code.clone(), own.line.clone()))
             .collect();
         match &self.fleet {
             Ok(fleet) => {
@@ -241,16 +231,10 @@ impl Cluster {
             }
             Err(error) => rows.push(("Agents", format!("unknown, as are their warnings: {error}"))),
         }
-        for ListedWarning { code, line, advice } in &self.leader_warnings {
-            if !shown.contains(&(code.clone(), line.clone())) {
-                rows.push(("Warning", format!("{code} (on the leader): {line}")));
-                rows.extend(to_do(advice));
-            }
-        }
         rows
     }
 
-    fn check_rows(&self, agent: &WarnedWhyJson, shows_whole: bool) -> Vec<Row> {
+    fn check_rows(&self, agent: &WhyJson, shows_whole: bool) -> Vec<Row> {
         let unknown = |why: &str| vec![("Checks", format!("unknown: {why}"))];
         let seen = Seen::so_far();
         let hidden = if seen.has_token {
@@ -259,13 +243,13 @@ impl Cluster {
             "no token"
         };
         match (&self.critical, &self.warning) {
-            _ if !agent.why.formed => unknown("the agent is in no cluster"),
+            _ if !agent.formed => unknown("the agent is in no cluster"),
             (Err(error), _) | (_, Err(error)) => unknown(error),
             (Ok(critical), Ok(warning)) => {
                 let count = count_checks(critical, warning);
                 let mut rows = if seen.may_hide() {
                     unknown(hidden)
-                } else if agent.why.ready {
+                } else if agent.ready {
                     vec![("Checks", count)]
                 } else {
                     unknown(&format!(

@@ -9,7 +9,7 @@ use nix::unistd::{User, geteuid};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{Host as _, Real, open_regular};
 use quorate_base::tls::{ClusterSecret, Expiry, Settings};
-use quorate_config::{self as config, AgentConfig, CommandLine, Mode};
+use quorate_config::{self as config, CommandLine, Config, Mode};
 use quorate_server::enrol::Rules;
 
 use super::agent::check_query;
@@ -99,7 +99,7 @@ fn check_secret_file(path: &Path) -> Result<Option<String>, Failure> {
 
 /// Warns of the files that the agent could not read. Root can read every file, so for root this asks
 /// as the owner of the data directory.
-fn unreadable_files(paths: &[PathBuf], config: &AgentConfig) -> Vec<String> {
+fn unreadable_files(paths: &[PathBuf], config: &Config) -> Vec<String> {
     let enrolment = &config.enrolment;
     let tokens = [
         &enrolment.secure_join.token_file,
@@ -141,7 +141,7 @@ fn unreadable_files(paths: &[PathBuf], config: &AgentConfig) -> Vec<String> {
 }
 
 /// The owner of the data directory, or of the folder in which it will be created.
-fn data_owner(config: &AgentConfig) -> Option<User> {
+fn data_owner(config: &Config) -> Option<User> {
     let mut folders = config.data_dir.as_ref()?.ancestors();
     let found = folders.find_map(|folder| folder.metadata().ok())?;
     User::from_uid(found.uid().into()).ok()?

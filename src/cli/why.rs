@@ -1,6 +1,6 @@
 //! Prints why an agent is not ready to serve requests.
 
-use quorate_http::{SourceJson, WarnedWhyJson, WhyJson};
+use quorate_http::{SourceJson, WhyJson};
 
 /// Width of the label column in the output of `info -why`, including padding.
 pub(super) const INDENT: usize = 11;
@@ -8,9 +8,7 @@ pub(super) const INDENT: usize = 11;
 /// Formats the report on why an agent is not ready. After a summary line, the report explains the
 /// problem, what is missing and what to do. It ends with the status of each source of join
 /// addresses. A `retry_join` entry is one such source.
-pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
-    let why = &report.why;
-    let findings = report.other_findings();
+pub(super) fn lines(why: &WhyJson) -> Vec<String> {
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];
     let mut row = |name: &str, text: &str| {
@@ -23,12 +21,12 @@ pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
     if !why.line.starts_with(&why.meaning) {
         row("meaning", &why.meaning);
     }
-    row("cause", &report.cause);
+    row("cause", &why.cause);
     row("missing", &why.missing.join(", "));
-    if !why.ready || findings.is_empty() {
+    if !why.ready || why.other_findings().next().is_none() {
         row("to do", &why.advice);
     }
-    for finding in &findings {
+    for finding in why.other_findings() {
         row(
             &finding.result,
             &format!("{}: {}", finding.code, finding.line),
@@ -42,14 +40,13 @@ pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
 }
 
 /// Like [`lines`], without the details that say nothing about what to do.
-pub(super) fn advice(report: &WarnedWhyJson) -> Vec<String> {
-    let why = &report.why;
+pub(super) fn advice(why: &WhyJson) -> Vec<String> {
     let mut lines = vec![headline(why)];
     if !why.ready {
         lines.push(format!("  {:<8} {}", "to do", why.advice));
     }
     // A finding without advice is an effect of an earlier one.
-    let findings = report.other_findings().into_iter();
+    let findings = why.other_findings();
     for finding in findings.filter(|finding| !finding.advice.is_empty()) {
         lines.push(format!(
             "  {:<8} {}: {}",

@@ -19,7 +19,7 @@ pub struct AclConfig {
     /// `acl.enable_key_list_policy`.
     pub guards_key_lists: bool,
     /// `acl.enable_token_persistence`.
-    pub persists_tokens: bool,
+    pub persists_tokens: Option<bool>,
     /// `primary_datacenter`, in lower case.
     pub primary: Option<String>,
     /// `acl.enable_token_replication`.
@@ -46,7 +46,7 @@ impl Default for AclConfig {
             policy_ttl: Duration::from_secs(30),
             role_ttl: Duration::ZERO,
             guards_key_lists: false,
-            persists_tokens: false,
+            persists_tokens: None,
             primary: None,
             replicates_tokens: false,
             initial_management: None,

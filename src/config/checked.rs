@@ -6,21 +6,24 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_base::telemetry::{Facility, Rotation};
-use quorate_base::tls;
+use quorate_base::tls::{self, Tls, TlsError};
 use quorate_base::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
+use super::limits::AuditConfig;
 use super::macros::{with_unset, words};
+use super::network::{GossipLan, WanConfig};
+use super::secret::SecretConfig;
 use super::{
-    AgentConfig, ApiAddress, ApiPlace, ApiPort, Definitions, DnsConfig, GossipKey, HttpConfig,
-    ScriptChecks, Setting, TelemetryConfig, TlsBlocks, TlsExtras, UiConfig, UnixSockets,
+    AclConfig, ApiAddress, ApiPlace, ApiPort, BackupConfig, CloudConfig, Definitions, DnsConfig,
+    EnrolmentConfig, GossipKey, HttpConfig, LoadedFiles, RateConfig, SETTINGS, ScriptChecks,
+    Setting, TelemetryConfig, TlsBlocks, UiConfig, UnixSockets,
 };
 
 with_unset! {
-    /// The configuration of an agent. Each field holds the setting of the same name. See
-    /// [`SETTINGS`](super::SETTINGS) for flags and defaults. Get a `Config` from
-    /// [`load`](super::load) and modify it. It gains no more fields: settings that were added after
-    /// version 0.2 have their defaults in an agent that is started from it.
+    /// The validated settings of an agent. A program gets them from [`load`](super::load), and
+    /// changes them through flags and files.
+    // Each field holds the setting of the same name; `SETTINGS` has the flags and the defaults.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Config {
         /// Name of this node; by default the host name.
@@ -90,8 +93,6 @@ with_unset! {
         /// The `tls` block as configured. Use [`Config::tls_of_rpc`] for the settings in effect on
         /// the server port.
         pub tls: TlsBlocks,
-        /// `tls.https` and the `ca_path` of each block.
-        pub tls_extras: TlsExtras,
         /// The address that gossip and the server's RPC port listen on.
         pub bind_addr: IpAddr = Ipv4Addr::UNSPECIFIED.into(),
         /// The setting `serf_lan`, which overrides `bind_addr` for gossip.
@@ -166,39 +167,84 @@ with_unset! {
         pub syslog_facility: Facility,
         /// Where metrics are sent.
         pub telemetry: TelemetryConfig,
+        /// Whether the operator set `retry_interval`, even if to its default.
+        pub has_retry_interval: bool,
+        pub gossip_lan: GossipLan,
+        pub wan: WanConfig,
+        pub enrolment: EnrolmentConfig,
+        pub acl: AclConfig,
+        pub secret: SecretConfig,
+        pub rates: RateConfig,
+        pub audit: AuditConfig,
+        pub cloud: CloudConfig,
+        pub backup: BackupConfig,
+        /// Sentences that name the settings that have no effect, and what they lack.
+        pub without_effect: Vec<String>,
+        /// Whether a list of addresses leaves out an interface that had no address when it was read.
+        pub lacks_interface: bool,
+        /// Whether no setting names the advertised address. Until the agent has picked one,
+        /// `advertise_addr` is the machine's only private address, or else unspecified.
+        pub picks_address: bool,
+        pub files: LoadedFiles,
     }
 }
 
+// These methods serve our other crates, and are no promise to programs.
+#[doc(hidden)]
 impl Config {
     /// Returns all settings and their values, structured like a JSON configuration file. Secrets
     /// and credentials are redacted.
     pub fn describe(&self) -> Value {
-        AgentConfig::from(self.clone()).describe()
+        let mut shown = Map::new();
+        for setting in SETTINGS {
+            if let Some(show) = setting.show {
+                put(&mut shown, setting.key, show(self));
+            }
+        }
+        Value::Object(shown)
     }
 
     /// Returns the settings whose values differ between `self` and `other`. Secret settings are
     /// compared too.
     pub fn differences(&self, other: &Self) -> Vec<&'static Setting> {
-        AgentConfig::from(self.clone()).differences(&other.clone().into())
+        let differs = |setting: &&Setting| {
+            (setting.differs)(self, other)
+                || setting.show.is_some_and(|show| show(self) != show(other))
+        };
+        SETTINGS.iter().filter(differs).collect()
     }
 
     /// The TLS settings for the server port: `tls.internal_rpc`, falling back to `tls.defaults`.
     pub fn tls_of_rpc(&self) -> tls::Settings {
         let domain = self.dns.domain.trim_end_matches('.');
         let server_name = format!("server.{}.{domain}", self.datacenter);
-        self.tls.of_rpc(&self.tls_extras, self.mode, server_name)
+        self.tls.of_rpc(self.mode, server_name)
     }
 
     /// The TLS settings for the HTTPS API: `tls.https`, falling back to `tls.defaults`. Empty if
     /// the HTTPS port is off or has no certificate.
     pub fn tls_of_https(&self) -> tls::Settings {
-        let settings = self.tls.of_https(&self.tls_extras);
+        let settings = self.tls.of_https();
         let is_served = self.https_port.is_some() && settings.cert_file.is_some();
         if is_served {
             settings
         } else {
             tls::Settings::default()
         }
+    }
+
+    /// Whether the HTTPS port is served with a certificate that the cluster issues.
+    pub fn awaits_https_certificate(&self) -> bool {
+        let is_issued = self.enrolment.proof_kind().is_some() || self.secret.is_set();
+        is_issued && self.tls_of_https().cert_file.is_none()
+    }
+
+    /// Loads the certificates of the HTTPS port.
+    pub fn load_https(&self) -> Result<Tls, TlsError> {
+        if self.awaits_https_certificate() && self.https_port.is_some() {
+            return Tls::load_awaiting(&self.tls.of_https(), true);
+        }
+        Tls::load(&self.tls_of_https())
     }
 
     /// The TLS client settings for health checks: the CA to trust and the certificate to present.
@@ -229,7 +275,6 @@ impl Config {
 
     /// The address to bind for a configured one. If the agent advertises an IPv6 address, `0.0.0.0`
     /// stands for both families, as it always does in Consul.
-    #[doc(hidden)]
     pub const fn listen_ip(&self, configured: IpAddr) -> IpAddr {
         if configured.is_unspecified() && self.advertise_addr.is_ipv6() {
             return IpAddr::V6(std::net::Ipv6Addr::UNSPECIFIED);
@@ -266,10 +311,8 @@ impl Config {
     /// Returns the addresses that the API listens on. Plain HTTP addresses come before HTTPS
     /// addresses. Empty if both protocols are disabled.
     pub fn api_ports(&self) -> Vec<ApiPort> {
-        self.api_ports_with(self.tls_of_https().cert_file.is_some())
-    }
-
-    pub(super) fn api_ports_with(&self, has_certificate: bool) -> Vec<ApiPort> {
+        let has_certificate =
+            self.tls_of_https().cert_file.is_some() || self.awaits_https_certificate();
         let https_port = self.https_port.filter(|_| has_certificate);
         let mut ports = Vec::new();
         for (port, is_tls) in [(self.ports.http, false), (https_port, true)] {
@@ -295,6 +338,20 @@ impl Config {
                 ApiPlace::Socket(_) => None,
             })
             .collect()
+    }
+}
+
+/// Inserts a value at a dotted path: `ports.http` becomes `{"ports": {"http": value}}`.
+fn put(shown: &mut Map<String, Value>, key: &str, value: Value) {
+    let Some((block, rest)) = key.split_once('.') else {
+        shown.insert(key.to_owned(), value);
+        return;
+    };
+    let block = shown
+        .entry(block)
+        .or_insert_with(|| Value::Object(Map::new()));
+    if let Value::Object(block) = block {
+        put(block, rest, value);
     }
 }
 

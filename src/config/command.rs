@@ -189,11 +189,7 @@ impl CommandLine {
                 };
                 (mask::query(&extra), hint)
             };
-        Some(if hint.is_empty() {
-            ConfigError::Arguments { arguments }
-        } else {
-            ConfigError::MisplacedArguments { arguments, hint }
-        })
+        Some(ConfigError::Arguments { arguments, hint })
     }
 }
 

@@ -8,7 +8,7 @@ use figment::value::{Dict, Value};
 use quorate_base::types::parse_switch;
 
 use super::place::Place;
-use super::settings::{Kind, Setting};
+use super::settings::{ANY_PORT, Kind, Setting};
 use super::syntax::{self, Entry, Tree};
 use super::{definition, mask};
 
@@ -36,6 +36,13 @@ pub(super) fn decode(setting: &Setting, tree: Tree, place: &Place) -> Decoded {
             Ok(vec![(cut_pair(&pair), place.clone())])
         }
         (Kind::Map, tree) => decode_map(tree, place),
+        (_, Tree::Text(text))
+            if text == ANY_PORT
+                && setting.key.starts_with("ports.")
+                && setting.key != "ports.serf_wan" =>
+        {
+            Ok(vec![(Value::from(text), place.clone())])
+        }
         (kind, tree) => {
             let scalar = match kind {
                 Kind::Switch => to_switch(&tree).map(Value::from),

@@ -21,10 +21,20 @@ with_unset! {
         pub alt_domain: Option<String>,
         /// Upstream DNS servers for names outside `domain` and `alt_domain`.
         pub recursors: Vec<SocketAddr>,
+        /// `dns_config.trusted_cidrs`.
+        pub trusted: Vec<ipnet::IpNet>,
         /// Whether followers may answer as well as the leader.
         pub allow_stale: bool,
         /// The maximum staleness of a follower's data when that follower answers a DNS query.
         pub max_stale: Duration,
+        /// Whether answers come from the agent's cache.
+        pub use_cache: bool,
+        /// The maximum age of a cached result; zero for no limit.
+        pub cache_max_age: Duration,
+        /// Whether a service lookup prefers the instances in this agent's zone.
+        pub prefer_zone: bool,
+        /// How many nodes in the zone need a passing instance for that.
+        pub prefer_zone_min: usize,
         /// The TTL of answers about nodes.
         pub node_ttl: Duration,
         /// Maps a service name to the TTL of its DNS answers. A key such as `web*` matches by

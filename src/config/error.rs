@@ -139,24 +139,9 @@ pub enum ConfigError {
         /// The limit.
         max: usize,
     },
-    /// Unexpected positional arguments.
-    #[error("Unexpected extra arguments: [{arguments}]")]
-    Arguments {
-        /// The words, without secrets.
-        arguments: String,
-    },
-    /// No longer returned. Version 0.1 used this error for Consul settings that Quorate lacks.
-    /// `config::settings` now defines how each of those settings is handled.
-    #[error("{place}: invalid config key {key}: Consul has this setting, quorate does not")]
-    NotHere {
-        /// Where it was set.
-        place: String,
-        /// Its name.
-        key: String,
-    },
     /// Unexpected positional arguments, with a hint at the probable cause.
     #[error("Unexpected extra arguments: [{arguments}]{hint}")]
-    MisplacedArguments {
+    Arguments {
         /// The words, separated by spaces.
         arguments: String,
         /// A suggested correction, if the user's intent can be guessed.

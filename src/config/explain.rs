@@ -8,7 +8,7 @@ use super::error::ConfigErrors;
 use super::machine::Machine;
 use super::merged::{Merged, plain_text};
 use super::settings::{self, Setting, Verdict};
-use super::{AgentConfig, QueryCheck, load_given, mask};
+use super::{Config, QueryCheck, load_given, mask};
 
 /// The value of one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub fn explain(
         .collect())
 }
 
-fn one(setting: &Setting, config: &AgentConfig, merged: &Merged) -> Option<Explained> {
+fn one(setting: &Setting, config: &Config, merged: &Merged) -> Option<Explained> {
     let from = merged.places(setting.key);
     let is_default = from.iter().all(|place| place == "default");
     let note = match setting.verdict {

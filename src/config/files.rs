@@ -4,9 +4,10 @@ use std::fs;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use quorate_base::acl::DefaultPolicy;
 use quorate_base::host::open_regular;
 use quorate_base::types::short_list;
-use quorate_providers::decode_text;
+use quorate_providers::internal::decode_text;
 
 use super::error::ConfigError;
 use super::layer::Layers;
@@ -15,6 +16,7 @@ use super::place::Place;
 use super::report::Report;
 use super::settings;
 use super::syntax::Format;
+use super::{Config, Mode};
 
 /// Maximum size of a configuration file, in bytes. This is a hundred times the size of the longest
 /// example in Consul's documentation.
@@ -44,6 +46,34 @@ pub(super) fn find(paths: &[PathBuf], format: Option<Format>, report: &mut Repor
     }
     warn_of_subfolders(paths, &found, report);
     found
+}
+
+/// Refuses a server that would start open beside a secret file, which was surely meant to secure it.
+pub(super) fn refuse_unused_secret(paths: &[PathBuf], config: &Config, report: &mut Report) {
+    let denies = config.acl.default_policy() == Some(DefaultPolicy::Deny);
+    if config.mode != Mode::Server || config.dev || config.secret.is_set() || denies {
+        return;
+    }
+    let folders = paths.iter().filter_map(|path| {
+        if path.is_dir() {
+            Some(path.as_path())
+        } else {
+            path.parent()
+        }
+    });
+    if let Some(file) = folders
+        .map(|it| it.join("cluster.secret"))
+        .find(|it| it.is_file())
+    {
+        let file = file.display();
+        report.error(ConfigError::Conflict {
+            text: format!(
+                "this server would start without protection, because no setting names {file}"
+            ),
+            from: "name it with -secret-file or secure_join.secret_file, or move it elsewhere"
+                .to_owned(),
+        });
+    }
 }
 
 /// Warns of services in subfolders. Kubernetes keeps the real files in hidden ones.
@@ -174,14 +204,9 @@ fn read(path: &Path) -> Result<String, ConfigError> {
             max_bytes: FILE_BYTES_MAX,
         });
     }
-    decode_text(&bytes).map_err(|error| {
-        let line = error
-            .line
-            .map_or_else(String::new, |line| format!(":{line}"));
-        ConfigError::Syntax {
-            place: format!("{}{line}", shown(path)),
-            why: format!("the file {}", error.why),
-        }
+    decode_text(&bytes).map_err(|error| ConfigError::Syntax {
+        place: shown(path),
+        why: format!("the file {error}"),
     })
 }
 

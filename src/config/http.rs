@@ -71,6 +71,8 @@ pub struct HttpConfig {
     pub block_endpoints: Vec<String>,
     /// The client networks from which write requests are allowed; empty allows all.
     pub allow_write_from: Vec<IpNet>,
+    /// `http_config.allowed_hosts`.
+    pub allowed_hosts: Vec<String>,
     /// Whether `?cached` uses the cache.
     pub use_cache: bool,
     /// Maximum number of connections from one address; 0 for no limit.
@@ -99,6 +101,7 @@ impl Default for HttpConfig {
             response_headers: BTreeMap::new(),
             block_endpoints: Vec::new(),
             allow_write_from: Vec::new(),
+            allowed_hosts: Vec::new(),
             use_cache: true,
             max_conns_per_client: 200,
             handshake_within: Duration::from_secs(5),

@@ -12,9 +12,9 @@
 
 mod acl;
 mod acl_rules;
-mod agent;
 mod backup;
 mod checked;
+mod cloud;
 mod command;
 mod decode;
 mod definition;
@@ -34,6 +34,7 @@ mod macros;
 mod mask;
 mod merged;
 mod nearest;
+mod network;
 mod place;
 mod report;
 mod rule_forms;
@@ -51,10 +52,10 @@ mod token_rule;
 
 pub use acl::{AclConfig, DownPolicy};
 pub use acl_rules::AclRules;
-pub use agent::{AgentConfig, CloudConfig, DnsCache};
 pub use backup::BackupConfig;
 pub(crate) use backup::Destinations;
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
+pub use cloud::CloudConfig;
 pub use command::{CommandLine, command};
 pub use dns::{DnsConfig, RecursorStrategy, Soa};
 pub use enrolment::{
@@ -74,9 +75,9 @@ pub use quorate_base::types::parse_switch;
 pub use rule_forms::{AZURE_AUDIENCE, azure_application};
 pub use secret::GossipKey;
 pub use services::{Definitions, ScriptChecks, UiConfig};
-pub use settings::{Group, Kind, SETTINGS, Setting};
+pub use settings::{Kind, SETTINGS, Setting};
 pub use telemetry::TelemetryConfig;
-pub use tls::{TlsBlock, TlsBlocks, TlsExtras};
+pub use tls::{TlsBlock, TlsBlocks};
 pub use token_rule::TokenRule;
 
 use std::path::PathBuf;
@@ -104,51 +105,36 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
-/// Like [`Loaded`], with all settings.
-#[derive(Debug)]
-pub struct LoadedAgent {
-    pub config: AgentConfig,
-    pub warnings: Vec<String>,
-}
+/// The other name of [`Config`], which the examples show too.
+pub type AgentConfig = Config;
 
 /// Loads the configuration from the agent's flags and from the files named in those flags.
-/// `matches` is the result of parsing the arguments with [`command()`]. A setting for which
-/// [`Config`] has no field causes a warning; [`AgentConfig::load`] takes all settings.
+/// `matches` is the result of parsing the arguments with [`command()`]. On a machine without
+/// exactly one private address, a setting has to name the advertised one.
 ///
 /// # Errors
 /// Every error in the configuration.
 pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, ConfigErrors> {
-    let loaded = load_agent(matches, check_query)?;
-    if loaded.config.acl.default_policy() == Some(quorate_base::acl::DefaultPolicy::Deny) {
-        return Err(ConfigErrors::one(ConfigError::Conflict {
-            text: "acl.default_policy = \"deny\" is not supported here".to_owned(),
-            from: "a program that enforces ACLs uses `AgentConfig::load`".to_owned(),
-        }));
-    }
-    let kind = loaded.config.enrolment.proof_kind();
-    if kind.is_some_and(|kind| kind != ProofKind::AclToken) {
-        return Err(ConfigErrors::one(ConfigError::Conflict {
-            text: "auto_config and secure_join are not supported here".to_owned(),
-            from: "a program that enrols uses `AgentConfig::load`".to_owned(),
-        }));
-    }
-    let mut warnings = loaded.warnings;
-    let config = loaded.config.into_base(&mut warnings);
-    Ok(Loaded { config, warnings })
-}
-
-/// Like [`load`], with all settings.
-pub fn load_agent(
-    matches: &ArgMatches,
-    check_query: QueryCheck,
-) -> Result<LoadedAgent, ConfigErrors> {
     let loaded = Unchecked::from_matches(matches)?.check(check_query)?;
     for_embedding(loaded, &Machine::here())
 }
 
+impl Config {
+    /// Calls [`load`], and returns the configuration and its warnings as a pair.
+    ///
+    /// # Errors
+    /// Every error in the configuration.
+    pub fn load(
+        matches: &ArgMatches,
+        check_query: QueryCheck,
+    ) -> Result<(Self, Vec<String>), ConfigErrors> {
+        load(matches, check_query).map(|loaded| (loaded.config, loaded.warnings))
+    }
+}
+
 /// Only `quorate agent` picks its address and watches its files. Other programs need a default
 /// address.
-fn for_embedding(mut loaded: LoadedAgent, machine: &Machine) -> Result<LoadedAgent, ConfigErrors> {
+fn for_embedding(mut loaded: Loaded, machine: &Machine) -> Result<Loaded, ConfigErrors> {
     if loaded.config.advertise_addr.is_unspecified() {
         return Err(ConfigErrors::one(
             machine.no_default_address(loaded.config.bind_addr),
@@ -159,25 +145,16 @@ fn for_embedding(mut loaded: LoadedAgent, machine: &Machine) -> Result<LoadedAge
     Ok(loaded)
 }
 
-/// Validates configuration files and directories, and returns the warnings. `format` is
-/// the value of `-config-format`, if given.
+/// Validates configuration files and directories, and returns their settings and warnings. `format`
+/// is the value of `-config-format`, if given.
 ///
 /// # Errors
 /// Returns every error found. Validation does not depend on the local host name or addresses.
-pub fn load_files(
-    paths: &[PathBuf],
-    format: Option<&str>,
-    check_query: QueryCheck,
-) -> Result<Vec<String>, ConfigErrors> {
-    check_files(paths, format, check_query).map(|(_config, warnings)| warnings)
-}
-
-/// Like [`load_files`], but also returns the settings.
 pub fn check_files(
     paths: &[PathBuf],
     format: Option<&str>,
     check_query: QueryCheck,
-) -> Result<(AgentConfig, Vec<String>), ConfigErrors> {
+) -> Result<(Config, Vec<String>), ConfigErrors> {
     if paths.is_empty() {
         return Err(ConfigErrors::one(ConfigError::NoFiles));
     }
@@ -193,7 +170,7 @@ impl CommandLine {
     pub fn check_anywhere(
         self,
         check_query: QueryCheck,
-    ) -> Result<(AgentConfig, Vec<String>), ConfigErrors> {
+    ) -> Result<(Config, Vec<String>), ConfigErrors> {
         let (loaded, _merged) = load_given(self, check_query, &Machine::any())?;
         let flaws = loaded.config.enrolment.secure_join.flaws().into_iter();
         let flaws = flaws.map(|(text, from)| ConfigError::Conflict { text, from });
@@ -214,14 +191,14 @@ pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, Config
         ..CommandLine::default()
     };
     let (loaded, _merged) = load_given(given, |_| Ok(()), &Machine::any())?;
-    Ok(loaded.config.base.definitions.services)
+    Ok(loaded.config.definitions.services)
 }
 
 fn load_given(
     given: CommandLine,
     check_query: QueryCheck,
     machine: &Machine,
-) -> Result<(LoadedAgent, Merged), ConfigErrors> {
+) -> Result<(Loaded, Merged), ConfigErrors> {
     Unchecked::read(given)?.check_on(machine, check_query)
 }
 
@@ -315,7 +292,7 @@ impl Unchecked {
             .any(|expanded| expanded.split_whitespace().any(is_ipv6))
     }
 
-    pub fn check(self, check_query: QueryCheck) -> Result<LoadedAgent, ConfigErrors> {
+    pub fn check(self, check_query: QueryCheck) -> Result<Loaded, ConfigErrors> {
         let lacks_interface = self.missing_interface().is_some_and(|it| it.is_optional);
         let mut files = self.files.clone();
         let (mut loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
@@ -329,7 +306,7 @@ impl Unchecked {
         self,
         machine: &Machine,
         check_query: QueryCheck,
-    ) -> Result<(LoadedAgent, Merged), ConfigErrors> {
+    ) -> Result<(Loaded, Merged), ConfigErrors> {
         let Self {
             merged,
             mut report,
@@ -340,6 +317,9 @@ impl Unchecked {
         let found = report.errors.len();
         let checked = settings::read(&merged, machine, check_query, dev, &mut report);
         report.drop_consequences(found);
+        if let Some(config) = &checked {
+            files::refuse_unused_secret(&paths, config, &mut report);
+        }
         let Report {
             errors, warnings, ..
         } = report;
@@ -351,7 +331,7 @@ impl Unchecked {
         if config.auto_reload_config {
             config.config_paths = paths;
         }
-        Ok((LoadedAgent { config, warnings }, merged))
+        Ok((Loaded { config, warnings }, merged))
     }
 }
 

@@ -6,6 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use if_addrs::{IfAddr, get_if_addrs};
 use nix::ifaddrs::getifaddrs;
+use procfs_core::FromRead as _;
+use procfs_core::net::RouteEntries;
 use quorate_base::types::{NodeId, short_list};
 use ring::digest::{SHA512, digest};
 
@@ -28,8 +30,8 @@ pub(super) struct Machine {
 impl Machine {
     /// This machine.
     pub(super) fn here() -> Self {
-        let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
-        let default = default_interface(&routes);
+        let routes = RouteEntries::from_file("/proc/net/route").ok();
+        let default = routes.as_ref().and_then(default_interface);
         let flags = flags();
         let found = get_if_addrs().into_iter().flatten();
         Self {
@@ -177,17 +179,9 @@ impl Machine {
 
 /// Returns the name of the interface that carries the default route. If there are several default
 /// routes, the lowest metric wins.
-///
-/// `routes` is the kernel's routing table as text. Counting from 0, the columns used are the
-/// interface (0), destination (1), metric (6) and netmask (7). Addresses are hexadecimal.
-fn default_interface(routes: &str) -> Option<&str> {
-    let defaults = routes.lines().filter_map(|line| {
-        let columns: Vec<&str> = line.split_whitespace().collect();
-        let is_default = columns.get(1) == Some(&"00000000") && columns.get(7) == Some(&"00000000");
-        let metric: u32 = columns.get(6)?.parse().ok()?;
-        is_default.then_some((metric, *columns.first()?))
-    });
-    Some(defaults.min_by_key(|(metric, _)| *metric)?.1)
+fn default_interface(routes: &RouteEntries) -> Option<&str> {
+    let defaults = routes.0.iter().filter(|route| route.mask.is_unspecified());
+    Some(&defaults.min_by_key(|route| route.metrics)?.iface)
 }
 
 fn interface(
@@ -264,8 +258,9 @@ docker0	000011AC	00000000	0001	0	0	0	0000FFFF	0	0	0
 wlan0	00000000	0102000A	0003	0	0	600	00000000	0	0	0
 ens5	00000000	0102000A	0003	0	0	100	00000000	0	0	0
 ";
-        assert_eq!(default_interface(table), Some("ens5"));
-        assert_eq!(default_interface(""), None);
+        let routes = |table: &str| RouteEntries::from_read(table.as_bytes()).unwrap();
+        assert_eq!(default_interface(&routes(table)), Some("ens5"));
+        assert_eq!(default_interface(&routes("")), None);
     }
 
     #[test]

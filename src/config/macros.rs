@@ -5,7 +5,7 @@
 /// starts as `expr`. Other fields start with their type's default.
 ///
 /// The struct does not implement `Default`, because that would make the blank value public. The
-/// blank value is not a valid configuration.
+/// blank value is not a valid configuration. The fields are hidden, because only our crates read them.
 macro_rules! with_unset {
     (@value) => { Default::default() };
     (@value $value:expr) => { $value };
@@ -14,7 +14,7 @@ macro_rules! with_unset {
     }) => {
         $(#[$meta])*
         pub struct $name {
-            $($(#[$doc])* pub $field: $type,)+
+            $($(#[$doc])* #[doc(hidden)] pub $field: $type,)+
         }
 
         impl $name {

@@ -72,7 +72,6 @@ impl GossipKey {
     ///
     /// # Errors
     /// Fails if the encoding or length is invalid. The message never includes any part of the key.
-    #[doc(hidden)]
     pub fn parse(text: &str) -> Result<Self, String> {
         const HOW: &str = "generate one with `quorate keygen`";
         let text: String = text.split_whitespace().collect();

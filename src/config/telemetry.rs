@@ -35,7 +35,6 @@ impl Default for TelemetryConfig {
 
 impl TelemetryConfig {
     /// Prepends `metrics_prefix` to the name of a metric.
-    #[doc(hidden)]
     pub fn name(&self, name: &str) -> String {
         match self.metrics_prefix.as_str() {
             "" => name.to_owned(),
@@ -45,7 +44,6 @@ impl TelemetryConfig {
 
     /// Whether a metric passes `prefix_filter`. The longest matching prefix decides. If that prefix
     /// is both allowed and blocked, the metric is blocked.
-    #[doc(hidden)]
     pub fn allows(&self, name: &str) -> bool {
         let matching = self.prefix_filter.iter().filter_map(|rule| {
             let (sign, prefix) = rule.split_at_checked(1)?;

@@ -9,7 +9,7 @@
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
-mod catalog;
+mod backend;
 mod datagrams;
 mod encode;
 mod lookup;
@@ -24,7 +24,7 @@ pub mod tcp;
 mod udp;
 pub mod zone;
 
-pub use catalog::{Backend, Catalog, Found, ZonePreference};
+pub use backend::{Backend, ZonePreference};
 pub use ports::{DnsError, Ports};
 pub use responder::answer;
 

@@ -9,7 +9,8 @@ use futures_util::future::{BoxFuture, join_all};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{Name, Record, RecordType};
 use quorate_api::query::{self, Typed};
-use quorate_api::{Consistency, ErrorKind, Options, ReadResult, Reader};
+use quorate_api::{Consistency, ErrorKind, Options, ReadResult, Reader, Resolution};
+use quorate_base::acl::{Authorizer, Level, Resource};
 use quorate_base::log::debug;
 use quorate_base::types::duration;
 use quorate_state::{Instance, PreparedAnswer, PreparedRead};
@@ -83,7 +84,7 @@ impl Responder {
 
     /// The zone for the records of a datacenter.
     fn zone_of(&self, datacenter: &str, question: &Question<'_>) -> Result<Zone, ResponseCode> {
-        let wan = self.backend.reader.wan().ok_or(ResponseCode::NXDomain)?;
+        let wan = self.backend.reader.wan();
         let is_translated = wan.translates() && datacenter != self.datacenter;
         let zone = question.zone.in_datacenter(datacenter, is_translated);
         zone.ok_or(ResponseCode::NXDomain)
@@ -96,14 +97,48 @@ impl Responder {
         target: Target,
         question: &Question<'_>,
     ) -> Result<Records, ResponseCode> {
+        match self.found(reader, &target, question).await {
+            Err(ResponseCode::NXDomain) => Err(Box::pin(self.absent(Some(&target))).await),
+            found => found,
+        }
+    }
+
+    /// The code for a target, or an address, that was not found. Only a token that could have seen it may
+    /// deny that it exists. The rights alone decide, so the code tells nothing about hidden names.
+    pub(super) async fn absent(&self, target: Option<&Target>) -> ResponseCode {
+        let sees = |rights: &Authorizer| match target {
+            Some(Target::Nothing | Target::Address(_)) => true,
+            Some(Target::Node(name)) => rights.allows(Resource::Node, Level::Read, name),
+            Some(Target::Service { name, .. }) => {
+                rights.allows(Resource::Service, Level::Read, name)
+                    && rights.reads_all(Resource::Node)
+            }
+            Some(Target::Query(_)) | None => rights.reads_all(Resource::Node),
+        };
+        if matches!(target, Some(Target::Nothing)) {
+            return ResponseCode::NXDomain;
+        }
+        match self.backend.reader.authorizer(Resolution::Cached).await {
+            Ok(rights) if sees(&rights) => ResponseCode::NXDomain,
+            Ok(_) | Err(_) => ResponseCode::Refused,
+        }
+    }
+
+    async fn found(
+        &self,
+        reader: &Reader,
+        target: &Target,
+        question: &Question<'_>,
+    ) -> Result<Records, ResponseCode> {
         let ttl = seconds(self.settings.node_ttl);
         match target {
             Target::Nothing => Err(ResponseCode::NXDomain),
-            Target::Address(address) => {
-                Ok(records::of_address(address, &Question { ttl, ..*question }))
-            }
+            Target::Address(address) => Ok(records::of_address(
+                *address,
+                &Question { ttl, ..*question },
+            )),
             Target::Node(node) => match self
-                .find_in(reader, query::node_services(node))
+                .find_in(reader, query::node_services(node.clone()))
                 .await?
                 .value()
             {
@@ -117,7 +152,7 @@ impl Responder {
                 let lookup = query::instances(name.clone()).without_outputs();
                 let answer = self.find_in(reader, lookup).await?;
                 let served = self.served(&answer, tag.as_deref());
-                let ttl = records::ttl(&self.settings.service_ttl, &name);
+                let ttl = records::ttl(&self.settings.service_ttl, name);
                 let Some(preference) = &self.backend.preference else {
                     return self.of_instances(served, ttl, question);
                 };
@@ -125,7 +160,7 @@ impl Responder {
                 preference.narrow(&mut instances);
                 self.of_instances(instances, ttl, question)
             }
-            Target::Query(name) => Box::pin(self.of_query(reader, &name, question)).await,
+            Target::Query(name) => Box::pin(self.of_query(reader, name, question)).await,
         }
     }
 
@@ -234,11 +269,12 @@ impl Responder {
         query: Typed<T>,
     ) -> Result<ReadResult<T>, ResponseCode> {
         let max_stale = self.settings.allow_stale.then_some(self.settings.max_stale);
-        let max_age = Some(self.cache.max_age).filter(|age| self.cache.enabled && !age.is_zero());
+        let max_age = Some(self.settings.cache_max_age)
+            .filter(|age| self.settings.use_cache && !age.is_zero());
         let options = Options {
             consistency: self.consistency(),
             max_stale: max_stale.into_iter().chain(max_age).min(),
-            is_cached: self.cache.enabled,
+            is_cached: self.settings.use_cache,
             ..Options::default()
         };
         reader.read(query, options).await.map_err(|error| {
@@ -246,6 +282,8 @@ impl Responder {
             // A read finds nothing only if its datacenter is unknown.
             if error.kind() == ErrorKind::NotFound {
                 ResponseCode::NXDomain
+            } else if error.kind() == ErrorKind::UnknownToken {
+                ResponseCode::Refused
             } else {
                 ResponseCode::ServFail
             }

@@ -8,14 +8,14 @@ use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt as _};
 use quorate_base::host::{ipv6_loopback_for, propagate_panic, why_not_bound};
 use quorate_base::types::Datacenter;
-use quorate_config::{DnsCache, DnsConfig};
+use quorate_config::DnsConfig;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::datagrams::Datagrams;
 use super::responder::Responder;
 use super::zone::Zone;
-use super::{Backend, Catalog, recursors, tcp, udp};
+use super::{Backend, recursors, tcp, udp};
 
 /// Maximum number of retries when the configured port is 0. TCP and UDP need the same port number,
 /// but the port that the kernel picks for TCP may already be taken for UDP.
@@ -120,32 +120,16 @@ impl Ports {
     /// Dropping the future closes all sockets.
     pub async fn serve(
         self,
-        catalog: Arc<dyn Catalog>,
+        backend: Backend,
         reloads: impl Stream<Item = DnsConfig>,
         stop: impl Future<Output = ()>,
     ) {
-        let reloads = reloads.map(|settings| (settings, DnsCache::default()));
-        self.serve_with(catalog.into(), DnsCache::default(), reloads, stop)
-            .await;
-    }
-
-    /// Like [`Self::serve`], with the settings that `DnsConfig` has no fields for.
-    #[doc(hidden)]
-    pub async fn serve_with(
-        self,
-        backend: Backend,
-        cache: DnsCache,
-        reloads: impl Stream<Item = (DnsConfig, DnsCache)>,
-        stop: impl Future<Output = ()>,
-    ) {
-        let make = |(mut settings, cache)| {
+        let make = |mut settings| {
             recursors::remove_own(&mut settings, &self.addrs);
             let (zones, backend) = (self.zones.clone(), backend.clone());
-            let mut responder = Responder::new(settings, &self.datacenter, zones, backend);
-            responder.cache = cache;
-            Arc::new(responder)
+            Arc::new(Responder::new(settings, &self.datacenter, zones, backend))
         };
-        let responder = Arc::new(ArcSwap::new(make((self.settings, cache))));
+        let responder = Arc::new(ArcSwap::new(make(self.settings)));
         let reloading = async {
             let mut reloads = std::pin::pin!(reloads);
             while let Some(settings) = reloads.next().await {

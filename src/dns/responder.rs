@@ -8,7 +8,7 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 use quorate_api::query;
 use quorate_base::log::warn;
 use quorate_base::types::Datacenter;
-use quorate_config::{AgentConfig, DnsCache, DnsConfig};
+use quorate_config::{Config, DnsConfig};
 
 use super::encode::{self, Limits};
 use super::records::{Question, Records};
@@ -25,15 +25,15 @@ pub struct Responder {
     /// if that is set.
     zones: Vec<Zone>,
     pub(crate) backend: Backend,
-    pub(crate) cache: DnsCache,
     pub(crate) recursors: Recursors,
+    /// The responder with [`Backend::remote_reader`].
+    remote: Option<Box<Self>>,
 }
 
 /// Answers one message for the main domain without a socket, with the size limit of TCP.
-pub async fn answer(config: &AgentConfig, backend: Backend, message: &[u8]) -> Option<Vec<u8>> {
+pub async fn answer(config: &Config, backend: Backend, message: &[u8]) -> Option<Vec<u8>> {
     let zones = vec![Zone::new(&config.dns.domain, &config.datacenter)?];
-    let mut responder = Responder::new(config.dns.clone(), &config.datacenter, zones, backend);
-    responder.cache = config.dns_cache;
+    let responder = Responder::new(config.dns.clone(), &config.datacenter, zones, backend);
     responder.respond(message, Transport::Tcp).await
 }
 
@@ -42,16 +42,39 @@ impl Responder {
         settings: DnsConfig,
         datacenter: &Datacenter,
         zones: Vec<Zone>,
-        backend: Backend,
+        mut backend: Backend,
     ) -> Self {
+        let remote = backend.remote_reader.take().map(|reader| {
+            let backend = Backend {
+                reader,
+                ..backend.clone()
+            };
+            Box::new(Self::new(
+                settings.clone(),
+                datacenter,
+                zones.clone(),
+                backend,
+            ))
+        });
         Self {
+            remote,
             recursors: Recursors::new(&settings, backend.warnings.clone()),
             settings,
             datacenter: datacenter.to_string(),
             zones,
             backend,
-            cache: DnsCache::default(),
         }
+    }
+
+    /// The responder for the queries from this address.
+    pub(crate) fn for_client(&self, ip: IpAddr) -> &Self {
+        let ip = ip.to_canonical();
+        let is_trusted =
+            || ip.is_loopback() || self.settings.trusted.iter().any(|it| it.contains(&ip));
+        self.remote
+            .as_deref()
+            .filter(|_| !is_trusted())
+            .unwrap_or(self)
     }
 
     /// The response to a message, or `None` if the message must not be answered.
@@ -152,7 +175,7 @@ impl Responder {
         let owner = match found {
             Ok(Some(owner)) => owner,
             _ if !self.recursors.is_empty() => return None,
-            Ok(None) => return Some(Err(ResponseCode::NXDomain)),
+            Ok(None) => return Some(Err(self.absent(None).await)),
             Err(code) => return Some(Err(code)),
         };
         let mut records = Records::default();

@@ -1,6 +1,7 @@
 //! DNS over TCP: each message is preceded by its length in two bytes (RFC 1035, 4.2.2).
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,7 +59,7 @@ pub(crate) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
         connections.spawn(async move {
             tokio::select! {
                 _ = has_to_end => {}
-                served = serve_connection(stream, &responder) => if let Err(error) = served {
+                served = serve_connection(stream, client.ip(), &responder) => if let Err(error) = served {
                     debug!(addr = %client, %error, "dns connection failed");
                 },
             }
@@ -69,11 +70,16 @@ pub(crate) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
 }
 
 /// Answers one query after the other until the client closes the connection.
-async fn serve_connection(mut stream: TcpStream, responder: &ArcSwap<Responder>) -> io::Result<()> {
+async fn serve_connection(
+    mut stream: TcpStream,
+    client: IpAddr,
+    responder: &ArcSwap<Responder>,
+) -> io::Result<()> {
     stream.set_nodelay(true)?;
     while let Ok(question) = timeout(IO_TIMEOUT, read(&mut stream, QUERY_BYTES_MAX)).await {
         let Some(answer) = responder
             .load_full()
+            .for_client(client)
             .respond(&question?, Transport::Tcp)
             .await
         else {

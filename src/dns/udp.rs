@@ -75,7 +75,14 @@ async fn read(socket: Arc<Datagrams>, slots: Arc<Semaphore>, responder: Arc<ArcS
             }
         };
         let (asked, responder) = (question.clone(), responder.load_full());
-        let mut answering = async move { responder.respond(&asked, Transport::Udp).await }.boxed();
+        let client = reply_path.client.ip();
+        let mut answering = async move {
+            responder
+                .for_client(client)
+                .respond(&asked, Transport::Udp)
+                .await
+        }
+        .boxed();
         let first = poll_fn(|context| Poll::Ready(answering.poll_unpin(context))).await;
         if let Poll::Ready(answer) = first {
             send(&socket, &reply_path, answer).await;

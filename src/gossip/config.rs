@@ -14,7 +14,8 @@ use super::keys::Keys;
 pub(super) const TICK: Duration = Duration::from_secs(1);
 
 /// The configuration for starting gossip.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct GossipConfig {
     /// The host, real or simulated, that provides the sockets.
     pub host: Arc<dyn Host>,
@@ -36,25 +37,20 @@ pub struct GossipConfig {
     pub is_reserved: bool,
     /// Intervals and timeouts.
     pub tuning: Tuning,
-}
-
-/// Additional settings. They are separate from [`GossipConfig`] because adding a field to that
-/// struct would break the public API.
-#[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub struct Options {
     /// `encrypt_verify_incoming = false`.
     pub accepts_unencrypted: bool,
     /// `encrypt_verify_outgoing = false`.
     pub sends_unencrypted: bool,
     pub disable_coordinates: bool,
-    /// Whether [`GossipConfig::keys`] only stand in until the agent has enrolled.
+    /// Whether `keys` only stand in until the agent has enrolled.
     pub awaits_keys: bool,
-    /// The keyring that [`GossipConfig::keys`] came from.
+    /// The keyring that `keys` came from.
     pub keyring: Keyring,
     /// The clusters that this agent's cluster replaces.
     pub predecessors: quorate_autojoin::bootstrap::Predecessors,
     pub spread: Spread,
+    /// `serf_lan_allowed_cidrs`; see [`Trust`](super::Trust).
+    pub allowed: Vec<ipnet::IpNet>,
 }
 
 /// How updates are gossiped. The defaults are memberlist's.

@@ -164,7 +164,6 @@ impl Conflict {
     }
 
     /// Returns whether the other agent's node id is known, and not just its address.
-    #[doc(hidden)]
     pub const fn is_named(&self) -> bool {
         self.theirs.node_id.is_some()
     }

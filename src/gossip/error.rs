@@ -2,7 +2,7 @@
 //! stays bound.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::conflict::Conflict;
 use super::key::Fingerprint;
@@ -109,6 +109,24 @@ pub enum GossipError {
     KeyAbsentThere {
         /// The address.
         addr: SocketAddr,
+    },
+    /// This agent's settings exclude the address.
+    #[error("{addr} is in none of the networks of `serf_lan_allowed_cidrs` on this agent")]
+    NotAllowed {
+        /// The address.
+        addr: SocketAddr,
+    },
+    /// The other agent does not admit this agent's address.
+    #[error(
+        "{addr} does not admit the address {own}: without credentials an agent admits only private \
+         networks and the machines that it is told to join, and with `serf_lan_allowed_cidrs` only \
+         the networks in that setting"
+    )]
+    NotAllowedThere {
+        /// The address.
+        addr: SocketAddr,
+        /// This agent's address, as the other one sees it.
+        own: IpAddr,
     },
     /// The operating system failed to provide random bytes for a nonce.
     #[error("encrypting gossip for {addr}: failed to generate a random nonce")]

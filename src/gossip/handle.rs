@@ -1,7 +1,7 @@
 //! The interface through which the agent uses gossip.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::call::Partner;
-use super::config::{GossipConfig, Options, Tuning};
+use super::config::{GossipConfig, Tuning};
 use super::conflict_log::SeenConflict;
 use super::counters::Counters;
 use super::detector::Check;
-use super::driver::keyring::{self, KeyringReport, MemberKeys};
+use super::driver::keyring::{self, KeyringReport};
 use super::driver::{
     CALLS_MAX, Driver, Sockets, bind, exchange, join, lineage, ping, run_calls, run_datagrams,
     run_listener,
@@ -31,6 +31,7 @@ use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
 use super::table::{Entry, NameOwners, Roster};
+use super::trust::Trust;
 use super::wire::{Encryption, IntentKind, Lineage, is_reachable};
 
 /// Maximum number of addresses that one join tries concurrently.
@@ -47,7 +48,7 @@ const LEAVE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// is dropped.
 #[derive(Debug, Clone)]
 pub struct Gossip {
-    driver: Arc<Driver>,
+    pub(super) driver: Arc<Driver>,
     tasks: Arc<Tasks>,
     addr: SocketAddr,
 }
@@ -87,11 +88,6 @@ impl Gossip {
     /// The address cannot be bound, the advertised address is unusable, or the announcement does
     /// not fit a datagram.
     pub fn start(config: GossipConfig) -> Result<Self, GossipError> {
-        Self::start_with(config, Options::default())
-    }
-
-    #[doc(hidden)]
-    pub fn start_with(config: GossipConfig, options: Options) -> Result<Self, GossipError> {
         let sockets = bind(&*config.host, config.bind)?;
         let mut announcement = config.announcement;
         if announcement.gossip_addr.port() == 0 {
@@ -101,25 +97,26 @@ impl Gossip {
             let addr = announcement.gossip_addr;
             return Err(GossipError::Advertise { addr });
         }
+        let trust = Trust::new(announcement.gossip_addr.ip(), config.allowed);
         let random = (rand::make_rng::<StdRng>(), Instant::now());
         let mut encryption = Encryption::new(config.keys);
-        encryption.verify_incoming = !options.accepts_unencrypted;
-        encryption.verify_outgoing = !options.sends_unencrypted;
+        encryption.verify_incoming = !config.accepts_unencrypted;
+        encryption.verify_outgoing = !config.sends_unencrypted;
         let mut machine = Machine::new(announcement, encryption, config.tuning, random)?;
         machine
             .detector
             .coordinates
-            .take_if(|_| options.disable_coordinates);
-        machine.detector.swim.set_spread(options.spread);
-        machine.report.awaits_keys = options.awaits_keys;
+            .take_if(|_| config.disable_coordinates);
+        machine.detector.swim.set_spread(config.spread);
+        machine.report.awaits_keys = config.awaits_keys;
         machine.with_table(Instant::now(), |it| {
             it.claims.remember_old_addresses(&config.homes);
-            it.list.predecessors = options.predecessors;
+            it.list.predecessors = config.predecessors;
         });
         if config.is_reserved {
             machine.admission.start_deferring();
         }
-        let state = (machine, options.keyring);
+        let state = (machine, config.keyring, trust);
         Ok(Self::spawn(state, config.tuning, config.host, sockets))
     }
 
@@ -193,44 +190,37 @@ impl Gossip {
 
     /// The members by node id, and their numbers. Unlike [`Self::members`], this costs the same at
     /// any size, and so does everything below.
-    #[doc(hidden)]
     pub fn roster(&self) -> Roster {
         self.driver.published.roster.borrow().clone()
     }
 
     /// Subscribes to every change of a member; see [`Roster::changes_since`].
-    #[doc(hidden)]
     pub fn watch_roster(&self) -> watch::Receiver<Roster> {
         self.driver.published.roster.subscribe()
     }
 
     /// The servers of any status, sorted by name.
-    #[doc(hidden)]
     pub fn servers(&self) -> Arc<[Member]> {
         Arc::clone(self.driver.published.roster.borrow().servers())
     }
 
     /// Subscribes to [`Self::servers`]. Clients wake the subscriber only if this agent's own status
     /// or [`Self::is_alone`] changes.
-    #[doc(hidden)]
     pub fn watch_servers(&self) -> watch::Receiver<Arc<[Member]>> {
         self.driver.published.servers.subscribe()
     }
 
     /// Subscribes to the time at which this agent last rejoined after being declared down.
-    #[doc(hidden)]
     pub fn watch_rejoins(&self) -> watch::Receiver<Option<Instant>> {
         self.driver.rejoined_at.subscribe()
     }
 
     /// Whether no other member is alive.
-    #[doc(hidden)]
     pub fn is_alone(&self) -> bool {
         self.roster().is_alone(self.driver.published.own)
     }
 
     /// The members with this name, in any case.
-    #[doc(hidden)]
     pub fn named(&self, name: &str) -> Vec<Member> {
         self.driver.with_table(|table| {
             let named = table
@@ -262,7 +252,6 @@ impl Gossip {
 
     /// Raises the version of this agent's announcement, to tell the members that something has
     /// changed which the announcement has no field for.
-    #[doc(hidden)]
     pub fn announce_again(&self) {
         self.driver.step(Machine::announce_again);
     }
@@ -295,23 +284,14 @@ impl Gossip {
     }
 
     /// Marks the named member as left, cluster-wide. With `prune`, it is removed from all member lists
-    /// instead. If the member still looks alive, that shows once it is found down. A member that
-    /// really runs rejoins.
+    /// instead. A member that really runs rejoins.
+    ///
+    /// A script calls this right after it has ended the member. So a member that still looks alive
+    /// is pinged, and the result shows in this agent's list on return.
     ///
     /// # Errors
     /// No member has this name.
-    pub fn force_leave(&self, name: &str, prune: bool) -> Result<(), GossipError> {
-        if self.driver.with_table(|it| it.force_leave(name, prune)) {
-            return Ok(());
-        }
-        let name = name.to_owned();
-        Err(GossipError::UnknownName { name })
-    }
-
-    /// Like [`Self::force_leave`], but pings a member that still looks alive, so that the result shows
-    /// in this agent's list on return. A script calls this right after it has ended the member.
-    #[doc(hidden)]
-    pub async fn force_leave_now(&self, name: &str, prune: bool) -> Result<(), GossipError> {
+    pub async fn force_leave(&self, name: &str, prune: bool) -> Result<(), GossipError> {
         let named = self.named(name);
         let entries = named
             .iter()
@@ -324,11 +304,17 @@ impl Gossip {
                 self.driver.with_table(|table| table.mark_down(&member));
             }
         }
-        self.force_leave(name, prune)
+        if self
+            .driver
+            .with_table(|table| table.force_leave(name, prune))
+        {
+            return Ok(());
+        }
+        let name = name.to_owned();
+        Err(GossipError::UnknownName { name })
     }
 
     /// Changes a member's status from failed to left, cluster-wide. It may still rejoin.
-    #[doc(hidden)]
     pub fn mark_left(&self, node_id: NodeId) {
         self.driver.with_table(|table| {
             if let Some(entry) = table.list.get(node_id).filter(|entry| entry.is_down()) {
@@ -340,7 +326,6 @@ impl Gossip {
     /// A member of this cluster that the lists hide because it was pruned. Its status is `Left`.
     ///
     /// The members of a replaced cluster are pruned too, but they have not left: they may yet follow.
-    #[doc(hidden)]
     pub fn pruned(&self, node_id: NodeId) -> Option<Member> {
         self.driver.with_table(|table| {
             let entry = table.list.get(node_id)?;
@@ -351,7 +336,6 @@ impl Gossip {
     }
 
     /// Removes a member that is down from all member lists. It may still rejoin.
-    #[doc(hidden)]
     pub fn prune(&self, node_id: NodeId) {
         self.driver.with_table(|table| {
             if let Some(entry) = table.list.get(node_id).filter(|it| it.is_down()) {
@@ -361,7 +345,6 @@ impl Gossip {
     }
 
     /// Whether the member itself has said that it leaves, as opposed to `force-leave`.
-    #[doc(hidden)]
     pub fn has_announced_leave(&self, node_id: NodeId) -> bool {
         self.entry(node_id)
             .is_some_and(|it| it.has_announced_leave())
@@ -369,7 +352,6 @@ impl Gossip {
 
     /// Returns whether the member is unknown, or is listed as down and fails a ping over TCP now.
     /// A member that answers is alive again in the list.
-    #[doc(hidden)]
     pub async fn is_unreachable(&self, node_id: NodeId) -> bool {
         let Some(entry) = self.entry(node_id) else {
             return true;
@@ -382,13 +364,11 @@ impl Gossip {
     }
 
     /// Since when a member has been suspected or down; `None` if it is alive or unknown.
-    #[doc(hidden)]
     pub fn suspected_since(&self, node_id: NodeId) -> Option<Instant> {
         self.entry(node_id)?.suspected_since
     }
 
     /// Whether a member of the list answers a ping over TCP now.
-    #[doc(hidden)]
     pub async fn answers(&self, node_id: NodeId) -> bool {
         let Some(member) = self.entry(node_id).map(|it| it.identity()) else {
             return false;
@@ -397,13 +377,11 @@ impl Gossip {
     }
 
     /// Whether the member is in the list, even if it is hidden because it was pruned or replaced.
-    #[doc(hidden)]
     pub fn knows(&self, node_id: NodeId) -> bool {
         self.entry(node_id).is_some()
     }
 
     /// Whether another process with this agent's node id answers at `addr`.
-    #[doc(hidden)]
     pub async fn is_own_id_used_at(&self, addr: SocketAddr) -> bool {
         use GossipError::{Early, LeavingThere, Refused};
         let ended = ping(&self.driver, addr, self.own().node_id).await;
@@ -415,7 +393,6 @@ impl Gossip {
 
     /// Exchanges member lists with the other live servers, which may have heard what this agent
     /// has missed. Takes at most as long as two pings.
-    #[doc(hidden)]
     pub async fn catch_up(&self) {
         let servers: Vec<_> = self.driver.with_table(|table| {
             let own = table.list.own().node_id;
@@ -436,14 +413,8 @@ impl Gossip {
         self.driver.with_table(|it| it.list.get(node_id).cloned())
     }
 
-    /// Switches to `keys`, starting with the next message. An agent that was started without a key
-    /// stays unencrypted.
-    pub fn renew_keys(&self, keys: Keys) {
-        self.driver.step(|machine, _| machine.renew_keys(keys));
-    }
-
-    /// Like [`Self::renew_keys`], but also updates the keyring file. May block on the disk.
-    #[doc(hidden)]
+    /// Switches to `keys`, starting with the next message, and updates the keyring file. An agent that
+    /// was started without a key stays unencrypted. May block on the disk.
     pub fn configure_keys(&self, keys: Keys) -> Result<(), String> {
         keyring::configure(&self.driver, keys)
     }
@@ -451,25 +422,21 @@ impl Gossip {
     /// Switches to the keys that a server has sent; `None` if the cluster does not encrypt. This does
     /// not wait for the disk, because members fail an agent that they cannot decrypt. Call
     /// [`Self::store_keys`] afterwards.
-    #[doc(hidden)]
     pub fn adopt_keys(&self, keys: Option<Keys>) {
         self.driver.step(|machine, _| machine.replace_keys(keys));
     }
 
     /// Whether switching to these keys would undo a `keyring -remove` that this agent has made.
-    #[doc(hidden)]
     pub fn has_retired(&self, keys: &Keys) -> bool {
         keyring::was_removed(&self.driver, keys.own())
     }
 
     /// Writes the keys that are in use to the keyring file. A failure is only logged.
-    #[doc(hidden)]
     pub async fn store_keys(&self) {
         keyring::store_current(&self.driver).await;
     }
 
     /// This agent's keys.
-    #[doc(hidden)]
     pub fn keys(&self) -> Option<Keys> {
         self.driver
             .step(|machine, _| machine.encryption().keys().cloned())
@@ -480,15 +447,10 @@ impl Gossip {
     ///
     /// If a member fails midway or the future is cancelled, the change may have reached only some
     /// members. Call this method again to complete the change.
-    pub async fn keyring(&self, change: Option<KeyChange>) -> Vec<MemberKeys> {
-        let nobody = |_| std::future::ready(BTreeSet::new());
-        self.keyring_skipping(change, nobody).await.members
-    }
-
-    /// Like [`Self::keyring`]. `fetching` gets the live members, and returns the names of
+    ///
+    /// `fetching` gets the live members, and returns the names of
     /// those that fetch the keys by themselves. The operation goes on if only these fail.
-    #[doc(hidden)]
-    pub async fn keyring_skipping<F: Future<Output = BTreeSet<String>>>(
+    pub async fn keyring<F: Future<Output = BTreeSet<String>>>(
         &self,
         change: Option<KeyChange>,
         fetching: impl Fn(Vec<Arc<Announcement>>) -> F,
@@ -498,7 +460,6 @@ impl Gossip {
 
     /// Returns once a live member has turned out to have other keys, since the last call. For one
     /// caller only.
-    #[doc(hidden)]
     pub async fn doubted_keys(&self) {
         self.driver.key_doubts.notified().await;
     }
@@ -516,7 +477,6 @@ impl Gossip {
     }
 
     /// Sets the clusters that this agent's cluster replaces.
-    #[doc(hidden)]
     pub fn set_predecessors(&self, predecessors: Predecessors) {
         self.driver
             .with_table(|it| it.list.predecessors = predecessors);
@@ -524,36 +484,41 @@ impl Gossip {
 
     /// Admits the node that `owner_of` returns for a name, even while another client has that name.
     /// `owner_of` runs under a lock, so it must not call methods of this handle.
-    #[doc(hidden)]
     pub fn set_name_owners(&self, owner_of: impl Fn(&str) -> Option<NodeId> + Send + 'static) {
         self.driver
             .with_table(|it| it.list.name_owners = NameOwners(Box::new(owner_of)));
     }
 
     /// Asks the agent at `addr`, which may be in another cluster, which clusters its own replaces.
-    #[doc(hidden)]
     pub async fn lineage(&self, addr: SocketAddr) -> Option<Lineage> {
         lineage(&self.driver, addr).await
     }
 
     /// Whether anything but this agent itself has ever connected to the gossip port.
-    #[doc(hidden)]
     pub fn was_called(&self) -> bool {
         self.driver.step(|machine, _| machine.report.was_called)
     }
 
     /// The last agent that advertised this agent's address when the two spoke, and the time. A mere
     /// entry in the member list may be a former owner of the address.
-    #[doc(hidden)]
     pub fn same_address(&self) -> Option<(NodeId, Instant)> {
         self.driver.step(|machine, _| machine.report.same_address)
     }
 
     /// The last agent that was refused for having no key, and the time.
-    #[doc(hidden)]
     pub fn unencrypted_caller(&self) -> Option<(SocketAddr, Instant)> {
         self.driver
             .step(|machine, _| machine.report.unencrypted_caller)
+    }
+
+    /// The addresses that this agent admits.
+    pub fn trust(&self) -> &Trust {
+        &self.driver.trust
+    }
+
+    /// Whether a listed member has this address.
+    pub fn has_member_at(&self, ip: IpAddr) -> bool {
+        self.driver.has_member_at(ip)
     }
 
     /// Counters and gauges.
@@ -587,7 +552,7 @@ impl Gossip {
     }
 
     fn spawn(
-        state: (Machine, Keyring),
+        state: (Machine, Keyring, Trust),
         tuning: Tuning,
         host: Arc<dyn Host>,
         sockets: Sockets,
@@ -625,17 +590,6 @@ impl Gossip {
             tasks: Arc::new(tasks),
             addr,
         }
-    }
-}
-
-impl Gossip {
-    /// Adds a failed member, as a peer's stale list would, and returns whether it was taken. For tests.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn add_failed(&self, says: Announcement) -> bool {
-        let mut record = super::wire::Record::alive(says, 0);
-        record.state = crate::wire::swim::State::Down;
-        self.driver.with_table(|it| it.apply_record(record)).is_ok()
     }
 }
 

@@ -103,7 +103,6 @@ impl Key {
     }
 
     /// The raw key bytes, for `keyring -list`.
-    #[doc(hidden)]
     pub fn secret(&self) -> &[u8] {
         &self.secret
     }
@@ -116,7 +115,6 @@ impl Key {
     /// Encrypts `text` and appends the result to `out`. `context` is associated data: it is
     /// authenticated, but not written to `out`. Returns `None` if the operating system fails to
     /// provide a random nonce.
-    #[doc(hidden)]
     pub fn encrypt(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
         let mut nonce = [0; NONCE_LEN];
         self.random.fill(&mut nonce).ok()?;

@@ -74,13 +74,11 @@ impl Keys {
     }
 
     /// The primary key.
-    #[doc(hidden)]
     pub const fn own(&self) -> &Key {
         &self.own
     }
 
     /// Decrypts a message, trying each key in turn.
-    #[doc(hidden)]
     pub fn decrypt(&self, context: &[u8], encrypted: &[u8]) -> Result<Decrypted, Undecryptable> {
         if let Ok(text) = self.own.decrypt(context, encrypted) {
             return Ok(Decrypted { text, by: None });
@@ -94,13 +92,11 @@ impl Keys {
     }
 
     /// All keys, the primary one first.
-    #[doc(hidden)]
     pub fn all(&self) -> impl Iterator<Item = &Key> {
         std::iter::once(&self.own).chain(&self.accepted)
     }
 
     /// Whether these are the `other` keys without some that only decrypt.
-    #[doc(hidden)]
     pub fn is_part_of(&self, other: &Self) -> bool {
         self.own == other.own
             && self.accepted.len() < other.accepted.len()
@@ -108,7 +104,6 @@ impl Keys {
     }
 
     /// Returns the keys with `change` applied, or an error message if the change is invalid.
-    #[doc(hidden)]
     pub fn changed(&self, change: &KeyChange) -> Result<Self, String> {
         let (KeyChange::Install(key) | KeyChange::Use(key) | KeyChange::Remove(key)) = change;
         let mut next = self.clone();

@@ -12,6 +12,7 @@
 //! | `admission` | merges, defers or refuses what other agents send |
 //! | `detector` | detects failures (SWIM), sends broadcasts, measures coordinates |
 //! | `keyring` | chooses between configured and stored keys |
+//! | `trust` | admits callers by their address |
 //! | `table` | the member list and its rules |
 //! | `wire` | bytes and encryption |
 //!
@@ -39,14 +40,14 @@ pub mod knock;
 mod machine;
 pub mod members;
 mod table;
+mod trust;
 mod wire;
 
-#[cfg(test)]
-mod testing;
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use config::{GossipConfig, Options, Spread, Tuning};
+pub use config::{GossipConfig, Spread, Tuning};
 pub use conflict::{Conflict, ConflictKind, PeerIdentity, RefusedBy};
 pub use conflict_log::SeenConflict;
 pub use counters::Counters;
@@ -57,3 +58,4 @@ pub use key::{Fingerprint, Key, KeyError};
 pub use keyring::{Keyring, KeyringFile, StoredKeyring};
 pub use keys::{KeyChange, KeyUse, Keys, ShownKeys};
 pub use table::Roster;
+pub use trust::{StoredMembers, Trust};

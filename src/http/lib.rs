@@ -19,6 +19,7 @@ mod tests;
 mod ui;
 mod v1;
 
+pub use axum::http::{Request, Response};
 pub use client::{
     Access, AccessError, Client, ClientError, Got, Seen, Token, noting_acls, plain_http,
 };
@@ -30,17 +31,14 @@ pub use json::autopilot::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
 pub use json::operator::AbandonedJson;
-pub use json::why::{
-    BootstrapProgressJson, DetailedWhyJson, FoundJson, GapJson, RefusedJson, ServerWhyJson,
-    SourceJson, WarnedWhyJson, WhyJson,
-};
+pub use json::why::{SourceJson, WhyJson};
 pub use metrics::Metrics;
 pub use quorate_api::node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
     PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
 };
+pub use server::Api;
 pub use server::listener::Listener;
 pub use server::request::VALUE_BYTES_MAX;
-pub use server::{Api, serve};
 pub use v1::coordinate::NodeCoordinateJson;
 pub use v1::keyring::KeyringJson;

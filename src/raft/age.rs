@@ -68,7 +68,6 @@ impl Raft {
     ///
     /// The result is `None` until this server has applied the entry that added it. A new server
     /// replays the cluster's whole past before that, while it is in contact with the leader.
-    #[doc(hidden)]
     pub fn state_age(&self) -> Option<Duration> {
         let metrics = self.inner.metrics.borrow_watched();
         let members = &metrics.committed_membership_config;
@@ -82,7 +81,6 @@ impl Raft {
     /// Returns once this server has had no contact with the quorum for four leases (2 s by
     /// default). Returns at once if that is so already, or if there has been no contact since
     /// startup. An ordinary change of leader is too short to trigger it.
-    #[doc(hidden)]
     pub async fn lost_quorum(&self) {
         let inner = &self.inner;
         let mut lost = inner.lost.clone();

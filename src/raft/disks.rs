@@ -2,8 +2,7 @@
 //! leader's disk hangs.
 //!
 //! Once a second, the leader asks each peer for its [`DiskTimes`], and passes on the answers of the
-//! previous round. Without a leader, the voters do so. Servers of version 0.3 refuse the request,
-//! and their disks count as fast.
+//! previous round. Without a leader, the voters do so.
 //!
 //! openraft's core task does nothing else while it saves a vote. So whatever must work on a server
 //! with a slow disk asks [`Disks::is_saving_vote`] before it calls openraft.
@@ -164,7 +163,6 @@ pub(super) async fn run(raft: Raft, connector: Connector) {
 
 impl Raft {
     /// The names of the servers whose log syncs have recently taken `at_least` or longer.
-    #[doc(hidden)]
     pub fn slow_disks(&self, status: &Status, at_least: Duration) -> Vec<String> {
         let is_slow = |peer: &&PeerStatus| self.inner.inbox.disks.of(peer.id).slowest() >= at_least;
         let slow = status.peers.iter().filter(is_slow);
@@ -172,7 +170,6 @@ impl Raft {
     }
 
     /// The slowest recent sync of this server's log or of a snapshot.
-    #[doc(hidden)]
     pub fn slowest_sync(&self) -> Duration {
         let log = self.inner.inbox.disks.log.slowest();
         log.max(self.inner.snapshot_syncs.slowest())
@@ -180,7 +177,6 @@ impl Raft {
 
     /// Whether this server's state stands still, because its disk hangs. A leader goes on applying
     /// what the others have stored.
-    #[doc(hidden)]
     pub fn is_frozen(&self) -> bool {
         self.inner.inbox.disks.is_hung() && self.role() != ServerState::Leader
     }

@@ -249,11 +249,7 @@ impl HandleError {
 
 /// The message of the innermost error, without the wrappers that openraft adds.
 pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
-    let mut deepest = error;
-    while let Some(source) = deepest.source() {
-        deepest = source;
-    }
-    deepest.to_string()
+    quorate_base::types::root_cause(error).to_string()
 }
 
 /// The text of a storage error, wrapped so that openraft passes it on unchanged.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::linearizable_read::Linearizer;
 use openraft::{LinearizerOption, ReadPolicy};
-use quorate_base::host::{Host as _, Real, Storage, SyncTimes, Volume, lock};
+use quorate_base::host::{Location, SyncTimes, lock, work_on};
 use quorate_base::types::RaftId;
 use quorate_state::{Applied, Command, Query, State};
 use tokio::sync::{Mutex, mpsc, watch};
@@ -97,37 +97,23 @@ impl fmt::Debug for Raft {
 }
 
 impl Raft {
-    /// Starts a raft node: opens `raft/log` and `raft/snapshots` in the storage, and restores the
-    /// state. It does not bootstrap or join a cluster.
+    /// Starts a raft node: opens `raft/log` and `raft/snapshots` in `dir`, and restores the state.
+    /// Without a directory, both are only in memory. It does not bootstrap or join a cluster.
     ///
     /// # Errors
     /// `Config`, `Log`, `Snapshot`, `Restore`. Nothing runs after an error.
     pub async fn start(
         config: RaftConfig,
         local_id: RaftId,
-        storage: Storage,
-        transport: Arc<dyn Transport>,
-    ) -> Result<Self, RaftError> {
-        let wall = Box::new(|| Real.now_ms());
-        Self::start_with_clock(config, local_id, storage.into(), transport, wall).await
-    }
-
-    /// Like [`Self::start`], with the wall clock of a host that may be simulated.
-    #[doc(hidden)]
-    pub async fn start_with_clock(
-        config: RaftConfig,
-        local_id: RaftId,
-        storage: Volume,
+        dir: Option<Location>,
         transport: Arc<dyn Transport>,
         wall: WallClock,
     ) -> Result<Self, RaftError> {
         let began = Instant::now();
         let settings = Arc::new(config.to_openraft()?);
         let timers = config.timers();
-        let on_worker = storage.clone();
-        let opened = storage
-            .work(move || open_stores(&on_worker, local_id))
-            .await;
+        let on_worker = dir.clone();
+        let opened = work_on(dir.as_ref(), move || open_stores(on_worker, local_id)).await;
         let (mut log, closed, snapshots) = opened?;
         restore_term(&mut log, local_id)
             .await
@@ -236,7 +222,6 @@ impl Raft {
     }
 
     /// Like [`Self::write`], and also returns how the state has grown.
-    #[doc(hidden)]
     pub async fn write_measuring(&self, command: Command) -> Result<Written, WriteError> {
         let bytes = encoded_len(&command);
         if bytes > COMMAND_BYTES_MAX {
@@ -375,20 +360,17 @@ impl Raft {
     }
 
     /// Returns a watch that wakes when a later write may have changed the result of a query.
-    #[doc(hidden)]
     pub fn watch(&self, queries: impl IntoIterator<Item = Query>) -> Watch {
         self.inner.published.watch(queries)
     }
 
     /// Whether the key is still under a lock delay. It cannot be locked for a while after the
     /// session that held its lock has ended.
-    #[doc(hidden)]
     pub fn is_lock_delayed(&self, key: &str) -> bool {
         self.inner.published.lock_delays.is_active(key)
     }
 
     /// How many keys are under a lock delay.
-    #[doc(hidden)]
     pub fn lock_delay_count(&self) -> usize {
         self.inner.published.lock_delays.count()
     }
@@ -399,20 +381,17 @@ impl Raft {
     }
 
     /// Whether a server votes or has voted, as far back as the snapshot that this node started from.
-    #[doc(hidden)]
     pub fn has_been_voter(&self, id: RaftId) -> bool {
         lock(&self.inner.published.past_voters).contains(&id)
     }
 
     /// The highest index that another server, as leader, has reported as committed. Unlike
     /// [`Status::commit`], it may lie beyond this node's log.
-    #[doc(hidden)]
     pub fn leader_commit(&self) -> Option<u64> {
         self.inner.inbox.leader_commit().map(|entry| entry.index())
     }
 
     /// Whether this node has heard from a quorum, or from a leader with one, since it started.
-    #[doc(hidden)]
     pub fn has_met_quorum(&self) -> bool {
         self.inner.inbox.last_quorum_contact().is_some()
     }
@@ -429,26 +408,22 @@ impl Raft {
     }
 
     /// The current leader and the age of this node's state.
-    #[doc(hidden)]
     pub fn contact(&self) -> Contact {
         let metrics = self.inner.metrics.borrow_watched();
         Contact::new(&metrics, &self.inner.inbox, self.inner.timers)
     }
 
     /// This node's role. Cheaper than [`Self::contact`].
-    #[doc(hidden)]
     pub fn role(&self) -> ServerState {
         super::status::state(&self.inner.metrics.borrow_watched(), &self.inner.inbox)
     }
 
     /// Like [`Self::state`], but cheaper for a reader that changes nothing.
-    #[doc(hidden)]
     pub fn shared_state(&self) -> Arc<State> {
         self.inner.published.shared_state()
     }
 
     /// Watches the leader and the configuration. The receiver wakes only for later changes.
-    #[doc(hidden)]
     pub fn view(&self) -> watch::Receiver<RaftView> {
         let mut view = self.inner.view.clone();
         view.mark_unchanged();

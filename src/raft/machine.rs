@@ -160,7 +160,7 @@ impl Machine {
                 }
                 let (mut state, mut noted) = (Box::new(self.state.clone()), take(changes));
                 let work = move || (apply(&mut state, &mut noted), state, noted);
-                let (applied, state, noted) = self.snapshots.storage().work(work).await;
+                let (applied, state, noted) = self.snapshots.work(work).await;
                 (self.state, *changes) = (*state, noted);
                 applied
             }
@@ -232,7 +232,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> io::Result<()> {
-        let loading = self.snapshots.storage().work(|| snapshot.into_contents());
+        let loading = self.snapshots.work(|| snapshot.into_contents());
         let contents = loading.await.map_err(io::Error::other)?;
         save(&self.snapshots, meta.clone(), contents.clone()).await?;
         self.published.lock_delays.restart(&contents.lock_delays);
@@ -242,7 +242,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.published.publish(self.state.clone(), self.applied);
         self.published.watchers.wake_all();
         // Freeing a large state takes long enough to delay heartbeats.
-        self.snapshots.storage().work(move || drop(old)).await;
+        self.snapshots.work(move || drop(old)).await;
         Ok(())
     }
 
@@ -277,8 +277,6 @@ async fn save(
     contents: Contents,
 ) -> io::Result<()> {
     let writer = Arc::clone(snapshots);
-    let saving = snapshots
-        .storage()
-        .work(move || writer.save(meta, contents));
+    let saving = snapshots.work(move || writer.save(meta, contents));
     saving.await.map_err(SnapshotError::into_io)
 }

@@ -78,7 +78,6 @@ impl Raft {
 
     /// Makes a voter other than the leader a learner. The caller must check that the remaining
     /// voters can form a quorum.
-    #[doc(hidden)]
     pub async fn demote(&self, id: RaftId) -> Result<(), MembershipError> {
         self.leading().map_err(not_leader)?;
         let demote = |members: &mut Members| {

@@ -116,12 +116,7 @@ impl Stored {
 ///
 /// # Errors
 /// Any [`OfflineError`] except `Nothing`.
-pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
-    look_at(&Location::real(dir), own)
-}
-
-/// Like [`look`], in any file system.
-pub fn look_at(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
+pub fn look(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
     let data = Data::read(dir, own)?;
     let mut peers = data.last_configuration(dir)?;
     peers.sort_by(|a, b| (&a.peer.name, a.id).cmp(&(&b.peer.name, b.id)));

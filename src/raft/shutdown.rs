@@ -67,7 +67,6 @@ impl Raft {
 
     /// Waits briefly until the next leader has committed or discarded this node's pending writes.
     /// Returns whether it has.
-    #[doc(hidden)]
     pub async fn settle_writes(&self) -> bool {
         self.await_pending_writes(PENDING_WRITES_TIMEOUT).await
     }

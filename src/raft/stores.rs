@@ -1,10 +1,9 @@
 //! Opens a raft node's log and snapshots, and checks that they belong together.
 
 use std::io;
-use std::sync::Arc;
 
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
-use quorate_base::host::Volume;
+use quorate_base::host::Location;
 use quorate_base::types::RaftId;
 
 use super::error::RaftError;
@@ -13,27 +12,18 @@ use super::snapshot::SnapshotStore;
 use super::type_config::{Vote, index_and_term};
 
 /// Opens the raft log and the snapshot store. They live in `raft/log` and `raft/snapshots`, or only
-/// in memory if there is no persistent storage. This function blocks.
+/// in memory if there is no directory. This function blocks.
 ///
 /// # Errors
 /// `Log`, `Snapshot` or `Restore`. `Log` is also returned if snapshots exist but the log is
 /// missing.
 pub(super) fn open_stores(
-    storage: &Volume,
+    dir: Option<Location>,
     local_id: RaftId,
 ) -> Result<(LogStore, Closed, SnapshotStore), RaftError> {
-    let dir = match storage {
-        Volume::Directory(dir) => dir.join("raft"),
-        Volume::Store(store) => {
-            let (log, closed) = LogStore::open_journal(Arc::clone(store), local_id)?;
-            let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
-            let snapshots = SnapshotStore::open_on(Arc::clone(store), bounds.purged)?;
-            return Ok((log, closed, snapshots));
-        }
-        Volume::Nowhere => {
-            let (log, closed) = LogStore::in_memory();
-            return Ok((log, closed, SnapshotStore::open(None, None)?));
-        }
+    let Some(dir) = dir.map(|dir| dir.join("raft")) else {
+        let (log, closed) = LogStore::in_memory();
+        return Ok((log, closed, SnapshotStore::open(None, None)?));
     };
     let (log, snapshots) = (dir.join("log"), dir.join("snapshots"));
     if !LogStore::is_on_disk(&log)? && SnapshotStore::is_on_disk(&snapshots)? {

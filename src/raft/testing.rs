@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt};
-use quorate_base::host::Storage;
+use quorate_base::host::Location;
 use quorate_base::types::{NodeId, RaftId};
 
 use crate::{Peer, Raft, RaftConfig, Status, Transport, TransportError};
@@ -214,10 +214,10 @@ impl Cluster {
 
     /// Starts a node on its directory and lets it listen.
     pub async fn start(&self, id: RaftId) -> Raft {
-        self.start_on(id, self.dir(id).into()).await
+        self.start_on(id, self.dir(id).map(Location::real)).await
     }
 
-    pub async fn start_on(&self, id: RaftId, storage: Storage) -> Raft {
+    pub async fn start_on(&self, id: RaftId, dir: Option<Location>) -> Raft {
         let wire = Wire {
             own: addr(id),
             net: Arc::clone(&self.net),
@@ -227,8 +227,7 @@ impl Cluster {
             u64::try_from(began.elapsed().as_millis()).unwrap() + ahead.load(Ordering::Relaxed)
         });
         let config = self.config.clone();
-        let started =
-            Raft::start_with_clock(config, id, storage.into(), Arc::new(wire), wall).await;
+        let started = Raft::start(config, id, dir, Arc::new(wire), wall).await;
         let raft = started.unwrap();
         self.net
             .nodes

@@ -21,7 +21,6 @@ impl Services {
     /// From now on, a local alias check sees only what its token may read. `resolve` returns `None`
     /// while no server can tell, and the check then keeps its last rights. Never returns.
     #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
-    #[doc(hidden)]
     pub async fn guard_aliases<F>(&self, resolve: impl Fn(ApiCaller) -> F)
     where
         F: Future<Output = Option<Arc<Authorizer>>>,

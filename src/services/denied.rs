@@ -7,7 +7,7 @@ use quorate_base::types::ErrorKind;
 use quorate_state::NodeInfo;
 
 use super::Services;
-use super::batch::Batch;
+use super::batch::{Batch, Mark};
 use super::table::Table;
 
 /// How many rejected writes a message names.
@@ -83,10 +83,7 @@ impl Denied {
         let (rule, datacenter, node) = (&self.rule, &node.datacenter, node.name.as_str());
         let set = |setting: TokenSetting| {
             let name = setting.name();
-            format!(
-                "`quorate acl set-agent-token {name}` on {node}, and set it there as \
-                 `acl.tokens.{name}` for the next start"
-            )
+            format!("`quorate acl set-agent-token {name}` on {node}")
         };
         match (self.kind, self.token) {
             (ErrorKind::NotBootstrapped, _) => {
@@ -153,7 +150,6 @@ impl Services {
     ///
     /// `grant_advice` says how the agent's enrolment could grant services, if it can. `ungranted` are those
     /// that the next write would be refused for.
-    #[doc(hidden)]
     pub fn denied(
         &self,
         ungranted: &[Rule],
@@ -191,14 +187,12 @@ impl Services {
     }
 
     /// What the servers have kept out of the catalog for another reason than ACLs.
-    #[doc(hidden)]
     pub fn refused(&self) -> Option<String> {
         let line = self.read(|table| summary(&table.refused_otherwise));
         (!line.is_empty()).then_some(line)
     }
 
     /// The distinct tokens of checks and services, each with a description for the operator.
-    #[doc(hidden)]
     pub fn tokens_in_use(&self) -> Vec<(String, Secret)> {
         self.read(|table| {
             let mut seen = HashSet::new();
@@ -223,8 +217,25 @@ impl Services {
         })
     }
 
+    /// Whether the catalog cannot learn that a service has failed: the agent may neither write its
+    /// checks nor remove it.
+    pub fn is_locked_out(&self) -> bool {
+        self.is_agent_token_refused()
+            && self.read(|table| {
+                let is_withheld = |id| {
+                    table
+                        .services
+                        .get(id)
+                        .is_some_and(|it| it.withheld_for.is_some())
+                };
+                let mut removals = table.refused_removals.iter();
+                let mut rows = table.services.values().peekable();
+                removals.any(|it| matches!(it, Mark::GoneService(id) if is_withheld(id)))
+                    || rows.peek().is_some() && rows.all(|it| it.sync.was_postponed())
+            })
+    }
+
     /// Whether the last sync needed another `acl.tokens.agent`.
-    #[doc(hidden)]
     pub fn is_agent_token_refused(&self) -> bool {
         self.read(|table| table.denied.iter().any(|(_, denied)| denied.is_for_agent))
     }
@@ -284,12 +295,6 @@ mod tests {
             };
             let text = format!("{} {}", denied.cause(), denied.advice(&node));
             assert!(text.contains(has) && !text.contains(has_not), "{text}");
-            // By default, an agent forgets the token from this command when it restarts.
-            assert_eq!(
-                text.contains("set-agent-token"),
-                text.contains("for the next start"),
-                "{text}"
-            );
         }
     }
 }

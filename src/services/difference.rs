@@ -61,9 +61,11 @@ impl Table {
             }
             row.sync = after_comparison(row.sync, row.service == *remote);
         }
+        // Only a write shows whether another token stands in for a grant that may have been lost.
+        let has_new_rights = std::mem::take(&mut self.has_new_rights);
         for (id, row) in &mut self.services {
             row.is_listed = remote_ids.contains(id.as_str());
-            if !row.is_listed {
+            if !row.is_listed || has_new_rights && row.is_ungranted() {
                 row.sync.synced = 0;
             }
         }

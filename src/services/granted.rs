@@ -13,11 +13,11 @@ use super::table::{ServiceRow, Table};
 
 impl Services {
     /// Sets the rights of the token that the node's enrolment has issued.
-    #[doc(hidden)]
     pub fn set_node_rights(&self, rights: Authorizer) {
         let mut table = lock(&self.0.table);
         let rights = Arc::new(rights);
         table.node_rights = Some(Arc::clone(&rights));
+        table.has_new_rights = true;
         let Table {
             services, checks, ..
         } = &mut *table;
@@ -39,18 +39,20 @@ impl Services {
     }
 
     /// The rule that each service in the files needs, if it has neither a grant nor a token of its own.
-    #[doc(hidden)]
     pub fn ungranted(&self) -> Vec<Rule> {
         self.read(|table| {
-            let is_ungranted = |row: &&ServiceRow| {
-                table.node_rights.is_some()
-                    && row.caller.setting == TokenSetting::ConfigFile
-                    && row.caller.is_anonymous()
-            };
-            let rows = table.services.values().filter(is_ungranted);
+            let rows = table.services.values();
+            let rows = rows.filter(|row| table.node_rights.is_some() && row.is_ungranted());
             rows.map(|row| Rule::new(Resource::Service, &row.service.name, Level::Write))
                 .collect()
         })
+    }
+}
+
+impl ServiceRow {
+    /// On an enrolled client, whether this service of the files has neither a grant nor a token of its own.
+    pub(super) fn is_ungranted(&self) -> bool {
+        self.caller.setting == TokenSetting::ConfigFile && self.caller.is_anonymous()
     }
 }
 

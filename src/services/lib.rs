@@ -51,7 +51,7 @@ use quorate_base::tls;
 use quorate_base::types::{Health, Service};
 use quorate_state::{CheckEntry, NodeInfo};
 pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
-pub use run::{HandlerError, hand_over, run_handler, shell};
+pub use run::{HandlerError, run_handler, shell};
 pub use sync::Catalogue;
 
 use sync::Progress;
@@ -135,19 +135,16 @@ impl Services {
     }
 
     /// Derives the room for registrations from the memory of the agent's host.
-    #[doc(hidden)]
     pub fn limit_to(&self, memory: usize) {
         lock(&self.0.table).capacity.max = capacity::share_of(memory);
     }
 
     /// The same registry for another caller. What it registers is synced with that caller's token.
-    #[doc(hidden)]
     pub fn for_caller(&self, caller: ApiCaller) -> Self {
         Self(Arc::clone(&self.0), caller)
     }
 
     /// Sets the agent's tokens. New ones start a sync, because they may succeed where others failed.
-    #[doc(hidden)]
     pub fn set_tokens(&self, tokens: AgentTokens) {
         let mut table = lock(&self.0.table);
         if table.tokens != tokens {
@@ -164,14 +161,7 @@ impl Services {
     }
 
     /// Runs the checks and keeps the catalog up to date. Dropping the future stops both.
-    pub async fn run(&self, catalog: Arc<dyn Catalogue>) {
-        self.run_for(Arc::new(move |_caller| Arc::clone(&catalog)))
-            .await;
-    }
-
-    /// Like [`Self::run`], with a catalog that knows its callers.
-    #[doc(hidden)]
-    pub async fn run_for(&self, catalog: CatalogFor) {
+    pub async fn run(&self, catalog: CatalogFor) {
         let synchronising = Box::pin(self.synchronise(&catalog));
         let running = Box::pin(run::supervise(self.clone(), Arc::clone(&catalog)));
         let watching = Box::pin(self.run_timers());
@@ -199,7 +189,6 @@ impl Services {
     }
 
     /// Names a service that the catalog lacks, or else a critical check.
-    #[doc(hidden)]
     pub fn first_unavailable(&self) -> Option<String> {
         self.read(|table| {
             if let Some((id, _)) = table.services.iter().find(|(_, row)| !row.is_listed) {
@@ -212,7 +201,6 @@ impl Services {
     }
 
     /// The ids of the services that the configuration files define, but that are not registered.
-    #[doc(hidden)]
     pub fn removed_since_loaded(&self) -> Vec<String> {
         self.read(|table| {
             let loaded = table.loaded_services.iter();
@@ -224,7 +212,6 @@ impl Services {
     }
 
     /// The services with a passing check that connects to this machine's loopback.
-    #[doc(hidden)]
     pub fn passing_on_loopback(&self) -> Vec<Arc<Service>> {
         self.read(|table| {
             let passing = table.checks.values().filter(|row| {
@@ -249,7 +236,6 @@ impl Services {
     }
 
     /// The check with this id, as a catalog entry.
-    #[doc(hidden)]
     pub fn check(&self, id: &str) -> Option<CheckEntry> {
         self.read(|table| Some(table.entry(table.checks.get(id)?)))
     }

@@ -12,7 +12,6 @@ use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, Services};
 
 impl Services {
     /// Requires write access to the services that have this id. The catalog ignores case.
-    #[doc(hidden)]
     pub fn permit_service_id(&self, id: &str, authorizer: &Authorizer) -> Result<(), Denial> {
         if id.eq_ignore_ascii_case(SERVER_SERVICE) {
             authorizer.require(Resource::Service, Write, SERVER_SERVICE)?;
@@ -28,7 +27,6 @@ impl Services {
 
     /// Requires write access to the checks that have this id, for a check of `service_id`. The ids
     /// of gossip's check and of maintenance belong to the node, except for the service's own.
-    #[doc(hidden)]
     pub fn permit_check_id(
         &self,
         id: &str,

@@ -201,7 +201,6 @@ impl Services {
     }
 
     /// Whether the check of [`Self::set_cloud_notice`] exists. An operator may have deregistered it.
-    #[doc(hidden)]
     pub fn has_cloud_notice(&self) -> bool {
         self.read(|table| table.checks.contains_key(CLOUD_NOTICE))
     }
@@ -209,7 +208,6 @@ impl Services {
     /// Takes all services out of DNS because of a notice, or with `None` puts them back. The check
     /// has its own id, so that an operator's maintenance is left alone. It is not stored, because
     /// the next start asks the cloud again. `kind` replaces the check's usual type.
-    #[doc(hidden)]
     pub fn set_cloud_notice(&self, notice: Option<&str>, kind: Option<&str>) {
         self.change(|table, at| {
             table.remove_check(CLOUD_NOTICE, at);
@@ -234,7 +232,6 @@ impl Services {
 
     /// Takes all services out of DNS because nobody reaches the node's address, or with `None` puts
     /// them back. The check is not stored.
-    #[doc(hidden)]
     pub fn set_address_fault(&self, fault: Option<&str>) {
         if self.read(|table| table.checks.contains_key(ADDRESS_FAULT)) == fault.is_some() {
             return;

@@ -31,10 +31,20 @@ impl Table {
         }
     }
 
-    /// Gets a service out of DNS although ACLs or the quota have rejected its critical check: the agent
-    /// removes the service from the catalog, but not from this table.
+    /// Gets a service out of DNS if it has lost its grant, or if ACLs or the quota have rejected its
+    /// critical check: the agent removes the service from the catalog, but not from this table.
     pub(super) fn withhold(&mut self, rejected: &Batch, kind: Option<ErrorKind>) {
         use ErrorKind::{Denied, QuotaExceeded, UnknownToken};
+        if let Some(Mark::Service(id, _)) = rejected.marks.first()
+            && kind == Some(Denied)
+            && self.node_rights.is_some()
+            && self
+                .services
+                .get(id)
+                .is_some_and(|it| it.is_listed && it.is_ungranted())
+        {
+            return self.unlist(id.clone(), None);
+        }
         if !rejected.queue.is_of_checks()
             || !matches!(kind, Some(Denied | UnknownToken | QuotaExceeded))
         {
@@ -48,8 +58,12 @@ impl Table {
             return;
         };
         let (check, id) = (failed.check.id.clone(), failed.check.service_id.clone());
+        self.unlist(id, Some(check));
+    }
+
+    fn unlist(&mut self, id: String, because_of: Option<String>) {
         if let Some(service) = self.services.get_mut(&id) {
-            (service.is_listed, service.withheld_for) = (false, Some(check));
+            (service.is_listed, service.withheld_for) = (false, because_of);
             service.sync.postpone(service.sync.changed);
         }
         let checks = self.checks.values_mut();

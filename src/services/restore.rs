@@ -124,7 +124,6 @@ impl Services {
 
     /// Renames the files of an older Consul, which named them by MD5. Call it before
     /// [`Self::restore`], and only before the first join: later such files are outdated.
-    #[doc(hidden)]
     pub async fn adopt_old_files(&self) {
         const MD5_DIGITS: usize = 32;
         for (folder, id_path) in [
@@ -201,7 +200,6 @@ impl Services {
     }
 
     /// Names the machine's current boot. Call it before [`Self::restore`].
-    #[doc(hidden)]
     pub fn set_boot(&self, boot: String) {
         self.0.runs.send_modify(|runs| runs.boot = boot);
     }

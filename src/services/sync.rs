@@ -66,13 +66,6 @@ pub trait Catalogue: Send + Sync + 'static {
 
     /// Writes a change.
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>>;
-
-    /// A fallback for clusters in which a server still runs Quorate 0.1. That release cannot store
-    /// services, so this method registers only this agent's node, using the command that 0.1
-    /// understands.
-    ///
-    /// Returns `true` if this fallback was used. Otherwise does nothing and returns `false`.
-    fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 
 /// The progress of the background task that writes local changes to the catalog.
@@ -106,9 +99,6 @@ struct SyncState {
     /// The error from the latest sync, if the catalog rejected a write. It is remembered to avoid
     /// logging the same error twice.
     refused: Option<String>,
-    /// Whether syncing is on hold because a server runs an old Quorate release that cannot store
-    /// services.
-    waits_for_upgrade: bool,
 }
 
 impl SyncState {
@@ -134,7 +124,6 @@ impl Services {
     }
 
     /// The address of another node that keeps this one out of the catalog, because it has its name.
-    #[doc(hidden)]
     pub fn name_holder(&self) -> Option<String> {
         self.read(|table| table.name_holder.clone())
     }
@@ -205,9 +194,9 @@ impl Services {
             state.failures = 0;
             self.complete(request, outcome);
             let compare_at = state.compare_at.unwrap_or_else(Instant::now);
-            let retry_at = state.retries.next().filter(|_| !state.waits_for_upgrade);
+            let retry_at = state.retries.next();
             let has_work = async {
-                while state.waits_for_upgrade || self.read(Table::is_synced) {
+                while self.read(Table::is_synced) {
                     let _self_holds_the_sender = changes.changed().await;
                 }
             };
@@ -259,21 +248,6 @@ impl Services {
     async fn round(&self, catalog_for: &CatalogFor, state: &mut SyncState) -> Result<(), String> {
         let agent = ApiCaller::of(TokenSetting::Agent);
         let catalog = catalog_for(self.read(|table| table.tokens.identify(&agent)));
-        let waited = state.waits_for_upgrade;
-        state.waits_for_upgrade = catalog.enter_as_before().await?;
-        if state.waits_for_upgrade {
-            self.0.is_listed.send_replace(true);
-            // The leader also refuses while gossip has not told it a server's version. That passes
-            // in seconds, so the first wait is short.
-            let (now, next) = (Instant::now(), next_comparison(catalog.agents()));
-            let soon = now + next.saturating_duration_since(now) / 8;
-            state.compare_at = Some(if waited { next } else { soon });
-            if !waited {
-                warn!(target: "agent.anti_entropy",
-                    "cannot sync services and checks until all servers are upgraded");
-            }
-            return Ok(());
-        }
         self.change(|table, _| table.set_node(catalog.node()));
         let is_comparing = !state.is_compared || state.retries.needs_comparison();
         if is_comparing {

@@ -159,6 +159,8 @@ pub(super) struct Table {
     pub(super) tokens: AgentTokens,
     /// What `tokens.issued` may do, once that is known.
     pub(super) node_rights: Option<Arc<Authorizer>>,
+    /// Whether those were set since the last comparison with the catalog.
+    pub(super) has_new_rights: bool,
     /// `None` if ACLs are switched off.
     pub(super) alias_rights: Option<super::alias::AliasRights>,
     pub(super) capacity: Capacity,
@@ -189,6 +191,7 @@ impl Table {
             denied: Vec::new(),
             tokens: AgentTokens::default(),
             node_rights: None,
+            has_new_rights: false,
             alias_rights: None,
             capacity: Capacity::default(),
             last: 1,

@@ -210,8 +210,4 @@ impl Catalogue for FakeCatalog {
         }
         .boxed()
     }
-
-    fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>> {
-        ready(Ok(false)).boxed()
-    }
 }

@@ -112,7 +112,6 @@ pub enum Command {
 
 impl Command {
     /// The keys that this command tries to lock, each with the position of its operation.
-    #[doc(hidden)]
     pub fn locks(&self) -> Vec<(u64, &str)> {
         match self {
             Self::KvLock {
@@ -140,7 +139,6 @@ impl Command {
     ///
     /// The leader calls this before it proposes the command. The state machine cannot make the
     /// check, because it must be deterministic and so cannot read a clock.
-    #[doc(hidden)]
     pub fn refusal_by_lock_delay(&self, is_delayed: impl Fn(&str) -> bool) -> Option<Applied> {
         let (at, key) = self.locks().into_iter().find(|(_, key)| is_delayed(key))?;
         Some(match self {

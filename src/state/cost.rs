@@ -16,7 +16,6 @@ const INSTANCES_COUNTED: usize = 64;
 
 impl State {
     /// The rows that [`Self::query`] visits. Any result of `limit` or more means "at least that".
-    #[doc(hidden)]
     pub fn rows_read(&self, query: &Query, limit: usize) -> usize {
         let catalog = &self.tables.catalog;
         match query {
@@ -91,14 +90,12 @@ impl State {
     }
 
     /// The rows that [`Self::service_tags`] visits.
-    #[doc(hidden)]
     pub fn rows_of_service_tags(&self) -> usize {
         self.tables.catalog.tag_count()
     }
 
     /// Like [`Self::rows_read`], for one caller. A listing of keys skips the folders in which the
     /// caller's rights are the same throughout.
-    #[doc(hidden)]
     pub fn rows_read_for(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
         let Query::KvKeys { prefix, separator } = query else {
             return self.rows_read(query, limit);
@@ -109,7 +106,6 @@ impl State {
 
     /// The rows of a result that can make it larger than the state: keys, which the state stores
     /// more compactly, and the checks of a node, which each further instance there repeats.
-    #[doc(hidden)]
     pub fn rows_copied(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
         let catalog = &self.tables.catalog;
         match query {
@@ -142,7 +138,6 @@ impl State {
     }
 
     /// Like [`Self::rows_read`], for applying a command.
-    #[doc(hidden)]
     pub fn rows_written(&self, command: &Command, limit: usize) -> usize {
         match command {
             Command::KvDeleteTree { prefix } => self.kv.below(prefix).take(limit).count(),

@@ -38,7 +38,6 @@ pub struct UserEvent {
 impl UserEvent {
     /// The bits of an id that are the same for all events of one caller. The encoding of an event is
     /// released, so the caller cannot have a field of its own.
-    #[doc(hidden)]
     pub const CALLER_BITS: u128 = 0xffff;
 
     /// The bytes that an event counts as among the older ones. Every server must get the same number,

@@ -120,7 +120,6 @@ impl State {
     }
 
     /// Like `apply`, but also records in `changes` what the command modified.
-    #[doc(hidden)]
     pub fn apply_noting(
         &mut self,
         index: u64,
@@ -184,7 +183,6 @@ impl State {
 
     /// Like `apply_noting`, for a command whose result no client waits for: on a follower, or when
     /// the log is replayed. Builds no results of transactions.
-    #[doc(hidden)]
     pub fn replay(&mut self, index: u64, command: &Command, changes: &mut Changes) {
         match command {
             Command::Txn(ops) => self.transact(self.shifted(index), ops, false, changes),
@@ -194,7 +192,6 @@ impl State {
 
     /// Returns the result that `command` would have now and whether it would change anything, and
     /// discards its writes.
-    #[doc(hidden)]
     pub fn dry_run(&self, command: &Command) -> (Applied, bool) {
         let (index, mut changes) = (self.last_index() + 1, Changes::default());
         let applied = self.clone().apply_noting(index, command, &mut changes);
@@ -202,7 +199,6 @@ impl State {
     }
 
     /// The state that `command` would lead to.
-    #[doc(hidden)]
     pub fn after(&self, command: &Command) -> Self {
         let mut after = self.clone();
         after.replay(self.last_index() + 1, command, &mut Changes::default());
@@ -276,18 +272,15 @@ impl State {
         Self { tables, ..self }
     }
 
-    #[doc(hidden)]
     pub const fn acls(&self) -> &Acls {
         &self.acls
     }
 
-    #[doc(hidden)]
     pub const fn limits(&self) -> &operator_limits::Limits {
         &self.limits
     }
 
     /// The cluster version; `None` until all servers run a release that can record it.
-    #[doc(hidden)]
     pub const fn recorded_version(&self) -> Option<Version> {
         self.version
     }
@@ -307,8 +300,7 @@ impl State {
 
     /// Attaches the list of removed servers to a deserialized `State`.
     ///
-    /// Snapshots store the list in a separate section. As long as the list is empty, snapshots keep
-    /// the format of older releases.
+    /// Snapshots store the list in a separate section.
     #[must_use]
     pub fn with_removals(self, removals: Removals) -> Self {
         Self { removals, ..self }
@@ -335,7 +327,6 @@ impl State {
     }
 
     /// Runs a query.
-    #[doc(hidden)]
     pub fn answer(&self, query: &Query) -> Answer {
         match query {
             Query::KvGet { key } => Answer::Entry(self.kv.get(key)),
@@ -422,7 +413,6 @@ impl State {
 
     /// Returns the parts of the state that can affect the result of `query`. A blocking query
     /// watches these parts for changes.
-    #[doc(hidden)]
     pub fn topics(&self, query: &Query) -> Interest {
         let one = |topic| Interest::Topics(vec![topic]);
         match query {

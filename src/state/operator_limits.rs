@@ -17,7 +17,7 @@ pub const EACH: &str = "*";
 
 /// A change of the quota, or of a caller's rates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LimitsCommand(#[doc(hidden)] pub Box<Change>);
+pub struct LimitsCommand(pub Box<Change>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {

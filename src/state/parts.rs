@@ -102,13 +102,11 @@ impl State {
     }
 
     /// About how many bytes of memory the state takes. Takes constant time.
-    #[doc(hidden)]
     pub fn bytes(&self) -> usize {
         Part::ALL.into_iter().map(|part| self.bytes_of(part)).sum()
     }
 
     /// The bytes of each part.
-    #[doc(hidden)]
     pub fn sizes(&self) -> ByPart<usize> {
         ByPart::new(|part| self.bytes_of(part))
     }
@@ -117,7 +115,6 @@ impl State {
 impl Command {
     /// Whether the quota applies. It does not to deletions, and to what an operator needs in order to
     /// repair a cluster.
-    #[doc(hidden)]
     pub fn counts_towards_quota(&self) -> bool {
         match self {
             Self::KvSet { .. }

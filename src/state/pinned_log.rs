@@ -135,7 +135,15 @@ impl Log {
     fn restore(&mut self, backup: &State, last: RestoreStep) {
         let mut bytes = Vec::new();
         backup.export(&mut bytes).unwrap();
-        let upload = RestoreStep::for_export(&bytes, bytes.len())(bytes.into());
+        // The pinned entries have the first format wherever that holds the whole backup.
+        let exported = State::import(&mut &bytes[..]).unwrap();
+        let mut first = b"QRSTATE1".to_vec();
+        Layout::BACKUPS[0].write(&exported, &mut first).unwrap();
+        let upload = if State::import(&mut &first[..]).unwrap() == exported {
+            RestoreStep::Chunk(first.into())
+        } else {
+            RestoreStep::Append(bytes.into())
+        };
         for step in [RestoreStep::Begin, upload, last] {
             self.apply(Command::Restore { id: 1, step });
         }

@@ -17,44 +17,33 @@ use super::{
 type NodeWithChecks = (Arc<CatalogNode>, Vec<CheckEntry>);
 
 impl State {
-    #[doc(hidden)]
-    pub fn has_services_or_checks(&self) -> bool {
-        self.tables.catalog.len() > 0
-    }
-
     /// The number of keys.
-    #[doc(hidden)]
     pub fn key_count(&self) -> usize {
         self.kv.len()
     }
 
     /// The `count` folders or single keys that take the most memory, each with its number of keys and
     /// their bytes. Visits every key.
-    #[doc(hidden)]
     pub fn largest_prefixes(&self, count: usize) -> Vec<(String, usize, usize)> {
         self.kv.largest_prefixes(count)
     }
 
     /// Whether a node is in the catalog.
-    #[doc(hidden)]
     pub fn has_node(&self, name: &str) -> bool {
         self.nodes.get(name).is_some()
     }
 
     /// The id of the node with this name.
-    #[doc(hidden)]
     pub fn node_id(&self, name: &str) -> Option<NodeId> {
         self.nodes.get(name).map(|entry| entry.record.id)
     }
 
     /// The node with this name.
-    #[doc(hidden)]
     pub fn node_record(&self, name: &str) -> Option<&NodeRecord> {
         self.nodes.get(name).map(|entry| &entry.record)
     }
 
     /// An entry of the metadata of the node with this id, unless it is empty.
-    #[doc(hidden)]
     pub fn node_meta(&self, id: NodeId, name: &str) -> Option<&str> {
         let record = self.node_record(self.nodes.name_of(id)?.as_str())?;
         let entry = record
@@ -65,13 +54,11 @@ impl State {
     }
 
     /// The lower-case name of the node with this id.
-    #[doc(hidden)]
     pub fn name_of_node(&self, id: NodeId) -> Option<String> {
         self.nodes.name_of(id).map(|name| name.as_str().to_owned())
     }
 
     /// Whether any session belongs to this node.
-    #[doc(hidden)]
     pub fn has_sessions(&self, node: NodeId) -> bool {
         self.name_of_node(node)
             .is_some_and(|name| !self.tables.sessions.of_node(&lower(&name)).is_empty())
@@ -79,7 +66,6 @@ impl State {
 
     /// The lower-case names of the nodes whose records, services or checks differ from `before`,
     /// some of them repeatedly. If that is an earlier clone, this takes time only for the changes.
-    #[doc(hidden)]
     pub fn nodes_changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a str> {
         let items = self.tables.catalog.changed_since(&before.tables.catalog);
         let names = self.nodes.changed_since(&before.nodes).chain(items);
@@ -87,19 +73,16 @@ impl State {
     }
 
     /// Returns the health status of `check` on `node`, if that check exists.
-    #[doc(hidden)]
     pub fn health(&self, node: &str, check: &str) -> Option<Health> {
         self.tables.catalog.health(&lower(node), check)
     }
 
     /// Looks up the check with this `id` on `node`.
-    #[doc(hidden)]
     pub fn node_check(&self, node: &str, id: &str) -> Option<CheckEntry> {
         self.tables.catalog.check(&lower(node), id)
     }
 
     /// Looks up the service instance with this `id` on `node`.
-    #[doc(hidden)]
     pub fn service(&self, node: &str, id: &str) -> Option<Arc<Service>> {
         let entry = self.tables.catalog.service(&lower(node), id);
         entry.map(|entry| Arc::clone(&entry.service))
@@ -121,13 +104,11 @@ impl State {
     }
 
     /// The network coordinate of `node`, or those of all nodes.
-    #[doc(hidden)]
     pub fn coordinates(&self, node: Option<&str>) -> Vec<(String, Coordinate)> {
         self.tables.coordinates.list(node)
     }
 
     /// Every node, sorted by name.
-    #[doc(hidden)]
     pub fn catalog_nodes(&self) -> Vec<CatalogNode> {
         let nodes = self.nodes.list().into_iter();
         nodes.map(|entry| self.catalog_node(entry)).collect()
@@ -196,7 +177,6 @@ impl State {
     }
 
     /// Like [`Self::instances`], but without checks. All services are sorted by node and id.
-    #[doc(hidden)]
     pub fn instances_without_checks(&self, service: Option<&str>) -> Vec<Instance> {
         let (catalog, service) = (&self.tables.catalog, service.map(lower));
         let rows: Vec<_> = if let Some(name) = &service {
@@ -223,13 +203,11 @@ impl State {
     }
 
     /// The name of each service, with the sorted tags of all its instances.
-    #[doc(hidden)]
     pub fn service_tags(&self) -> BTreeMap<String, Vec<String>> {
         self.tables.catalog.tags()
     }
 
     /// The names of the nodes with this address, sorted.
-    #[doc(hidden)]
     pub fn nodes_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
         let names = self.nodes.at(address).map(|node| node.record.name.as_str());
         // The record of a node that has a host name holds a placeholder address.
@@ -240,7 +218,6 @@ impl State {
     }
 
     /// The names of the services that have an instance with this address, sorted.
-    #[doc(hidden)]
     pub fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
         self.tables.catalog.services_at(address)
     }
@@ -336,7 +313,6 @@ impl State {
     }
 
     /// All checks that `keep` accepts. It sees their services only if `needs_services`.
-    #[doc(hidden)]
     pub fn checks_where(
         &self,
         needs_services: bool,
@@ -355,7 +331,6 @@ impl State {
         }
     }
 
-    #[doc(hidden)]
     pub fn sessions(&self, of: &SessionsOf) -> Vec<SessionEntry> {
         let sessions = &self.tables.sessions;
         match of {
@@ -370,7 +345,6 @@ impl State {
 
     /// Counts keys, nodes, service instances and services. Each count is labelled with its metric
     /// name in Consul. Takes time linear in the number of service instances.
-    #[doc(hidden)]
     pub fn counts(&self) -> [(&'static str, usize); 5] {
         let mut names: Vec<_> = self
             .tables

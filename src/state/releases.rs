@@ -1,26 +1,18 @@
-//! Which release added each command and query.
+//! The releases that this one works with, and the first of them that knows each command and query.
 
 use super::{
     Command, PreparedWrite, Query, RestoreStep, TxnOp, Version, acl, enrolment, operator_limits,
 };
 
-/// Keys, nodes and autopilot.
-pub const V0_1: Version = Version::new(0, 1);
-/// Adds services, checks, sessions, transactions, coordinates, events and backups.
-pub const V0_2: Version = Version::new(0, 2);
-/// Adds reads that the server filters, and ACLs.
-pub const V0_3: Version = Version::new(0, 3);
-/// Adds requests between datacenters, and what enrolment grants.
-pub const V0_4: Version = Version::new(0, 4);
-/// Adds passes for enrolled nodes, gossip keys for clients, and replication of differences.
-pub const V0_5: Version = Version::new(0, 5);
-/// Adds the cluster version, the question for a machine's addresses, and the notice of a stop.
-pub const V0_6: Version = Version::new(0, 6);
-/// Adds the reports of all agents' warnings.
-pub const V0_7: Version = Version::new(0, 7);
-/// Adds the epochs of the catalog sync, the question whether a server reaches its store, and the
-/// leader's reviews of enrolled nodes.
 pub const V0_8: Version = Version::new(0, 8);
+pub const V0_9: Version = Version::new(0, 9);
+
+/// The previous release. An agent talks to no older one, so the tables do not tell older ones apart.
+pub const OLDEST: Version = V0_8;
+
+/// The last release that added a command, or a rule that depends on the cluster version. A leader
+/// records no later version, because that would keep out servers that can apply the whole log.
+pub const NEWEST_IN_LOG: Version = V0_8;
 
 /// The first version that can apply a command. No match here has a wildcard, so that a new command
 /// does not compile without its version.
@@ -32,33 +24,34 @@ pub fn command_since(command: &Command) -> Version {
         | Command::RegisterNode(_)
         | Command::DeregisterNode { .. }
         | Command::RemoveServer(_)
-        | Command::SetAutopilot { .. } => V0_1,
-        Command::Register(_)
+        | Command::SetAutopilot { .. }
+        | Command::Register(_)
         | Command::Deregister(_)
         | Command::BeginSession(_)
         | Command::EndSession(_)
         | Command::KvLock { .. }
         | Command::SetCoordinates(_)
-        | Command::FireEvent(_) => V0_2,
-        Command::FireEventKeepingOlder(_) => V0_5,
-        Command::RaiseVersion(version) => V0_6.max(*version),
-        Command::Txn(ops) => ops.iter().map(operation_since).fold(V0_2, Version::max),
+        | Command::FireEvent(_)
+        | Command::FireEventKeepingOlder(_) => V0_8,
+        Command::RaiseVersion(version) => *version,
+        Command::Txn(ops) => ops.iter().map(operation_since).fold(V0_8, Version::max),
         Command::Restore { step, .. } => match step {
             RestoreStep::Begin
             | RestoreStep::Chunk(_)
             | RestoreStep::Commit
-            | RestoreStep::Abort => V0_2,
-            RestoreStep::Append(_) => V0_3,
-            RestoreStep::Finish { .. } => V0_5,
+            | RestoreStep::Abort
+            | RestoreStep::Append(_)
+            | RestoreStep::Finish { .. } => V0_8,
         },
         Command::Acl(change) => match *change.0 {
             acl::Change::Create(_)
             | acl::Change::Update(_)
             | acl::Change::Delete(..)
             | acl::Change::Bootstrap(..)
-            | acl::Change::SetDefault(_) => V0_3,
-            acl::Change::Replicate(_) => V0_4,
-            acl::Change::DeleteLocalMethod(_) | acl::Change::SetPrimary(_) => V0_5,
+            | acl::Change::SetDefault(_)
+            | acl::Change::Replicate(_)
+            | acl::Change::DeleteLocalMethod(_)
+            | acl::Change::SetPrimary(_) => V0_8,
         },
         Command::Enrolment(command) => match *command.change {
             enrolment::Change::AddCa { .. }
@@ -66,18 +59,21 @@ pub fn command_since(command: &Command) -> Version {
             | enrolment::Change::AddToken(..)
             | enrolment::Change::DeleteToken(_)
             | enrolment::Change::Revoke(_)
-            | enrolment::Change::Forget(_) => V0_3,
-            enrolment::Change::Replace(_) | enrolment::Change::AddGrantingToken(..) => V0_4,
-            enrolment::Change::ReplaceWithId(..) | enrolment::Change::ForgetWithId(..) => V0_5,
-            enrolment::Change::ReplaceWithContact(..) | enrolment::Change::LinkCa { .. } => V0_8,
+            | enrolment::Change::Forget(_)
+            | enrolment::Change::Replace(_)
+            | enrolment::Change::AddGrantingToken(..)
+            | enrolment::Change::ReplaceWithId(..)
+            | enrolment::Change::ForgetWithId(..)
+            | enrolment::Change::ReplaceWithContact(..)
+            | enrolment::Change::LinkCa { .. } => V0_8,
         },
         Command::Prepared(write) => match write.0 {
-            PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_3,
+            PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_8,
         },
         Command::SetLimits(change) => match *change.0 {
             operator_limits::Change::Quota(_)
             | operator_limits::Change::Rates(..)
-            | operator_limits::Change::Follow(_) => V0_5,
+            | operator_limits::Change::Follow(_) => V0_8,
         },
     }
 }
@@ -88,7 +84,7 @@ const fn operation_since(operation: &TxnOp) -> Version {
         | TxnOp::Node { .. }
         | TxnOp::Service { .. }
         | TxnOp::Check { .. }
-        | TxnOp::EndSession(_) => V0_2,
+        | TxnOp::EndSession(_) => V0_8,
     }
 }
 
@@ -100,8 +96,8 @@ pub const fn query_since(query: &Query) -> Version {
         | Query::KvKeys { .. }
         | Query::Nodes
         | Query::Autopilot
-        | Query::Node { .. } => V0_1,
-        Query::Key { .. }
+        | Query::Node { .. }
+        | Query::Key { .. }
         | Query::Tree { .. }
         | Query::CatalogNodes
         | Query::Services { .. }
@@ -112,8 +108,10 @@ pub const fn query_since(query: &Query) -> Version {
         | Query::Coordinates { .. }
         | Query::Events
         | Query::ServiceNames
-        | Query::Txn(_) => V0_2,
-        Query::Acl(_) | Query::Prepared(_) => V0_3,
-        Query::HeldKeys { .. } | Query::EventsNamed(_) => V0_5,
+        | Query::Txn(_)
+        | Query::Acl(_)
+        | Query::Prepared(_)
+        | Query::HeldKeys { .. }
+        | Query::EventsNamed(_) => V0_8,
     }
 }

@@ -21,8 +21,8 @@ use super::{Answer, Applied, Changes, NodeEntry, Query, Removals, State, Tables}
 /// as one digit.
 const MAGIC: [u8; 7] = *b"QRSTATE";
 
-/// Maximum size of a backup that is uploaded with [`RestoreStep::Chunk`], in bytes. Servers of
-/// version 0.2 refuse more, and all servers must reach the same result.
+/// Maximum size of a backup that is uploaded with [`RestoreStep::Chunk`], in bytes. All releases must
+/// reach the same result for such an entry.
 const CHUNKS_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum index accepted in a backup, so that writes after a restore cannot overflow the index.
@@ -34,35 +34,22 @@ const INDEX_MAX: u64 = u64::MAX / 4;
 pub enum RestoreStep {
     /// Starts an upload, discarding any unfinished upload.
     Begin,
-    /// The next bytes of the export.
+    /// The next bytes of an export of at most 1 GiB. Agents of 0.8 send it, and stored logs have it.
     Chunk(Bytes),
     /// Replaces the state with the upload.
     Commit,
     /// Discards the upload.
     Abort,
-    /// Like `Chunk`, for an export that version 0.2 would refuse because of its size or format.
+    /// The next bytes of the export.
     Append(Bytes),
     /// Like `Commit`, but revives nothing that this cluster has revoked. The leader writes it in
-    /// place of `Commit` once all servers run version 0.5.
+    /// place of `Commit`.
     Finish {
         /// The operator wants the backup's ACL objects and enrolled nodes in any case.
         takes_acls: bool,
         /// The leader follows a primary datacenter, whose objects may have to stay.
         is_secondary: bool,
     },
-}
-
-impl RestoreStep {
-    /// Selects the step that carries the chunks of an export. The export starts with `head` and has
-    /// `len` bytes.
-    #[doc(hidden)]
-    pub fn for_export(head: &[u8], len: usize) -> fn(Bytes) -> Self {
-        if len <= CHUNKS_BYTES_MAX && head.get(MAGIC.len()) == Some(&b'1') {
-            Self::Chunk
-        } else {
-            Self::Append
-        }
-    }
 }
 
 /// The bookkeeping for restoring backups. `upload` collects a backup's chunks as they arrive. The
@@ -101,9 +88,8 @@ impl io::Read for Chunks {
 
 impl State {
     /// Writes the state as a backup, in many small pieces. Omits the removed servers, the limits and
-    /// the cluster version, because those are specific to this cluster. Also omits the tables of version
-    /// 0.8, so that every server of a cluster that is being upgraded can restore the backup.
-    #[doc(hidden)]
+    /// the cluster version, because those are specific to this cluster. Also omits the contacts of
+    /// enrolled nodes and the links between node CAs, which the leader records again.
     pub fn export(&self, to: &mut impl Write) -> io::Result<()> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
@@ -112,15 +98,13 @@ impl State {
         state.contacts = super::enrolment::Contacts::default();
         state.ca_links = super::enrolment::CaLinks::default();
         state.acls.lineage = super::acl::Lineage::default();
-        let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
         to.write_all(&MAGIC)?;
-        write!(to, "{version}")?;
-        layout.write(&state, to)
+        write!(to, "{}", Layout::BACKUP_VERSION)?;
+        Layout::Tagged.write(&state, to)
     }
 
     /// The state without coordinates and events, which change even while nobody uses the cluster, and
     /// which nobody misses after a restore.
-    #[doc(hidden)]
     pub fn without_passing_data(mut self) -> Self {
         let unused = Tables::default();
         (self.tables.coordinates, self.tables.events) = (unused.coordinates, unused.events);
@@ -129,7 +113,6 @@ impl State {
 
     /// Raises all indexes that a restore of this backup will show to at least `index`. Callers may have
     /// seen later versions of any key, so each key counts as changed.
-    #[doc(hidden)]
     pub fn advance_to(&mut self, index: u64) {
         let index = index.max(self.last_index());
         for key in self.kv.keys("", None, &super::View::default()) {
@@ -139,7 +122,6 @@ impl State {
     }
 
     /// Reads what [`Self::export`] wrote, and nothing after it.
-    #[doc(hidden)]
     pub fn import(from: &mut impl BufRead) -> Result<Self, DecodeError> {
         let layout = match read_value::<([u8; 7], u8)>(from) {
             Ok((MAGIC, digit)) => Layout::of(Layout::BACKUPS, digit.wrapping_sub(b'0').into()),
@@ -160,7 +142,6 @@ impl State {
 
     /// Returns the index of the most recent write. Considers only the data that would be replaced
     /// by restoring a backup, so user events do not count.
-    #[doc(hidden)]
     pub fn last_index(&self) -> u64 {
         // Without `..`, so that a new table cannot be forgotten.
         let Self {
@@ -224,13 +205,11 @@ impl State {
     }
 
     /// The index of the last change of a key or an ACL object, which no agent could write again.
-    #[doc(hidden)]
     pub fn keys_and_acls_index(&self) -> u64 {
         self.kv.index().max(self.acls.index())
     }
 
     /// The index of the last restore; 0 if there was none.
-    #[doc(hidden)]
     pub const fn restore_index(&self) -> u64 {
         self.tables.restores.index
     }
@@ -432,11 +411,15 @@ mod tests {
     }
 
     #[test]
-    fn upload_above_one_gib_uses_the_step_without_a_limit() {
+    fn upload_above_one_gib_needs_the_step_without_a_limit() {
         // The chunks share one allocation.
         let chunk = Bytes::from(vec![0; CHUNKS_BYTES_MAX / 256]);
-        for (announced, is_accepted) in [(CHUNKS_BYTES_MAX, false), (CHUNKS_BYTES_MAX + 1, true)] {
-            let carry = RestoreStep::for_export(b"QRSTATE1", announced);
+        for is_accepted in [false, true] {
+            let carry = if is_accepted {
+                RestoreStep::Append
+            } else {
+                RestoreStep::Chunk
+            };
             let mut state = State::default();
             step(&mut state, 1, 1, RestoreStep::Begin);
             let mut steps = (2..259).map(|index| step(&mut state, index, 1, carry(chunk.clone())));

@@ -72,7 +72,6 @@ pub enum TxnOp {
 
 impl TxnOp {
     /// Whether the operation is read-only. Read-only transactions need no raft log entry.
-    #[doc(hidden)]
     pub const fn is_read(&self) -> bool {
         match self {
             Self::Kv { verb, .. } => matches!(

@@ -15,13 +15,11 @@ pub struct Version {
 }
 
 impl Version {
-    #[doc(hidden)]
     pub const fn new(major: u64, minor: u64) -> Self {
         Self { major, minor }
     }
 
     /// The version of a build such as `0.2.0-rc1`.
-    #[doc(hidden)]
     pub fn of_build(build: &str) -> Option<Self> {
         let mut parts = build.split('.');
         Some(Self::new(
@@ -51,10 +49,9 @@ mod tests {
     #[test]
     fn version_only_rises_and_survives_a_snapshot() {
         let state = after(&[raise(6), raise(10), raise(7)]);
-        let (_number, layout) = Layout::oldest(Layout::SNAPSHOTS, &state);
         let mut snapshot = Vec::new();
-        layout.write(&state, &mut snapshot).unwrap();
-        let loaded = layout.read(&mut &snapshot[..]).unwrap();
+        Layout::Tagged.write(&state, &mut snapshot).unwrap();
+        let loaded = Layout::Tagged.read(&mut &snapshot[..]).unwrap();
         assert_eq!(loaded.recorded_version(), Some(Version::new(0, 10)));
     }
 

@@ -1,16 +1,14 @@
 //! Tests with real agents on loopback, from an operator's view.
 
-mod acl;
-mod cloud;
-mod enrol;
-mod fleet;
-mod forming;
+pub(crate) mod acl;
+pub(crate) mod cloud;
+pub(crate) mod enrol;
+pub(crate) mod fleet;
+pub(crate) mod forming;
 mod from_consul;
-mod long;
-mod operating;
-mod partition;
+pub(crate) mod operating;
 mod preflight;
 pub(crate) mod recovery;
-mod serving;
-mod tls;
+pub(crate) mod serving;
+pub(crate) mod tls;
 mod why;

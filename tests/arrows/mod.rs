@@ -99,6 +99,7 @@ const PROVIDER_MODULES: Levels = &[
     ("machines", 13),
     ("queries", 13),
     ("mod", 13),
+    ("internal", 14),
 ];
 
 /// The level of one provider; above the runner of lookups, through which a provider is tested.
@@ -175,8 +176,15 @@ fn module_of_the_providers_imports_from_lower_modules_only() {
 fn pure_modules_use_no_clock_randomness_io_or_log() {
     let mut wrong = Vec::new();
     for source in PURE.iter().flat_map(|folder| sources(folder)) {
-        // The duration parser is pure, and the providers need it too.
-        let code = source.code.replace("quorate_providers::parse_duration", "");
+        // These helpers are pure, and live in the providers because those need them too.
+        let helpers = [
+            "parse_duration",
+            "decode_text",
+            "{chain, root_cause, sources}",
+        ];
+        let code = helpers.iter().fold(source.code, |code, helper| {
+            code.replace(&format!("quorate_providers::internal::{helper}"), "")
+        });
         let found = IMPURE.iter().filter(|word| names(&code, word));
         wrong.extend(found.map(|word| format!("{} names {word}", source.path.display())));
     }

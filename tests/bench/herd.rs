@@ -116,7 +116,7 @@ fn spawn_reader(world: &World, end: &Arc<AtomicBool>) -> JoinHandle<Reads> {
 
 async fn read_on(urls: &[String], end: &AtomicBool) -> Reads {
     let client = reqwest::Client::builder()
-        .tls_backend_preconfigured(quorate::http::plain_http().unwrap())
+        .tls_backend_preconfigured(quorate_http::plain_http().unwrap())
         .no_proxy()
         .build()
         .unwrap();

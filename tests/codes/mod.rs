@@ -5,8 +5,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
 
-use quorate::types::{Reason, Stage};
-use quorate_autojoin::why::WarningCode;
+use quorate_base::types::{Reason, Stage, WarningCode};
 
 /// The text before the codes: how to read them.
 const BEFORE: &str = include_str!("before.md");

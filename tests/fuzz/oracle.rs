@@ -3,9 +3,8 @@
 
 use std::fmt::Write as _;
 
-use quorate_providers::{
-    KEYS_MAX, Query, QueryError, TEXT_BYTES_MAX, is_secret, picture, read_pairs, redact,
-};
+use quorate_providers::internal::{KEYS_MAX, TEXT_BYTES_MAX, is_secret, read_pairs, redact};
+use quorate_providers::{Query, QueryError, picture};
 
 /// The longest text that is also tested with every character escaped, which makes it ten times as
 /// long. A string may have 16 KiB.

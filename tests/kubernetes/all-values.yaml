@@ -1,4 +1,4 @@
-# Every value of 0.7 that the steps do not set. The servers' are structures, and the clients' are strings, as in Consul's chart.
+# Values that the steps do not set. The servers' are structures, and the clients' are strings, as in Consul's chart.
 global:
   name: named
   datacenter: west

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-IMAGE = "registry.example/quorate:0.8.0"
-RELEASED_IMAGE = "registry.example/quorate:0.7.0"
-RELEASED_COMMIT = "21413b87"
+IMAGE = "registry.example/quorate:0.9.0"
+RELEASED_IMAGE = "registry.example/quorate:released"
+RELEASED_COMMIT = (ROOT / "tests/released/commit").read_text().strip()
 # Seconds until a wait counts as a hang. Chosen: several rollouts on a busy machine.
 PATIENCE = 420
 

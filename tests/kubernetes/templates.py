@@ -278,11 +278,7 @@ class Released(Case):
             [CLIENTS, "client: {extraConfig: {retry_join: [a], limits: {kv_max_value_size: 10485760}}}"],
         ):
             with self.subTest(values=values):
-                old = render(*values, chart=self.old).objects()
-                # A new server is now ready only once it votes, so a rollout need not wait.
-                for item in old.values():
-                    item.get("spec", {}).pop("minReadySeconds", None)
-                self.assertEqual(render(*values).objects(), old)
+                self.assertEqual(render(*values).objects(), render(*values, chart=self.old).objects())
 
     def test_reused_values_need_no_newer_key(self) -> None:
         """`helm upgrade --reuse-values` replaces the chart's defaults with those of the installed one."""

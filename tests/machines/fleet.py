@@ -101,7 +101,8 @@ def deploy(hosts: Sequence[Host], server_setup: str = SERVER_SETUP, client_setup
 def await_healthy(server: Host) -> None:
     """Waits until `status` shows what the guides show, apart from the cluster's id and the leader."""
     commands, shown = console("deploy.md", "$ quorate status")
-    wanted = {line for line in shown if not line.startswith(("Agent ", "Leader "))}
+    # An agent of the last release has no line on security.
+    wanted = {line for line in shown if not line.startswith(("Agent ", "Leader ", "Security "))}
 
     def is_healthy() -> bool:
         printed = server.run(WITH_TOKEN + commands)

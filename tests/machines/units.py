@@ -21,10 +21,9 @@ from fleet import (
 from hosts import until
 from pages import ROOT, check
 
-# Version 0.7.
-RELEASED = "21413b87"
+RELEASED = (ROOT / "tests/released/commit").read_text().strip()
 JOIN = 'retry_join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]\n'
-# The files of that version's guide.
+# The files of a cluster that was set up by hand.
 OLD_SERVER = JOIN + """data_dir = "/opt/consul"
 server = true
 bootstrap_expect = 3
@@ -62,8 +61,13 @@ def upgrade(program: Path) -> None:
 
         for host in hosts:
             process, settings = process_of(host), host.read("/etc/consul.d/consul.hcl")
+            if host is client:
+                host.write("/etc/consul.d/refused.hcl", "no_such_setting = 1")
             # Nobody is there to answer a question of dpkg about the changed file, so one would fail this.
             fleet.install_package(host, package_of(fleet.program))
+            if host is client:
+                check("an upgrade that refuses the settings keeps the process", process_of(host) == process)
+                host.run("rm /etc/consul.d/refused.hcl; systemctl restart quorate")
             check(f"the upgrade restarts {host.name}", process_of(host) != process and "=active" in process_of(host))
             check("and keeps its settings", host.read("/etc/consul.d/consul.hcl") == settings)
             host.run("cmp /usr/bin/quorate /proc/$(systemctl show --property=MainPID --value quorate)/exe")
@@ -103,6 +107,8 @@ def sandboxed(program: Path) -> None:
             process = process_of(host)
             host.run("systemctl reload quorate")
             check("a reload keeps the process", process_of(host) == process)
+            file = f"/etc/quorate/{'client' if host is client else 'server'}.hcl"
+            host.run(f"echo 'service {{' >>{file}; ! systemctl reload quorate && sed -i '$d' {file}")
             host.run("systemctl kill --signal=KILL quorate")
             await_output(host, "sleep 1; systemctl show --property=NRestarts --value quorate", "1")
             await_ready = "systemctl show --property=StatusText --value quorate | cut -d: -f1"

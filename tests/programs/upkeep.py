@@ -162,7 +162,6 @@ def start_clients(server: Loopback) -> list[Loopback]:
     clients[0].write("etc/consul.d/web.hcl", WEB_SERVICE)
     for client in clients:
         server.copy("web.token", client, ".")
-        client.write("etc/consul.d/consul.hcl", block("programs.md", "leave_on_terminate"))
         client.set_up(re.sub(r"-hcl='services .*'", "", block("deploy.md", "-join-token-file")))
     for client in clients:
         client.await_ready()
@@ -171,7 +170,8 @@ def start_clients(server: Loopback) -> list[Loopback]:
 
 def restart(machines: list[Loopback]) -> None:
     for machine in machines:
-        machine.stop_agent()
+        # The units' RestartKillSignal.
+        machine.stop_agent(signal.SIGALRM)
         machine.start_agent()
         machine.await_ready()
 

@@ -30,7 +30,7 @@ async fn every_released_route_has_its_methods() {
     let agent = world.agent(1, &["-server", "-bootstrap-expect=1"]);
     agent.led().await;
     let client = reqwest::Client::builder()
-        .tls_backend_preconfigured(quorate::http::plain_http().unwrap())
+        .tls_backend_preconfigured(quorate_http::plain_http().unwrap())
         .no_proxy()
         .build()
         .unwrap();

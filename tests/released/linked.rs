@@ -145,6 +145,11 @@ async fn data_directories_of_version_0_7_open_whole() {
     open_data_directories("21413b87").await;
 }
 
+#[tokio::test]
+async fn data_directories_of_version_0_8_open_whole() {
+    open_data_directories("15f24822").await;
+}
+
 #[expect(clippy::cognitive_complexity, reason = "assertions count as branches")]
 async fn open_data_directories(commit: &str) {
     let stored = Stored::unpack(commit).await;
@@ -205,6 +210,11 @@ async fn backup_of_version_0_7_restores_whole() {
     restore_saved_snapshot("21413b87").await;
 }
 
+#[tokio::test]
+async fn backup_of_version_0_8_restores_whole() {
+    restore_saved_snapshot("15f24822").await;
+}
+
 async fn restore_saved_snapshot(commit: &str) {
     let mut stored = Stored::unpack(commit).await;
     let server = stored.empty_server(&["-bootstrap"]);
@@ -228,8 +238,18 @@ async fn encrypted_backup_of_version_0_7_restores_whole() {
 }
 
 #[tokio::test]
+async fn encrypted_backup_of_version_0_8_restores_whole() {
+    restore_from_store("15f24822", "bucket").await;
+}
+
+#[tokio::test]
 async fn scheduled_backup_of_version_0_7_restores_whole() {
     restore_from_store("21413b87", "store").await;
+}
+
+#[tokio::test]
+async fn scheduled_backup_of_version_0_8_restores_whole() {
+    restore_from_store("15f24822", "store").await;
 }
 
 async fn restore_from_store(commit: &str, folder: &str) {
@@ -266,8 +286,22 @@ async fn store_of_version_0_7_restores_at_bootstrap() {
 }
 
 #[tokio::test]
+async fn store_of_version_0_8_restores_at_bootstrap() {
+    restore_at_bootstrap("15f24822", "store").await;
+}
+
+#[tokio::test]
 async fn servers_of_version_0_7_go_on_using_their_store() {
-    let stored = Stored::unpack("21413b87").await;
+    use_store("21413b87").await;
+}
+
+#[tokio::test]
+async fn servers_of_version_0_8_go_on_using_their_store() {
+    use_store("15f24822").await;
+}
+
+async fn use_store(commit: &str) {
+    let stored = Stored::unpack(commit).await;
     let block = format!(
         r#"-hcl=backup {{ url = "file://{}" interval = "1s" restore_at_bootstrap = true }}"#,
         stored.world.path("store").display()

@@ -1,5 +1,6 @@
-//! Compatibility with released versions: data that an earlier version stored can be opened,
-//! programs that were written for it compile, and a cluster can be upgraded one agent at a time.
+//! Compatibility with released versions: data that an earlier version stored can be opened, and
+//! a cluster of the last release can be upgraded one agent at a time. The scripts `examples` and
+//! `guides` try that release's programs and procedures.
 //!
 //! `COMMIT.tar.gz` has the data that the release at that commit stored: the data directories of
 //! three servers and a client that were stopped with TERM, with snapshots and later log entries,
@@ -7,13 +8,10 @@
 //! version 0.3 is of a [`secured`] cluster, and has its certificates. Since version 0.4 it is of two
 //! [`linked`] datacenters, and has their secret file. Version 0.5 adds an encrypted backup in `bucket`.
 
-mod acl;
 mod interface;
 mod linked;
-mod paths;
-mod programs;
+mod refusal;
 mod secured;
-mod shapes;
 mod upgrade;
 
 use std::path::PathBuf;
@@ -22,6 +20,9 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use crate::support::{Agent, World, eventually, quorate};
+
+/// The commit of the last release.
+pub(crate) const COMMIT: &str = include_str!("commit");
 
 /// The stored data are older than the default of `server_rejoin_age_max`.
 const ANY_AGE: &str = "-hcl=server_rejoin_age_max = \"876000h\"";

@@ -1,7 +1,6 @@
-//! Upgrades a cluster of the released program one agent at a time, while a client writes.
+//! Upgrades a cluster of the previous release one agent at a time, while a client writes.
 //!
-//! `just upgrade COMMIT` builds a released program and runs this test with it. Since version 0.3 the
-//! cluster is [`secured`].
+//! `QUORATE_RELEASED` is the path of that program. `just upgrade` builds it and runs these tests.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -11,9 +10,15 @@ use serde_json::{Value, json};
 use super::secured;
 use crate::agents::recovery::backups::{back_up, explains, first_answer};
 use crate::support::{
-    Agent, SOON, World, assert_time_with_slack, eventually, our_program, quorate, ready,
-    throughout, vote,
+    Agent, SOON, World, assert_time_with_slack, eventually, our_program, ready, vote,
 };
+
+/// The version of the previous release, and of every cluster that this program leads.
+const PREVIOUS: &str = "0.8";
+
+fn released() -> String {
+    std::env::var("QUORATE_RELEASED").expect("the path of the released program")
+}
 
 /// The result of writing while agents were restarted.
 #[derive(Debug, Default)]
@@ -27,7 +32,7 @@ struct Written {
 /// Writes numbers through one agent after another until it is stopped, and counts the writes.
 async fn write(through: &[String], round: &str, end: &Cell<bool>, count: &Cell<u32>) -> Written {
     let client = reqwest::Client::builder()
-        .tls_backend_preconfigured(quorate::http::plain_http().unwrap())
+        .tls_backend_preconfigured(quorate_http::plain_http().unwrap())
         .no_proxy()
         .timeout(Duration::from_secs(10))
         .build()
@@ -72,7 +77,7 @@ async fn put(agent: &Agent, path: &str, body: &Value) -> Value {
     serde_json::from_str(&response).unwrap_or_default()
 }
 
-/// Uses what version 0.2 added: sessions, locks and registrations. `holder` is the session that has
+/// Uses sessions, locks and registrations. `holder` is the session that has
 /// held the key `held` from the start.
 async fn use_sessions_and_services(agent: &Agent, holder: &str) {
     put(agent, &format!("/v1/session/renew/{holder}"), &Value::Null).await;
@@ -100,13 +105,13 @@ async fn use_sessions_and_services(agent: &Agent, holder: &str) {
 }
 
 /// Restarts the first `count` agents with this program. After each, waits until it serves and
-/// the writer has made progress, and with a `holder` uses sessions and services through every agent.
+/// the writer has made progress, and uses sessions, services and ACLs through every agent.
 async fn restart_each(
     agents: &mut [Agent],
     count: usize,
     program: &str,
     writes: &Cell<u32>,
-    holder: Option<&str>,
+    holder: &str,
 ) {
     for at in 0..count {
         let agent = &mut agents[at];
@@ -123,12 +128,9 @@ async fn restart_each(
             (writes.get() >= 20).then_some(())
         })
         .await;
-        for (agent, holder) in agents.iter().zip(holder.into_iter().cycle()) {
+        for agent in &*agents {
             use_sessions_and_services(agent, holder).await;
-            let policy = agent.header("/v1/status/leader", "x-consul-default-acl-policy");
-            if policy.await == "deny" {
-                secured::use_acls(agent).await;
-            }
+            secured::use_acls(agent).await;
         }
     }
 }
@@ -140,7 +142,7 @@ async fn restarted_under_writes(
     count: usize,
     program: &str,
     round: &str,
-    holder: Option<&str>,
+    holder: &str,
 ) -> Duration {
     let urls: Vec<String> = agents.iter().map(|agent| agent.url("")).collect();
     let (end, writes) = (Cell::new(false), Cell::new(0));
@@ -166,166 +168,97 @@ async fn restarted_under_writes(
     written.longest
 }
 
-async fn has_command(program: &str, words: &[&str]) -> bool {
-    let mut asking = tokio::process::Command::new(program);
-    let help = asking.args(words).arg("-help").output().await;
-    help.unwrap().status.success()
-}
-
-#[tokio::test]
-#[ignore = "takes the released program: just upgrade"]
-async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
-    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
-    let world = World::of(&released);
-    let is_secured = has_command(&released, &["secure-join"]).await;
-    let mut agents;
-    if is_secured {
-        agents = secured::servers(&world, &released).await;
-        agents.push(secured::enrol(&world, 4, &agents[0]).await);
-    } else {
-        agents = world.servers(3, &[]);
-        agents.push(world.agent(4, &[&world.list([1])[0], &world.list([2])[0]]));
-    }
-    for agent in &agents {
+/// Upgrades three servers and a client of the released program, with a way back in between. They begin
+/// with the cluster version `before`.
+async fn upgrade(agents: &mut [Agent], before: &str) {
+    for agent in &*agents {
         agent.write("before", "1").await;
     }
-    let version = agents[0].get_json("/v1/agent/members").await[0]["Tags"]["build"].clone();
     let own = env!("CARGO_PKG_VERSION");
-    assert_ne!(
-        version, own,
-        "raise the version in Cargo.toml after a release"
+    let members = agents[0].get_json("/v1/agent/members").await;
+    let build = members[0]["Tags"]["build"].as_str().unwrap();
+    assert!(build.contains(&format!(":{PREVIOUS}.")), "{build}");
+    assert!(
+        !own.starts_with(PREVIOUS),
+        "raise the version in Cargo.toml"
     );
-    let holder = match version.as_str().unwrap() {
-        "0.1.0" => None,
-        _ => Some(lock(&agents[0], "held").await),
-    };
-    let holder = holder.as_deref();
-    // The way back is open while one server has not been upgraded.
-    restarted_under_writes(&mut agents, 2, our_program(), "begun", holder).await;
-    restarted_under_writes(&mut agents, 2, &released, "undone", holder).await;
-    let upgrade = restarted_under_writes(&mut agents, 4, our_program(), "upgrade", holder).await;
-    let plain = restarted_under_writes(&mut agents, 4, our_program(), "again", holder).await;
+    has_cluster_version(&agents[0], before).await;
+    let holder = &lock(&agents[0], "held").await;
+
+    restarted_under_writes(agents, 2, our_program(), "begun", holder).await;
+    restarted_under_writes(agents, 2, &released(), "undone", holder).await;
+    let upgrade = restarted_under_writes(agents, 4, our_program(), "upgrade", holder).await;
+    let plain = restarted_under_writes(agents, 4, our_program(), "again", holder).await;
     assert_time_with_slack(
         upgrade,
         plain + Duration::from_millis(500),
         Duration::from_secs(4),
     );
-    assert!(own.starts_with(&cluster_version(&agents[0]).await));
+    has_cluster_version(&agents[0], PREVIOUS).await;
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;
         (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
     })
     .await;
-    if is_secured {
-        // A scaling group may still start clients from the old image.
-        secured::enrol(&world, 5, &agents[0]).await;
-    }
 }
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
-async fn server_before_0_5_takes_no_part_in_a_restore_at_bootstrap() {
-    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
-    let (world, older) = (World::new(), World::of(&released));
-    std::fs::create_dir(world.path("store")).unwrap();
-    let block = format!(
-        r#"-hcl=backup {{ url = "file://{}" key = "MDEyMzQ1Njc4OWFiY2RlZg==" restore_at_bootstrap = true }}"#,
-        world.path("store").display()
-    );
-    let flags = ["-server", "-bootstrap-expect=1", &block];
-    let mut lost = world.agent(1, &flags);
-    lost.logged("saved and verified a backup").await;
-    let replace = format!(
-        "/v1/operator/raft/replace-cluster?id={}",
-        lost.cluster_id().await
-    );
-    lost.kill().await;
-
-    let flags = ["-server", "-bootstrap-expect=2", &block];
-    let successor = world.agent(2, &flags);
-    successor.logged("restore-waiting").await;
-    assert_eq!(successor.put(&replace, "").await.0, 200);
-    let join = format!("-retry-join={}", successor.addr());
-    // With the lowest id it proposes, again and again.
-    let lowest = "-node-id=00000000-0000-4000-8000-000000000001";
-    let mut founder = older.agent(5, &["-server", "-bootstrap-expect=2", lowest, &join]);
-    successor.logged("n5 cannot take part in the restore").await;
-    explains_only(&successor, "n5 cannot take part").await;
-    founder.kill().await;
-
-    let _partner = world.agent(6, &[&flags[..], &[&join]].concat());
-    successor.logged("restored the backup").await;
+async fn secured_cluster_is_upgraded_one_agent_at_a_time_and_no_write_or_lock_is_lost() {
+    let world = World::of(&released());
+    let mut agents = secured::servers(&world, &released()).await;
+    agents.push(secured::enrol(&released(), &world, 4, &agents[0]).await);
+    upgrade(&mut agents, PREVIOUS).await;
+    // A scaling group may still start clients from the old image.
+    secured::enrol(&released(), &world, 5, &agents[0]).await;
 }
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
-async fn released_server_is_refused_by_name_and_changes_nothing_for_the_others() {
-    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
-    let world = World::new();
-    let leader = world.agent(1, &["-server", "-bootstrap-expect=1"]);
-    leader.logged("raised the cluster version").await;
-    let version = cluster_version(&leader).await;
-    let join = format!("-retry-join={}", leader.addr());
-    let older = World::of(&released);
-    let mut old = older.agent(2, &["-server", &join]);
-    leader.logged("so it refuses n2").await;
+async fn secured_cluster_without_a_recorded_version_is_upgraded_in_the_same_way() {
+    let world = World::of(&released());
+    let mut agents = secured::without_recorded_version(&world).await;
+    // No record can be below 0.6, so the released program has inferred this one.
+    upgrade(&mut agents, "0.5").await;
+}
 
-    // The leader considers all servers in each round, so it would have added the older one first.
-    let _new = world.agent(3, &["-server", &join]);
-    let peers = configuration_with(&leader, "n3").await;
-    assert!(!peers.contains("\"n2\""), "{peers}");
-    assert_eq!(cluster_version(&leader).await, version);
-    let client = world.agent(4, &[&join]);
-    client.write("k", "1").await;
+#[tokio::test]
+#[ignore = "takes the released program: just upgrade"]
+async fn new_client_enrols_and_works_with_released_servers() {
+    let world = World::of(&released());
+    let servers = secured::servers(&world, &released()).await;
+    let client = secured::enrol(our_program(), &world, 4, &servers[0]).await;
     let holder = lock(&client, "held").await;
     use_sessions_and_services(&client, &holder).await;
-    let output = quorate(
-        &["operator", "limits", "set", "-quota=64MiB"],
-        Some(client.url("")),
-    )
-    .await;
-    assert_eq!(output.code, Some(0), "{output:?}");
-
-    old.kill().await;
-    old.restart_as(our_program());
-    configuration_with(&leader, "n2").await;
+    secured::use_acls(&client).await;
 }
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
-async fn last_released_server_can_be_replaced_without_finishing_the_upgrade() {
-    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
-    let world = World::of(&released);
-    let mut servers = world.servers(3, &[SOON]);
-    vote(&servers.iter().collect::<Vec<_>>()).await;
-    servers[2].write("before", "1").await;
-    for server in &mut servers[..2] {
-        server.kill().await;
-        server.restart_as(our_program());
-        ready(server).await;
-        server.sees(3).await;
+async fn released_server_joins_and_leads_a_cluster_of_this_program() {
+    let (world, older) = (World::new(), World::of(&released()));
+    let new = world.agent(1, &["-server", "-bootstrap-expect=1", SOON]);
+    new.logged("raised the cluster version").await;
+    has_cluster_version(&new, PREVIOUS).await;
+    let holder = lock(&new, "held").await;
+    let old = older.agent(
+        2,
+        &["-server", SOON, &format!("-retry-join={}", new.addr())],
+    );
+    let third = world.agent(3, &["-server", SOON, &world.list([1])[0]]);
+    vote(&[&new, &old, &third]).await;
+    for leader in [&old, &new] {
+        lead(leader).await;
+        for server in [&new, &old] {
+            use_sessions_and_services(server, &holder).await;
+        }
     }
-    let version = cluster_version(&servers[0]).await;
-    if ["0.1", "0.2", "0.3", "0.4"].contains(&version.as_str()) {
-        // An upgrade from these is final once their last server is gone.
-        return;
-    }
-    servers[2].kill().await;
-    world.wipe(3);
-    servers[2].restart();
-    vote(&servers.iter().collect::<Vec<_>>()).await;
-    assert_eq!(cluster_version(&servers[0]).await, version);
 }
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
 async fn backups_go_on_through_an_upgrade_and_restore_a_later_loss() {
-    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
-    if !has_command(&released, &["snapshot", "list"]).await {
-        // Scheduled backups came with this command, in version 0.5.
-        return;
-    }
-    let world = World::of(&released);
+    let world = World::of(&released());
     std::fs::create_dir(world.path("store")).unwrap();
     let block = format!(
         r#"-hcl=backup {{ url = "file://{}" key = "MDEyMzQ1Njc4OWFiY2RlZg==" interval = "1s" restore_at_bootstrap = true }}"#,
@@ -393,36 +326,10 @@ async fn lead(server: &Agent) {
     .await;
 }
 
-async fn cluster_version(server: &Agent) -> String {
-    let own = server.get_json("/v1/agent/self").await;
-    own["Stats"]["quorate"]["cluster_version"]
-        .as_str()
-        .unwrap()
-        .to_owned()
-}
-
-/// Waits until the raft configuration has this server, and returns it as JSON.
-async fn configuration_with(leader: &Agent, name: &str) -> String {
-    eventually(&format!("{name} is added"), || async {
-        let (_, peers) = leader.try_get("/v1/operator/raft/configuration").await?;
-        peers.contains(&format!("{name:?}")).then_some(peers)
-    })
-    .await
-}
-
-/// Checks that an agent keeps giving this reason, for longer than a silent peer takes to be blamed.
-async fn explains_only(agent: &Agent, words: &str) {
-    let says = async || {
-        let why = agent.get_json("/v1/agent/why").await;
-        why["Line"].as_str().unwrap().to_owned()
-    };
-    eventually(words, || async {
-        says().await.contains(words).then_some(())
-    })
-    .await;
-    throughout(Duration::from_secs(10), || async {
-        let line = says().await;
-        assert!(line.contains(words), "{line}");
+async fn has_cluster_version(server: &Agent, version: &str) {
+    eventually(&format!("the cluster version is {version}"), || async {
+        let own = server.get_json("/v1/agent/self").await;
+        (own["Stats"]["quorate"]["cluster_version"] == version).then_some(())
     })
     .await;
 }

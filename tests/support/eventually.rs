@@ -26,7 +26,7 @@ pub(crate) async fn within<T, F>(limit: Duration, what: &str, mut ask: impl FnMu
 where
     F: Future<Output = Option<T>>,
 {
-    // Benchmarks, which are optimised builds, and `just timings` measure their waits.
+    // Benchmarks, which are optimised builds, and `just ci timings` measure their waits.
     let is_measured = !cfg!(debug_assertions) || std::env::var_os("QUORATE_TIMINGS").is_some();
     let pause_max = if is_measured { PAUSE_MIN } else { PAUSE_MAX };
     let found = tokio::time::timeout(limit, async {

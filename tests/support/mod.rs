@@ -49,7 +49,7 @@ pub(crate) use writer::Writer;
 
 /// The request by which an agent reports its warnings: for each the code, the line and the advice.
 pub(crate) fn report(
-    node_id: ::quorate::types::NodeId,
+    node_id: ::quorate_base::types::NodeId,
     name: &str,
     generation: u64,
     warnings: &[[&str; 3]],

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// What a busy machine may add. A missed wake-up or a timer that runs out usually costs far more.
 const SLACK: Duration = Duration::from_secs(10);
 
-/// Fails if something took longer than `bound` and the slack for a busy machine. `just timings` allows no slack.
+/// Fails if something took longer than `bound` and the slack for a busy machine. `just ci timings` allows no slack.
 #[track_caller]
 pub(crate) fn assert_time(took: Duration, bound: Duration) {
     assert_time_with_slack(took, bound, SLACK);

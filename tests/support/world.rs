@@ -110,7 +110,7 @@ impl World {
     pub(crate) fn agent_in(&self, n: u8, more: &[&str], env: Vec<(String, String)>) -> Agent {
         let mut flags = self.flags(n);
         flags.extend(more.iter().map(|flag| (*flag).to_owned()));
-        Agent::start_with(self.addr(n), flags, env)
+        Agent::launch(vec![self.program.clone()], self.addr(n), flags, env)
     }
 
     /// Starts the n-th agent with simulated disk errors.

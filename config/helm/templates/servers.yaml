@@ -10,6 +10,9 @@
   {{- $_ := set $settings "ports" (dict "https" 8501) }}
   {{- $_ := set $settings "cloud" (dict "enabled" true "provider" "k8s") }}
 {{- end }}
+{{- if has (toString (.Values.dns).type) (list "NodePort" "LoadBalancer") }}
+  {{- $_ := set $settings "dns_config" (dict "trusted_cidrs" (list "0.0.0.0/0" "::/0")) }}
+{{- end }}
 {{- $rules := $server.enrolmentRules | default list }}
 {{- if .Values.client.enabled }}
   {{- $rules = prepend $rules (include "quorate.clientRule" . | fromJson) }}

@@ -100,6 +100,14 @@ impl Instance {
         }
     }
 
+    /// A phrase such as `is stopped`, if the machine does not run but can be started again.
+    #[doc(hidden)]
+    pub fn why_stopped(&self) -> Option<String> {
+        // Kubernetes never starts a pod in this phase again. The clouds spell theirs otherwise.
+        let state = self.state.as_deref().filter(|state| *state != "Failed")?;
+        (self.presence() == Presence::Stopped).then(|| format!("is {state}"))
+    }
+
     /// Any other reason, such as a missing tag, means that the query does not ask for the machine.
     pub(super) fn is_dropped_for_state(&self) -> bool {
         let why = self

@@ -142,6 +142,6 @@ pub async fn check(provider: &'static dyn Provider, sample: &Sample) -> Vec<Faul
 
 /// The complete text of an error with its causes, in `Display` and `Debug`.
 fn full_text(error: &ResolveError) -> String {
-    let causes = crate::common::error::chain(error).map(|cause| format!("{cause} {cause:?}"));
+    let causes = crate::common::error::sources(error).map(|cause| format!("{cause} {cause:?}"));
     causes.collect::<Vec<_>>().join(" ")
 }

@@ -84,36 +84,14 @@ pub enum ExecError {
 
 /// Runs programs.
 pub trait Exec: fmt::Debug + Send + Sync {
-    /// Runs a program to its end. Dropping the future kills the program and all its children.
-    fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>>;
-
-    /// Like [`Self::run`], with `input` on the program's standard input. By default, no such
-    /// program exists.
-    #[expect(unused_variables, reason = "the default runs nothing")]
-    fn run_with(
-        &self,
-        command: Command,
-        input: Vec<u8>,
-    ) -> BoxFuture<'_, Result<Output, ExecError>> {
-        let program = command.argv.into_iter().next().unwrap_or_default();
-        Box::pin(std::future::ready(Err(ExecError::Absent { program })))
-    }
-
-    /// Like [`Self::run`] or [`Self::run_with`]. After an error, `stderr` has what the program wrote
-    /// there. This is not promised, and may change in any release.
-    #[doc(hidden)]
-    #[expect(unused_variables, reason = "the default keeps nothing")]
-    fn run_keeping_stderr<'a>(
+    /// Runs a program to its end, with `input` on its standard input. After an error, `stderr` has what
+    /// the program wrote there. Dropping the future kills the program and all its children.
+    fn run<'a>(
         &'a self,
         command: Command,
         input: Option<Vec<u8>>,
         stderr: &'a mut Vec<u8>,
-    ) -> BoxFuture<'a, Result<Output, ExecError>> {
-        match input {
-            Some(input) => self.run_with(command, input),
-            None => self.run(command),
-        }
-    }
+    ) -> BoxFuture<'a, Result<Output, ExecError>>;
 }
 
 /// Runs real programs.
@@ -121,19 +99,7 @@ pub trait Exec: fmt::Debug + Send + Sync {
 pub struct SystemExec;
 
 impl Exec for SystemExec {
-    fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>> {
-        Box::pin(async { run(command, None, &mut Vec::new()).await })
-    }
-
-    fn run_with(
-        &self,
-        command: Command,
-        input: Vec<u8>,
-    ) -> BoxFuture<'_, Result<Output, ExecError>> {
-        Box::pin(async { run(command, Some(input), &mut Vec::new()).await })
-    }
-
-    fn run_keeping_stderr<'a>(
+    fn run<'a>(
         &'a self,
         command: Command,
         input: Option<Vec<u8>>,
@@ -295,7 +261,12 @@ impl FakeExec {
 }
 
 impl Exec for FakeExec {
-    fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>> {
+    fn run<'a>(
+        &'a self,
+        command: Command,
+        _input: Option<Vec<u8>>,
+        _stderr: &'a mut Vec<u8>,
+    ) -> BoxFuture<'a, Result<Output, ExecError>> {
         let found = self.programs.get(&command.argv).cloned();
         let program = command.argv.into_iter().next().unwrap_or_default();
         let found = found.ok_or(ExecError::Absent { program });
@@ -306,6 +277,10 @@ impl Exec for FakeExec {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    async fn run_real(command: Command) -> Result<Output, ExecError> {
+        SystemExec.run(command, None, &mut Vec::new()).await
+    }
 
     fn shell(script: &str) -> Command {
         Command {
@@ -318,7 +293,7 @@ mod tests {
 
     #[tokio::test]
     async fn program_gets_only_given_variables() {
-        let output = SystemExec.run(shell("echo $ONLY$HOME; echo e >&2; exit 3"));
+        let output = run_real(shell("echo $ONLY$HOME; echo e >&2; exit 3"));
         let output = output.await.unwrap();
         assert_eq!(output.code, Some(3));
         assert_eq!(
@@ -361,20 +336,20 @@ mod tests {
     async fn hung_program_is_killed_with_children() {
         let mut command = shell("sleep 300 & sleep 300");
         command.deadline = Duration::from_millis(300);
-        let error = SystemExec.run(command).await.unwrap_err();
+        let error = run_real(command).await.unwrap_err();
         assert!(matches!(error, ExecError::Deadline { .. }), "{error}");
     }
 
     #[tokio::test]
     async fn endless_output_kills_program() {
-        let error = SystemExec.run(shell("while :; do echo yes; done")).await;
+        let error = run_real(shell("while :; do echo yes; done")).await;
         assert!(
             matches!(error, Err(ExecError::TooLarge { .. })),
             "{error:?}"
         );
         // Its standard error is full, and its standard output stays open.
         let deaf = shell("trap '' PIPE; while :; do head -c 4096 /dev/zero >&2; done");
-        let error = SystemExec.run(deaf).await;
+        let error = run_real(deaf).await;
         assert!(
             matches!(error, Err(ExecError::TooLarge { .. })),
             "{error:?}"
@@ -383,7 +358,7 @@ mod tests {
             argv: vec!["/no/such/program".to_owned()],
             ..shell("")
         };
-        let error = SystemExec.run(absent).await;
+        let error = run_real(absent).await;
         assert!(matches!(error, Err(ExecError::Absent { .. })), "{error:?}");
     }
 }

@@ -10,8 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Rest, attempt, lenient};
 use crate::common::io::Reply;
-use crate::common::text;
-use crate::{Kind, ResolveError, decode_text};
+use crate::{Kind, ResolveError};
 
 /// If the API rejects a signed request and the local clock is off by more than this, the request is
 /// signed again with the server's time. Vendors tolerate a skew of five minutes or more. Amazon's
@@ -152,16 +151,11 @@ impl<'r> Call<'r> {
         if kind.to_ascii_lowercase().contains("html") {
             return Err(invalid("a web page, not JSON"));
         }
-        let parsed = if text::is_marked(&reply.body) {
-            let body = decode_text(&reply.body);
-            let body = body.map_err(|error| invalid(&format!("a text that {error}")))?;
-            serde_json::from_str(&body)
-        } else {
-            serde_json::from_slice(&reply.body)
-        };
+        let (body, _encoding, _is_damaged) = encoding_rs::UTF_8.decode(&reply.body);
         let unexpected = |error| invalid(&format!("unexpected format: {error}"));
-        parsed.or_else(|error| {
-            let (parsed, skipped) = lenient::parse(&reply.body).ok_or_else(|| unexpected(error))?;
+        serde_json::from_str(&body).or_else(|error| {
+            let (parsed, skipped) =
+                lenient::parse(body.as_bytes()).ok_or_else(|| unexpected(error))?;
             for (line, error) in skipped {
                 let part = format!("record {} of a response to {}", line / 2, self.operation);
                 self.rest.lookup.io.skip(part, unexpected(error))?;

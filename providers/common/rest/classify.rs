@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use quick_xml::events::Event;
 use serde_json::Value;
 
 use super::Call;
@@ -121,21 +122,28 @@ const MESSAGES: &[&str] = &[
 /// Only this many bytes at the start of an XML error response are searched.
 const ERROR_BYTES_MAX: usize = 16 << 10;
 
-/// Returns the text between the first `<name>` and `</name>` in an XML body. An element with
-/// attributes does not match.
-pub(crate) fn element<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
-    let body = body.get(..ERROR_BYTES_MAX).unwrap_or(body);
-    let text = std::str::from_utf8(body).ok()?;
-    let (_, after) = text.split_once(&format!("<{name}>"))?;
-    let (inner, _) = after.split_once(&format!("</{name}>"))?;
-    Some(inner.trim()).filter(|inner| !inner.is_empty())
+/// Returns the text of the first element called `name` in an XML error response.
+pub fn xml_element(body: &[u8], name: &str) -> Option<String> {
+    let text = String::from_utf8_lossy(body.get(..ERROR_BYTES_MAX).unwrap_or(body));
+    let mut reader = quick_xml::Reader::from_str(&text);
+    loop {
+        match reader.read_event().ok()? {
+            Event::Start(tag) if tag.name().as_ref() == name => {
+                let inner = reader.read_text(tag.name()).ok()?;
+                let inner = quick_xml::escape::unescape(inner.trim()).ok()?;
+                return (!inner.is_empty()).then(|| inner.into_owned());
+            }
+            Event::Eof => return None,
+            _ => {}
+        }
+    }
 }
 
 /// Extracts the error code from an Amazon (XML or JSON) or Azure (JSON) error response. Strips the
 /// `namespace#` prefix that Amazon's JSON may have.
 pub(crate) fn code(body: &[u8]) -> Option<String> {
-    if let Some(code) = element(body, "Code") {
-        return Some(code.to_owned());
+    if let Some(code) = xml_element(body, "Code") {
+        return Some(code);
     }
     let body: Value = serde_json::from_slice(body).ok()?;
     let places = ["/__type", "/error/code"];
@@ -148,8 +156,8 @@ pub(crate) fn code(body: &[u8]) -> Option<String> {
 }
 
 fn message(body: &[u8]) -> Option<String> {
-    if let Some(message) = element(body, "Message") {
-        return Some(message.to_owned());
+    if let Some(message) = xml_element(body, "Message") {
+        return Some(message);
     }
     let body: Value = serde_json::from_slice(body).ok()?;
     let mut texts = MESSAGES

@@ -31,9 +31,7 @@ pub(crate) use attempt::doubled;
 pub use call::Call;
 #[cfg(any(feature = "aws", feature = "azure"))]
 pub(crate) use classify::code;
-#[cfg(feature = "aws")]
-pub(crate) use classify::element;
-pub use classify::{Judge, judge_status};
+pub use classify::{Judge, judge_status, xml_element};
 pub(crate) use details::add_details;
 pub use pages::Pages;
 

@@ -258,7 +258,7 @@ async fn failure_names_the_proxy_but_not_its_password() {
         let mock = MockServer::expecting([]).await;
         let mock = mock.with_variables(&[("HTTP_PROXY", &url)]);
         let error = items(&mock).await.unwrap_err();
-        let text = crate::common::error::causes(&error);
+        let text = crate::common::error::chain(&error);
         let named = format!("through the proxy {address} (from HTTP_PROXY");
         assert!(text.contains(&named) && text.contains(wanted), "{text}");
         assert!(!text.contains("hush"), "{text}");

@@ -82,7 +82,7 @@ async fn socket_in_the_environment_is_used() {
         .unwrap_err();
     // The in-memory network has no sockets, and says so.
     assert!(
-        crate::common::error::causes(&error).contains("a Unix socket"),
+        crate::common::error::chain(&error).contains("a Unix socket"),
         "{error}"
     );
 }

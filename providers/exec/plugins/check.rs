@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::machines::{NOTICES, PLACE, STATES};
 use super::plugin::{Input, Plugin, RESOLVE};
-use crate::common::error::causes;
+use crate::common::error::chain;
 use crate::common::resolve;
 use crate::{
     Io, Limits, Lookup, MachineId, MachineState, Machines as _, Output, Place, Provider as _,
@@ -40,8 +40,8 @@ pub(super) async fn verdicts(
         Ok(answer) => answer
             .gaps
             .first()
-            .map_or(Ok(()), |it| Err(causes(&it.error))),
-        Err(error) => Err(causes(&error)),
+            .map_or(Ok(()), |it| Err(chain(&it.error))),
+        Err(error) => Err(chain(&error)),
     };
     let mut results = vec![
         ("it describes itself and its keys".to_owned(), Ok(())),
@@ -65,7 +65,7 @@ pub(super) async fn verdicts(
         let output = plugin
             .send(lookup, RESOLVE, &trial.input, &trial.request)
             .await;
-        let verdict = output.map_err(|error| causes(&error)).and_then(|output| {
+        let verdict = output.map_err(|error| chain(&error)).and_then(|output| {
             inspect(&output);
             let mut seen = Seen::default();
             let failure = plugin
@@ -112,7 +112,7 @@ async fn optional_calls(
     place: &mut Place,
 ) -> Vec<(String, Result<(), String>)> {
     let verdict = |rule: &str, read: Result<(), ResolveError>| {
-        (rule.to_owned(), read.map_err(|error| causes(&error)))
+        (rule.to_owned(), read.map_err(|error| chain(&error)))
     };
     let read = plugin.place(lookup, place).await;
     let mut results = vec![verdict("`place` names this machine", read)];
@@ -133,7 +133,7 @@ async fn optional_calls(
     };
     let machines = [own.clone(), invented];
     let found = match plugin.states(lookup, own, &machines).await.as_deref() {
-        Err(error) | Ok([Err(error), _] | [_, Err(error)]) => Err(causes(error)),
+        Err(error) | Ok([Err(error), _] | [_, Err(error)]) => Err(chain(error)),
         Ok([Ok(MachineState::Exists), Ok(MachineState::Absent { .. })]) => Ok(()),
         Ok(_) => Err(format!(
             "it must answer `exists` for {}, and `absent` for {INVENTED_ID}",
@@ -178,7 +178,7 @@ impl Wanted {
     fn judge(self, failure: Option<&ResolveError>, seen: &Seen) -> Result<(), String> {
         let error = failure.or_else(|| seen.gaps.first().map(|gap| &gap.error));
         let answer = match self {
-            Self::Complete => return error.map_or(Ok(()), |error| Err(causes(error))),
+            Self::Complete => return error.map_or(Ok(()), |error| Err(chain(error))),
             Self::Failure if error.is_none() || !seen.instances.is_empty() => "a list",
             Self::NoEmptyList if error.is_none() && seen.instances.is_empty() => "an empty list",
             Self::Failure | Self::NoEmptyList => return Ok(()),

@@ -154,7 +154,7 @@ impl Plugin {
         let (io, argv) = (Io::real(), vec![program.clone(), "describe".to_owned()]);
         let command = run::command(&io, &DESCRIBE_LIMITS, argv, std::iter::empty());
         let mut stderr = Vec::new();
-        let running = io.exec().run_keeping_stderr(command, None, &mut stderr);
+        let running = io.exec().run(command, None, &mut stderr);
         let ask = move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -269,11 +269,7 @@ impl Plugin {
         command.environment.extend(input.variables.clone());
         let request = Some(format!("{request}\n").into());
         let mut stderr = Vec::new();
-        let output = lookup
-            .io
-            .exec()
-            .run_keeping_stderr(command, request, &mut stderr)
-            .await;
+        let output = lookup.io.exec().run(command, request, &mut stderr).await;
         output.map_err(|cause| {
             let error = self.error(run::kind(&cause)).with_source(cause);
             if error.kind() == Kind::Timeout {

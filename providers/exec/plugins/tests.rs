@@ -5,7 +5,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use super::plugin::Plugin;
-use crate::common::error::causes;
+use crate::common::error::chain;
 use crate::common::resolve;
 use crate::{
     Environment, FakeDns, Io, Limits, Lookup, MachineId, Machines as _, Provider as _, Query,
@@ -92,7 +92,7 @@ async fn failure_quotes_its_cause_without_secrets() {
         let mut rack = Rack::new(body);
         rack.limits.deadline = Duration::from_secs(5);
         let error = resolve::run(&rack.plugin, rack.lookup()).await.unwrap_err();
-        assert!(causes(&error).contains(wanted), "{error}");
+        assert!(chain(&error).contains(wanted), "{error}");
         assert!(!format!("{error:?}").contains("hush"), "{error:?}");
     }
 }

@@ -34,7 +34,12 @@ impl Http for Recorder {
 }
 
 impl Exec for Recorder {
-    fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>> {
+    fn run<'a>(
+        &'a self,
+        command: Command,
+        _input: Option<Vec<u8>>,
+        _stderr: &'a mut Vec<u8>,
+    ) -> BoxFuture<'a, Result<Output, ExecError>> {
         self.ran.lock().unwrap().push(command);
         Box::pin(std::future::ready(Ok(self.output.clone())))
     }

@@ -55,7 +55,8 @@ fn pod_is_starting_until_it_is_ready_or_has_ended() {
         (json!({}), "Failed", "False", false),
         (json!({}), "Succeeded", "False", false),
         (deleted("StatefulSet"), "Running", "True", true),
-        (deleted("ReplicaSet"), "Running", "False", false),
+        (deleted("ReplicaSet"), "Running", "True", true),
+        (deleted("ReplicaSet"), "Pending", "False", false),
         (left_out, "Pending", "False", false),
     ] {
         metadata["name"] = "a-0".into();

@@ -21,7 +21,7 @@ errors. The lines in parentheses are not printed: they say what an agent does ne
 
 /// Formats an error as the command-line tool prints it, with one cause per line.
 fn chain(what: &str, error: &(dyn Error + 'static)) -> String {
-    let causes: Vec<_> = crate::common::error::chain(error)
+    let causes: Vec<_> = crate::common::error::sources(error)
         .map(ToString::to_string)
         .collect();
     format!("{what}: {}", causes.join("\n  because: "))

@@ -3,16 +3,19 @@
 use std::sync::Mutex;
 
 use quorate_api::{ErrorKind, NodeError, Outcome, Selection};
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::host::lock;
+use quorate_base::types::{Warning, WarningCode};
 use tokio::time::Instant;
+
+/// The token setting of a lookup, and what it asked for.
+type Lookup = (TokenSetting, Selection);
 
 /// The last DNS lookups that were refused. A DNS response cannot say why.
 #[derive(Debug, Default)]
 pub(crate) struct DeniedLookup {
     /// One that found nothing because of ACLs.
-    by_acls: Mutex<Option<(Instant, Selection)>>,
+    by_acls: Mutex<Option<(Instant, Lookup)>>,
     /// One that exceeded a rate, with its error.
     by_rate: Mutex<Option<(Instant, String)>>,
 }
@@ -28,7 +31,7 @@ impl DeniedLookup {
     /// Remembers a request, if it was a lookup that exceeded a rate in any datacenter.
     pub(crate) fn note_rate<T>(&self, caller: &ApiCaller, outcome: &Result<T, NodeError>) {
         if let Err(error) = outcome
-            && caller.setting == TokenSetting::Dns
+            && caller.setting.is_for_dns()
             && error.kind() == ErrorKind::RateLimited
         {
             *lock(&self.by_rate) = Some((Instant::now(), error.to_string()));
@@ -37,7 +40,7 @@ impl DeniedLookup {
 
     /// Remembers a read, if it was a lookup that ACLs have emptied.
     pub(crate) fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
-        if caller.setting != TokenSetting::Dns {
+        if !caller.setting.is_for_dns() {
             return;
         }
         let is_denied = match outcome {
@@ -48,14 +51,14 @@ impl DeniedLookup {
             Err(error) => error.is_refusal(),
         };
         if is_denied {
-            *lock(&self.by_acls) = Some((Instant::now(), selection));
+            *lock(&self.by_acls) = Some((Instant::now(), (caller.setting, selection)));
         }
     }
 
     /// The last lookup that ACLs have emptied, while it is still reported.
-    pub(crate) fn recently_emptied(&self) -> Option<Selection> {
-        let (at, selection) = lock(&self.by_acls).clone()?;
-        (at.elapsed() <= WarningCode::AclDnsDenied.clear_after()).then_some(selection)
+    pub(crate) fn recently_emptied(&self) -> Option<Lookup> {
+        let (at, lookup) = lock(&self.by_acls).clone()?;
+        (at.elapsed() <= WarningCode::AclDnsDenied.clear_after()).then_some(lookup)
     }
 
     pub(crate) fn rate_warning(&self) -> Option<Warning> {

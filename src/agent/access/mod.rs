@@ -4,6 +4,8 @@
 //! answers, `acl.down_policy` decides, except about what a server must confirm.
 
 mod denied_lookup;
+pub(crate) mod servers_policy;
+pub(crate) mod stored;
 pub(crate) mod tokens;
 
 pub(crate) use denied_lookup::DeniedLookup;
@@ -23,7 +25,7 @@ use quorate_base::acl::{
     Source, TokenSetting,
 };
 use quorate_base::host::{Host, lock};
-use quorate_config::{AclConfig, AgentConfig, DownPolicy};
+use quorate_config::{AclConfig, Config, DownPolicy};
 use quorate_server::protocol::call;
 use quorate_server::serve::local::Local;
 use tokio::time::{Instant, timeout};
@@ -69,7 +71,7 @@ pub(crate) struct Access {
 
 impl Access {
     pub(crate) fn new(
-        config: &AgentConfig,
+        config: &Config,
         tokens: Arc<Tokens>,
         router: Arc<Router>,
         host: Arc<dyn Host>,
@@ -124,7 +126,7 @@ impl Access {
         // A new client knows only its own troubles, and no server could check a token for it.
         let explains_to_all = how == Resolution::Quick
             && self.tokens.awaits_enrolment()
-            && !self.resolver.config.is_stated;
+            && self.resolver.config.default_policy() != Some(DefaultPolicy::Deny);
         if explains_to_all || !is_enabled && how != Resolution::Confirmed {
             return Ok(Authorizer::unrestricted());
         }
@@ -148,9 +150,10 @@ type Resolved = Result<Arc<Authorizer>, NodeError>;
 impl Resolver {
     /// The default policy of this agent's own API; `None` if that is open.
     fn policy(&self) -> Option<DefaultPolicy> {
-        let inherited = self.inherited_policy.load().as_deref().copied();
-        let inherited = inherited.filter(|_| !self.config.is_stated);
-        inherited.or_else(|| self.config.default_policy())
+        match self.config.default_policy() {
+            own @ Some(DefaultPolicy::Deny) => own,
+            own => self.inherited_policy.load().as_deref().copied().or(own),
+        }
     }
 
     async fn at_server(&self, local: &Local, caller: &ApiCaller, how: Resolution) -> Resolved {
@@ -198,9 +201,12 @@ impl Resolver {
             self.extend(&caller);
             return Ok(authorizer);
         }
+        // The settings leave the policy to the servers, and none has told it yet.
+        let is_unknown = !self.config.is_stated && self.inherited_policy.load().is_none();
         let default = self.policy().map(|default| match down_policy {
             DownPolicy::Allow => DefaultPolicy::Allow,
             DownPolicy::Deny => DefaultPolicy::Deny,
+            _ if is_unknown => DefaultPolicy::Deny,
             DownPolicy::ExtendCache | DownPolicy::AsyncCache => default,
         });
         Ok(Arc::new(Authorizer::new(&Grant::new(
@@ -225,8 +231,6 @@ impl Resolver {
                 lock(&self.cache).remove(&caller.token);
                 return Err(error);
             }
-            // An agent that denies by default gets a refusal instead.
-            Err(error) if error.kind() == ErrorKind::TooOld => Grant::new(Holder::Unresolved, None),
             Err(no_server) => return Err(no_server),
         };
         if self.config.default_policy() == Some(DefaultPolicy::Deny) {
@@ -320,18 +324,10 @@ impl AccessControl for Access {
         caller: ApiCaller,
         what: Replication,
     ) -> BoxFuture<'_, Result<ReplicationStatus, NodeError>> {
-        let asking = self
-            .resolver
+        self.resolver
             .router
-            .ask_for(caller, call::replication(what));
-        // Servers of earlier versions replicate nothing.
-        let or_none = move |status: Result<_, NodeError>| match status {
-            Err(error) if what == Replication::Status && error.kind() == ErrorKind::TooOld => {
-                Ok(ReplicationStatus::default())
-            }
-            status => status,
-        };
-        asking.map(or_none).boxed()
+            .ask_for(caller, call::replication(what))
+            .boxed()
     }
 
     fn set_token(

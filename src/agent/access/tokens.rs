@@ -1,7 +1,6 @@
 //! The agent's own tokens: from its settings, from `PUT /v1/agent/token/...`, and from its data
 //! directory.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -10,24 +9,17 @@ use quorate_base::acl::{AgentTokens, ApiCaller, Authorizer, DefaultPolicy, Secre
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
-use quorate_base::types::{NodeId, chain};
+use quorate_base::types::chain;
 use quorate_config::AclConfig;
 use quorate_services::Services;
 use serde::{Deserialize, Serialize};
 
-/// Holds the tokens that were set through the API. Consul uses the same name and format.
-const PERSISTED_FILE: &str = "acl-tokens.json";
-
-/// Holds the recovery token of an agent that has none in its settings.
-pub(crate) const RECOVERY_FILE: &str = "agent-recovery-token";
-
-/// Tokens by the name of their setting.
-type Overrides = BTreeMap<String, Secret>;
+use super::stored::{self, Overrides};
 
 /// What an enrolled client takes over from the servers. It is stored in the data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Inherited {
-    /// Their default policy; `None` if the client keeps its own API open.
+    /// Their default policy; `None` if an earlier version has kept the API open.
     pub(crate) policy: Option<DefaultPolicy>,
     /// Whether the issued token stands in for `acl.tokens.dns`.
     pub(crate) serves_dns: bool,
@@ -46,6 +38,8 @@ struct Layers {
     inherited: Option<Inherited>,
     /// Whether the services know the rights of `issued`, and so choose it for each definition.
     are_rights_known: bool,
+    /// The recovery token of an agent that has none in its settings.
+    generated_recovery: Option<Secret>,
 }
 
 /// The tokens of one agent.
@@ -63,8 +57,8 @@ pub(crate) struct Tokens {
     guesses_rights: AtomicBool,
     /// Held while a token is set, so that disk and memory get changes in the same order.
     setting: tokio::sync::Mutex<()>,
-    generated_recovery: Option<Secret>,
-    is_persistent: bool,
+    /// `acl.enable_token_persistence`.
+    persistence: Option<bool>,
     dir: DataDir,
     services: Services,
 }
@@ -81,23 +75,18 @@ impl Tokens {
         dir: DataDir,
         services: Services,
     ) -> Result<Self, DataDirError> {
-        let inherits = !config.is_stated && inherited.is_some_and(|it| it.policy.is_some());
-        let is_enabled = config.enabled || inherits;
-        let is_persistent = is_enabled && config.persists_tokens;
-        let needs_recovery = is_enabled && config.tokens.agent_recovery.is_none();
-        let (mut overrides, mut generated_recovery) = (Overrides::new(), None);
-        if is_persistent {
-            let it = &config.tokens;
-            overrides = match dir.work(read_overrides).await {
-                Err(error) if it.default.is_some() || it.dns.is_some() || !needs_recovery => {
-                    return Err(error);
-                }
+        let mut overrides = Overrides::new();
+        if config.persists_tokens != Some(false) {
+            let (it, outlast_edits) = (config.tokens.clone(), config.persists_tokens == Some(true));
+            let has_usable =
+                it.default.is_some() || it.dns.is_some() || it.agent_recovery.is_some();
+            overrides = match dir
+                .work(move |dir| stored::load(dir, &it, outlast_edits))
+                .await
+            {
+                Err(error) if has_usable => return Err(error),
                 read => or_warn(read),
             };
-        }
-        if needs_recovery && dir.path().is_some() {
-            let token = dir.work(recovery_token).await;
-            generated_recovery = or_warn(token.map(Some));
         }
         let configured = config.tokens.clone();
         let tokens = Self {
@@ -108,19 +97,43 @@ impl Tokens {
                 issued: config.server_tokens.first().cloned(),
                 inherited,
                 are_rights_known: false,
+                generated_recovery: None,
             }),
             inherited_policy: Arc::default(),
             is_doubted: AtomicBool::new(false),
             awaits_enrolment: AtomicBool::new(false),
             guesses_rights: AtomicBool::new(false),
             setting: tokio::sync::Mutex::default(),
-            generated_recovery,
-            is_persistent,
+            persistence: config.persists_tokens,
             dir,
             services,
         };
         tokens.change(|_| {});
+        if config.enabled || inherited.is_some_and(|it| it.policy.is_some()) {
+            tokens.provide_recovery().await;
+        }
         Ok(tokens)
+    }
+
+    /// Makes sure that the operator can use this agent's own endpoints without a server.
+    pub(crate) async fn provide_recovery(&self) {
+        if self.now().agent_recovery.is_none() && self.dir.path().is_some() {
+            let token = or_warn(self.dir.work(stored::recovery_token).await.map(Some));
+            self.change(|layers| layers.generated_recovery = token);
+        }
+    }
+
+    /// Whether this client takes the servers' policy over with the token of its enrolment.
+    pub(crate) fn inherits(&self) -> bool {
+        lock(&self.layers).inherited.is_some()
+    }
+
+    /// Applies the servers' policy on a client that does not. Returns whether it has changed.
+    pub(crate) async fn apply_policy(&self, policy: Option<DefaultPolicy>) -> bool {
+        if policy.is_some() {
+            self.provide_recovery().await;
+        }
+        self.inherited_policy.swap(policy.map(Arc::new)).as_deref() != policy.as_ref()
     }
 
     /// Applies the servers' policy although no token is issued: a member that has lost its
@@ -190,15 +203,37 @@ impl Tokens {
         self.change(|layers| layers.are_rights_known = true);
     }
 
-    /// Takes the tokens of reloaded settings. If they have changed, they replace those that were set
-    /// through the API, unless those are persistent.
-    pub(crate) fn reload(&self, configured: &AgentTokens) {
+    /// Takes the tokens of reloaded settings. One that was edited replaces what was set through the API,
+    /// unless `acl.enable_token_persistence` is true.
+    pub(crate) async fn reload(&self, configured: &AgentTokens) {
+        let _in_order = self.setting.lock().await;
+        let (before, mut overrides) = {
+            let layers = lock(&self.layers);
+            (layers.configured.clone(), layers.overrides.clone())
+        };
+        if before != *configured && !overrides.is_empty() {
+            let is_unedited =
+                |name: &str| stored::digest(&before, name) == stored::digest(configured, name);
+            overrides.retain(|name, _| self.persistence == Some(true) || is_unedited(name));
+            or_warn(self.store(&overrides, configured.clone()).await);
+        }
         self.change(|layers| {
-            if layers.configured != *configured && !self.is_persistent {
-                layers.overrides.clear();
-            }
-            layers.configured.clone_from(configured);
+            (layers.configured, layers.overrides) = (configured.clone(), overrides);
         });
+    }
+
+    async fn store(
+        &self,
+        overrides: &Overrides,
+        configured: AgentTokens,
+    ) -> Result<(), DataDirError> {
+        if self.persistence == Some(false) {
+            return Ok(());
+        }
+        let overrides = overrides.clone();
+        self.dir
+            .work(move |dir| stored::store(dir, &overrides, &configured))
+            .await
     }
 
     /// Sets a token. If it cannot be stored, nothing changes.
@@ -206,12 +241,10 @@ impl Tokens {
         let _in_order = self.setting.lock().await;
         let mut overrides = lock(&self.layers).overrides.clone();
         overrides.insert(setting.name().to_owned(), token.into());
-        if self.is_persistent {
-            let json = serde_json::json!(overrides).to_string();
-            let write =
-                move |dir: &DataDir| dir.put_file("", PERSISTED_FILE, json.as_bytes(), true);
-            self.dir.work(write).await.map_err(|error| chain(&error))?;
-        }
+        let configured = lock(&self.layers).configured.clone();
+        self.store(&overrides, configured)
+            .await
+            .map_err(|error| chain(&error))?;
         self.change(|layers| layers.overrides = overrides);
         info!(target: "agent", token = setting.name(), "updated agent's ACL token");
         Ok(())
@@ -245,7 +278,7 @@ impl Tokens {
             self.inherited_policy.store(inherited.policy.map(Arc::new));
         }
         if tokens.agent_recovery.is_none() {
-            tokens.agent_recovery.clone_from(&self.generated_recovery);
+            tokens.agent_recovery.clone_from(&layers.generated_recovery);
         }
         self.now.store(Arc::new(tokens.clone()));
         self.services.set_tokens(tokens);
@@ -272,37 +305,4 @@ fn or_warn<T: Default>(read: Result<T, DataDirError>) -> T {
         warn!(target: "agent", error = %chain(error), "cannot use the stored ACL tokens");
     })
     .unwrap_or_default()
-}
-
-fn read_overrides(dir: &DataDir) -> Result<Overrides, DataDirError> {
-    let Some(bytes) = dir.file(PERSISTED_FILE)? else {
-        return Ok(Overrides::new());
-    };
-    let damaged = || DataDirError::Damaged {
-        path: dir
-            .path()
-            .map(|it| it.join(PERSISTED_FILE))
-            .unwrap_or_default(),
-        why: "it is not a JSON object of the agent's tokens",
-    };
-    let stored: Overrides =
-        serde_json::from_slice(&bytes).map_err(|_may_quote_a_token| damaged())?;
-    let given = stored.into_iter().filter(|(_, it)| !it.expose().is_empty());
-    let known = given.map(|(name, token)| {
-        let setting = TokenSetting::parse(&name).ok_or_else(damaged)?;
-        Ok((setting.name().to_owned(), token))
-    });
-    known.collect()
-}
-
-fn recovery_token(dir: &DataDir) -> Result<Secret, DataDirError> {
-    let stored =
-        String::from_utf8(dir.file(RECOVERY_FILE)?.unwrap_or_default()).unwrap_or_default();
-    // What is left of a token that was cut short could be guessed.
-    if stored.trim().parse::<NodeId>().is_ok() {
-        return Ok(stored.trim().into());
-    }
-    let token = NodeId::random(rand::random()).to_string();
-    dir.put_file("", RECOVERY_FILE, token.as_bytes(), true)?;
-    Ok(token.as_str().into())
 }

@@ -9,7 +9,6 @@ pub(crate) mod service_store;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -17,11 +16,11 @@ use futures_util::future::BoxFuture;
 use quorate_api::{ApiCaller, ErrorKind};
 use quorate_base::acl::Initiator;
 use quorate_base::types::{Announcement, CONSUL_VERSION, FleetInterval, MemberStatus};
-use quorate_config::{AgentConfig, Config};
+use quorate_config::Config;
 use quorate_gossip::Gossip;
 use quorate_http::{Consistency, Found, NodeError, Read};
 use quorate_raft::view::RaftView;
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 use quorate_services::Catalogue;
 use quorate_state::{
     Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
@@ -50,11 +49,9 @@ pub(crate) struct AgentCatalog {
     caller: ApiCaller,
     router: Arc<Router>,
     gossip: Gossip,
-    settings: watch::Receiver<Arc<AgentConfig>>,
+    settings: watch::Receiver<Arc<Config>>,
     raft_view: watch::Receiver<RaftView>,
     machine: Arc<OwnMachine>,
-    /// Whether the leader refused to write services because an older server could not read them.
-    was_refused: Arc<AtomicBool>,
     /// The epoch for the next write, as `serve/sync_epochs.rs` describes. It is `None` if an earlier
     /// write may still be on its way, including one from before this agent's start.
     epoch: Arc<Mutex<Option<u64>>>,
@@ -68,7 +65,6 @@ impl AgentCatalog {
             settings: components.settings.watch(),
             raft_view: components.raft_view.clone(),
             machine: Arc::clone(&components.machine),
-            was_refused: Arc::default(),
             epoch: Arc::default(),
             caller: ApiCaller::default(),
         }
@@ -94,9 +90,13 @@ impl AgentCatalog {
         own.is_some_and(|own| matches!(own.status, MemberStatus::Leaving | MemberStatus::Left))
     }
 
-    async fn ask(&self, query: Query, newer_than: Option<u64>) -> Result<Found, NodeError> {
+    async fn read_node(&self, node: String, newer_than: Option<u64>) -> Result<Found, NodeError> {
+        // The sync writes nothing if the entry is right, so no late write may follow the read.
+        if node == self.gossip.own().name.as_str() {
+            self.ensure_epoch(&mut *self.epoch.lock().await).await?;
+        }
         let read = Read {
-            query,
+            query: Query::NodeItems { node },
             consistency: Consistency::Default,
             min_index: newer_than,
             wait: BLOCKING_WAIT,
@@ -106,14 +106,10 @@ impl AgentCatalog {
             .await
     }
 
-    /// Gets an epoch if this agent has none, so that no earlier write can arrive any more. The epoch
-    /// stays `None` while a server is too old for that.
+    /// Gets an epoch if this agent has none, so that no earlier write can arrive any more.
     async fn ensure_epoch(&self, epoch: &mut Option<u64>) -> Result<(), NodeError> {
-        if epoch.is_none() && !upgrade::has_server_before(upgrade::V0_8, &self.gossip.servers()) {
-            match self.router.ask(call::sync_epoch()).await {
-                Err(error) if error.kind() == ErrorKind::TooOld => {}
-                issued => *epoch = Some(issued?),
-            }
+        if epoch.is_none() {
+            *epoch = Some(self.router.ask(call::sync_epoch()).await?);
         }
         Ok(())
     }
@@ -143,19 +139,6 @@ impl AgentCatalog {
             "the leader has changed during the write, or another agent writes under this node's name"
                 .to_owned(),
         ))
-    }
-
-    /// Registers this agent's node without its services and checks, in the format of version 0.1.
-    /// Does nothing if the catalog already has the node.
-    async fn enter_node(&self) -> Result<(), NodeError> {
-        let record = self.record();
-        let name = record.name.to_string();
-        if let Answer::Nodes(nodes) = self.ask(Query::Node { name }, None).await?.answer
-            && nodes.iter().any(|node| node.record == record)
-        {
-            return Ok(());
-        }
-        self.write(Command::RegisterNode(record)).await.map(drop)
     }
 }
 
@@ -202,25 +185,7 @@ impl Catalogue for AgentCatalog {
         newer_than: Option<u64>,
     ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
         async move {
-            // A leader running version 0.1 would keep rejecting this query until `rpc_hold_timeout`
-            // expires. So give up as soon as gossip shows any 0.1 server. Checking once up front is
-            // not enough, because a newly started agent may not know all servers yet.
-            let mut members = self.gossip.watch_servers();
-            let older = members
-                .wait_for(|members| upgrade::has_server_before(upgrade::V0_2, members))
-                .map(|seen| seen.is_ok());
-            let reading = async {
-                // The sync writes nothing if the entry is right, so no late write may follow the read.
-                if node == self.gossip.own().name.as_str() {
-                    self.ensure_epoch(&mut *self.epoch.lock().await).await?;
-                }
-                self.ask(Query::NodeItems { node }, newer_than).await
-            };
-            let found = tokio::select! {
-                biased;
-                found = reading => found,
-                true = older => return Err(ErrorKind::TooOld.message("")),
-            };
+            let found = self.read_node(node, newer_than).await;
             let found = found.map_err(|error| error.to_string())?;
             match found.answer {
                 Answer::NodeItems(items) => Ok((found.index, items)),
@@ -231,27 +196,7 @@ impl Catalogue for AgentCatalog {
     }
 
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>> {
-        async move {
-            self.write(command).await.map_err(|error| {
-                if error.kind() == ErrorKind::TooOld {
-                    self.was_refused.store(true, Ordering::Relaxed);
-                }
-                error.to_string()
-            })
-        }
-        .boxed()
-    }
-
-    fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>> {
-        async {
-            let was_refused = self.was_refused.swap(false, Ordering::Relaxed);
-            if !was_refused && !upgrade::has_server_before(upgrade::V0_2, &self.gossip.servers()) {
-                return Ok(false);
-            }
-            let entered = self.enter_node().await;
-            entered.map(|()| true).map_err(|error| error.to_string())
-        }
-        .boxed()
+        async move { self.write(command).await.map_err(|error| error.to_string()) }.boxed()
     }
 }
 
@@ -260,7 +205,7 @@ impl Catalogue for AgentCatalog {
 /// have deregistered this node while it was away.
 pub(crate) async fn sync_on_changes(
     components: Arc<Components>,
-    mut settings: watch::Receiver<Arc<AgentConfig>>,
+    mut settings: watch::Receiver<Arc<Config>>,
 ) {
     let (services, mut view) = (&components.services, components.raft_view.clone());
     let servers = || {
@@ -276,7 +221,7 @@ pub(crate) async fn sync_on_changes(
         tokio::select! {
             Ok(()) = settings.changed() => {
                 let now = Arc::clone(&settings.borrow_and_update());
-                components.access.tokens.reload(&now.acl.tokens);
+                components.access.tokens.reload(&now.acl.tokens).await;
                 services.configure(service_store::rules(&now), now.tls_of_checks());
                 let definitions = &now.definitions;
                 services.take_files(&definitions.services, &definitions.checks).await;
@@ -310,7 +255,7 @@ pub(crate) fn own_meta(machine: &OwnMachine, config: &Config) -> BTreeMap<String
     all
 }
 
-/// Builds this agent's catalog record in the format that Quorate 0.1 understands.
+/// Builds this agent's catalog record.
 fn record(says: &Announcement, meta: BTreeMap<String, String>) -> NodeRecord {
     NodeRecord {
         id: says.node_id,

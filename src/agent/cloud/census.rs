@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_api::fleet::REPORT_INTERVAL;
 use quorate_autojoin::cloud::{META_CLOUD, META_RECONNECT, META_ZONE};
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::types::{Member, MemberStatus, NodeName, short_list};
+use quorate_base::types::{Member, MemberStatus, NodeName, Warning, WarningCode, short_list};
 use quorate_state::State;
 use tokio::time::sleep;
 

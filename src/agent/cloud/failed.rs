@@ -12,10 +12,11 @@ use futures_util::{StreamExt as _, stream};
 use quorate_autojoin::cloud::{
     Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report,
 };
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::every;
 use quorate_base::log::{info, warn};
-use quorate_base::types::{Health, MemberStatus, NOT_A_MEMBER, NodeId, duration};
+use quorate_base::types::{
+    Health, MemberStatus, NOT_A_MEMBER, NodeId, Warning, WarningCode, duration,
+};
 use quorate_gossip::Roster;
 use quorate_providers::{MachineAnswer, MachineId, MachineState, OwnCloud};
 use quorate_raft::{Freshness, Raft};
@@ -389,7 +390,7 @@ fn claim(state: &State, node: NodeId, cloud: &str, own: &MachineId) -> Option<Ma
     })
 }
 
-/// Pods before version 0.7 do not name their Kubernetes cluster, so they would never be removed.
+/// Nodes that versions before 0.7 have stored do not name their Kubernetes cluster, so they would never be removed.
 /// They count as being in this server's: at worst, a node that is down has to join again.
 fn full_scope(cloud: &str, scope: &str, own_scope: &str) -> String {
     let lacks_cluster = cloud == "k8s" && scope.split('/').count() == 2;

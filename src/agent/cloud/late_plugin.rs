@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use quorate_base::host::run_blocking;
 use quorate_base::log::info;
-use quorate_config::AgentConfig;
-use quorate_providers::{Provider, plugins, providers, read_pairs};
+use quorate_config::Config;
+use quorate_providers::Provider;
+use quorate_providers::internal::{plugins, providers, read_pairs};
 use tokio::sync::mpsc;
 
 use crate::error::End;
@@ -22,7 +23,7 @@ fn loaded(name: &str) -> Option<&'static dyn Provider> {
 
 /// Returns the task that waits for such plug-ins, if any is missing now.
 pub(crate) fn watch(
-    config: &AgentConfig,
+    config: &Config,
     end: mpsc::Sender<End>,
 ) -> Option<impl Future<Output = ()> + use<>> {
     let cloud = &config.cloud;

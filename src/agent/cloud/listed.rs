@@ -6,8 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::types::ExponentialBackoff;
+use quorate_base::types::{ExponentialBackoff, Warning, WarningCode};
 use quorate_config::JoinSource;
 use quorate_providers::{Io, Place, Query};
 use quorate_server::enrol::{Joiner, read_list};

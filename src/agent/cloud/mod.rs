@@ -15,10 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_autojoin::backup::Machine;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::lock;
 use quorate_base::log::info;
-use quorate_base::types::{FleetInterval, chain};
+use quorate_base::types::{FleetInterval, Warning, WarningCode, chain};
 use quorate_providers::{Io, Kind, MachineId, OwnCloud, Place, Query, ResolveError, Retry};
 use tokio::time::sleep;
 

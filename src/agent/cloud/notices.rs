@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use quorate_autojoin::autopilot::{Candidate, Outlook};
 use quorate_autojoin::cloud::{Announced, Ending, Stage};
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
-use quorate_base::types::{ENDING, FleetInterval, STANDBY, chain};
+use quorate_base::types::{ENDING, FleetInterval, STANDBY, Warning, WarningCode, chain};
 use quorate_providers::OwnCloud;
 use quorate_raft::{Raft, TransferError};
 use tokio::sync::Notify;

@@ -28,14 +28,14 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::join::{
-    Action, Actions, Engine, Event, Notice, Outcome, Phase, Policy, SourceId, Token, Window,
+    Action, Actions, Engine, Event, Notice, Phase, Policy, SourceId, Token, Window,
 };
 use quorate_autojoin::why::{Listing, LookupNotes, Refused};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Host;
 use quorate_base::log::{error, warn};
-use quorate_base::types::{Address, FleetInterval, chain};
-use quorate_config::{AgentConfig, Config};
+use quorate_base::types::{Address, FleetInterval, NodeId, chain};
+use quorate_config::Config;
 use quorate_gossip::{Gossip, Roster};
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
@@ -47,6 +47,7 @@ use crate::error::End;
 use crate::membership::cluster_id::Membership;
 use crate::membership::evidence::{Evidence, Instances};
 use crate::peers::ServerReason;
+use crate::server::admission::ServerAdmission;
 use crate::tasks::publish;
 use lookup::{HostList, Lookup};
 
@@ -71,11 +72,13 @@ const RECHECKS_PER_REFRESH: u32 = 8;
 /// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
 pub(crate) struct Inputs {
-    pub(crate) settings: watch::Receiver<Arc<AgentConfig>>,
+    pub(crate) settings: watch::Receiver<Arc<Config>>,
     pub(crate) lookup: Lookup,
     pub(crate) gossip: Gossip,
     pub(crate) joiner: Option<Arc<Joiner>>,
     pub(crate) raft: Option<Raft>,
+    /// Set on a server.
+    pub(crate) admission: Option<Arc<ServerAdmission>>,
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) server_status: watch::Receiver<ServerReason>,
     pub(crate) membership: Arc<Membership>,
@@ -108,8 +111,12 @@ struct Detail {
     is_partial: bool,
     /// The machines that the source described.
     machines: Option<BTreeSet<Addresses>>,
-    /// The machines of that lookup that run or are starting.
+    /// The machines of that lookup that run, or may run again.
     instances: Instances,
+    /// The addresses of a join attempt that has ended.
+    tried: Vec<SocketAddr>,
+    /// The agents that have answered at those.
+    contacted: Vec<NodeId>,
     /// Addresses that accepted no connection.
     silent: Option<Vec<SocketAddr>>,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
@@ -132,11 +139,15 @@ pub(crate) struct JoinDriver {
     evidence: watch::Sender<Evidence>,
     work: FuturesUnordered<BoxFuture<'static, Done>>,
     files: Files,
+    /// See [`ServerAdmission::keeps_out`].
+    keeps_out: watch::Receiver<bool>,
     tracker: StatusTracker,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
     /// The address sources, such as `retry_join` entries, that have led to a successful join. Only
     /// each source's first success is logged.
     joined: BTreeSet<SourceId>,
+    /// See [`Evidence::tried`].
+    tried: BTreeSet<SocketAddr>,
     /// The time since which no leader has been known.
     leaderless: Option<Instant>,
     was_alone: bool,
@@ -155,12 +166,12 @@ fn policy(config: &Config, is_server: bool, has_no_cluster: bool) -> Policy {
     if is_server && !has_no_cluster {
         return Policy::of_member(config.retry_interval, retry_max);
     }
-    let expects_others = config.bootstrap_expect.is_some_and(|expect| expect > 1);
-    Policy::configured(config.retry_interval, retry_max).founding(has_no_cluster && expects_others)
+    let founds = is_server && (config.bootstrap_expect.is_some() || config.bootstrap);
+    Policy::configured(config.retry_interval, retry_max).founding(has_no_cluster && founds)
 }
 
 /// A program that embeds the agent can set the interval only by changing its value.
-fn is_interval_unset(config: &AgentConfig) -> bool {
+fn is_interval_unset(config: &Config) -> bool {
     !config.has_retry_interval && config.retry_interval == Policy::default().interval
 }
 
@@ -178,14 +189,15 @@ impl JoinDriver {
             has_no_cluster,
         );
         let is_default = is_interval_unset(&inputs.settings.borrow());
-        let mut engine =
-            Engine::new(policy, sources.options()).polling(has_no_cluster && is_default);
+        let mut engine = Engine::new(policy, sources.costs()).polling(has_no_cluster && is_default);
         if inputs.raft.is_none() {
             engine = engine.of_client(!has_no_cluster && sources.is_stored(SourceId(0)));
         }
         Self {
             engine,
             memory: StoredAddresses::default(),
+            keeps_out: (inputs.admission.as_ref())
+                .map_or_else(|| watch::channel(false).1, |it| it.keeps_out()),
             files: Files::new(&inputs.lookup, sources.of_files()),
             sources,
             evidence,
@@ -193,6 +205,7 @@ impl JoinDriver {
             tracker: StatusTracker::default(),
             source_statuses,
             joined: BTreeSet::new(),
+            tried: BTreeSet::new(),
             leaderless: Some(Instant::now()),
             was_alone: true,
             servers_before: 0,
@@ -204,6 +217,10 @@ impl JoinDriver {
     }
 
     /// Runs until the agent stops.
+    #[expect(
+        clippy::cognitive_complexity,
+        reason = "`select!` expands to many branches"
+    )]
     pub(crate) async fn run(mut self) {
         let mut members = self.inputs.gossip.watch_roster();
         let mut cluster = self.inputs.membership.watch();
@@ -241,6 +258,7 @@ impl JoinDriver {
                 Ok(()) = self.inputs.raft_view.changed() => self.check_leader(),
                 Ok(()) = self.inputs.server_status.changed() => self.check_leader(),
                 Ok(()) = cluster.changed() => self.check_leader(),
+                Ok(()) = self.keeps_out.changed() => self.plan_recheck(),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     self.check_leader();
                     self.recheck_if_due();
@@ -259,6 +277,13 @@ impl JoinDriver {
                 self.files.note(source, hosts);
             }
             self.retry_after = detail.retry_after;
+            self.tried.extend(&detail.tried);
+            // Any member may be among the stored addresses, so those vouch for nobody.
+            if let Some(admission) = &self.inputs.admission
+                && !self.sources.is_stored(source)
+            {
+                admission.admit(&detail.contacted);
+            }
             if detail.was_throttled {
                 self.engine.note_throttled(source);
             }
@@ -280,11 +305,18 @@ impl JoinDriver {
     }
 
     fn perform(&mut self, actions: Actions) {
+        let found = self.sources.evidence(&self.engine);
+        self.tried.retain(|addr| found.listed.contains(addr));
+        self.inputs
+            .gossip
+            .trust()
+            .list(found.listed.iter().map(SocketAddr::ip));
         let evidence = Evidence {
             machines: self.tracker.machines(),
             partial_sources: self.tracker.partial_sources(&self.sources),
-            starting: self.tracker.starting(),
-            ..self.sources.evidence(&self.engine)
+            awaited: self.tracker.awaited(),
+            tried: self.tried.clone(),
+            ..found
         };
         publish(&self.evidence, evidence);
         for action in actions {
@@ -317,7 +349,7 @@ impl JoinDriver {
                     self.work.push(Box::pin(sleep));
                 }
                 Action::Notice(notice) => self.report(notice),
-                Action::GiveUp(outcome) => self.give_up(outcome),
+                Action::GiveUp => self.give_up(),
             }
         }
         let statuses = self
@@ -327,7 +359,11 @@ impl JoinDriver {
         self.plan_recheck();
     }
 
+    /// The sources to look up again. While a machine is kept out, any of them may have begun to list it.
     fn warned_about(&self) -> Vec<SourceId> {
+        if *self.keeps_out.borrow() {
+            return self.sources.configured_ids();
+        }
         status::warned_about(&self.source_statuses.borrow(), self.inputs.raft.is_some())
     }
 
@@ -371,14 +407,8 @@ impl JoinDriver {
         self.work.push(Box::pin(join));
     }
 
-    fn give_up(&self, outcome: Outcome) {
-        let why = match outcome {
-            Outcome::Told => return,
-            Outcome::Exhausted => "agent: max join LAN retry exhausted, exiting".to_owned(),
-            Outcome::OnceFailed { source, reason } => {
-                format!("{}: {}", self.sources.name(source), reason.prose())
-            }
-        };
+    fn give_up(&self) {
+        let why = "agent: max join LAN retry exhausted, exiting".to_owned();
         error!(target: "agent", error = %why, "join failed");
         let _already_ending = self.inputs.end.try_send(End::Failed(why));
     }

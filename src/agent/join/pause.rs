@@ -67,7 +67,7 @@ async fn answered(mut silent: Vec<SocketAddr>, host: &dyn Host) {
 pub(super) mod tests {
     use std::net::TcpListener;
 
-    use quorate_autojoin::join::{Action, Engine, Kind, Policy};
+    use quorate_autojoin::join::{Action, Cost, Engine, Policy};
     use quorate_base::host::Real;
     use tokio::time::Instant;
 
@@ -77,7 +77,7 @@ pub(super) mod tests {
 
     /// Returns an arbitrary `Token` for tests that need one but ignore its value.
     pub(in crate::join) fn token() -> Token {
-        let engine = Engine::new(Policy::default(), [Kind::Retry]);
+        let engine = Engine::new(Policy::default(), [Cost::Call]);
         let (_, actions) = engine.handle(Event::Started);
         let resolve = actions.into_iter().find_map(|action| match action {
             Action::Resolve { token, .. } => Some(token),

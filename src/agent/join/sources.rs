@@ -4,10 +4,10 @@
 
 use std::net::SocketAddr;
 
-use quorate_autojoin::join::{self, Cost, Engine, Kind, SourceId, SourceOptions};
+use quorate_autojoin::join::{self, Cost, Engine, SourceId};
 use quorate_base::datadir::PeerAddress;
 use quorate_base::types::Address;
-use quorate_config::{AgentConfig, JoinSource};
+use quorate_config::{Config, JoinSource};
 use quorate_providers::{Query, Secret};
 
 use super::SourceStatus;
@@ -36,7 +36,7 @@ impl Sources {
     ///
     /// # Errors
     /// The first entry that cannot be parsed.
-    pub(crate) fn parse(config: &AgentConfig) -> Result<Self, AgentError> {
+    pub(crate) fn parse(config: &Config) -> Result<Self, AgentError> {
         let retry = config.retry_join.iter().map(|text| ("retry_join", text));
         let start = config.start_join.iter().map(|text| ("start_join", text));
         let entry = |(setting, text): (_, &str)| parse(config, setting, text).map(Entry::Retry);
@@ -45,7 +45,7 @@ impl Sources {
     }
 
     /// The sources of other datacenters. The configuration holds only valid ones.
-    pub(super) fn of_wan(config: &AgentConfig) -> Self {
+    pub(super) fn of_wan(config: &Config) -> Self {
         let texts = config.wan.retry_join.iter();
         let texts = texts.chain(config.wan.start_join.iter());
         let parsed = texts.filter_map(|text| parse(config, "retry_join_wan", text).ok());
@@ -55,7 +55,7 @@ impl Sources {
     }
 
     /// Adds `auto_config.server_addresses`, without their ports: those are not for gossip.
-    pub(crate) fn with_servers(mut self, config: &AgentConfig) -> Result<Self, AgentError> {
+    pub(crate) fn with_servers(mut self, config: &Config) -> Result<Self, AgentError> {
         let settings = &config.enrolment.auto_config;
         for text in settings
             .server_addresses
@@ -106,13 +106,10 @@ impl Sources {
             .collect()
     }
 
-    pub(super) fn options(&self) -> impl Iterator<Item = SourceOptions> {
-        self.entries.iter().map(|entry| SourceOptions {
-            kind: Kind::Retry,
-            cost: match entry {
-                Entry::Remembered(_) => Cost::Light,
-                Entry::Retry(source) => source.cost(),
-            },
+    pub(super) fn costs(&self) -> impl Iterator<Item = Cost> {
+        self.entries.iter().map(|entry| match entry {
+            Entry::Remembered(_) => Cost::Light,
+            Entry::Retry(source) => source.cost(),
         })
     }
 
@@ -122,6 +119,11 @@ impl Sources {
             Entry::Retry(source) => Some(source),
             Entry::Remembered(_) => None,
         })
+    }
+
+    pub(super) fn configured_ids(&self) -> Vec<SourceId> {
+        let ids = (0..=u16::MAX).map(SourceId).take(self.len());
+        ids.filter(|id| !self.is_stored(*id)).collect()
     }
 
     /// The configured `provider=...` strings.
@@ -175,7 +177,14 @@ impl Sources {
     /// bootstrap wait for peers that no longer exist. Leaving them out is harmless if this server
     /// already has a cluster, because it will not bootstrap again.
     pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
+        let numbered = (0..=u16::MAX).map(SourceId).zip(engine.sources());
+        let providers: Vec<(SourceId, bool)> = numbered
+            .filter_map(|(id, source)| Some((id, source.provider_lists_self()?)))
+            .collect();
+        let is_listed = providers.iter().any(|(_, lists_self)| *lists_self);
+        let lacking = providers.first().filter(|_| !is_listed);
         let mut evidence = Evidence {
+            provider_lacking_self: lacking.map(|(id, _)| self.name(*id)),
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),
             ..Evidence::default()
         };
@@ -216,10 +225,10 @@ impl std::fmt::Display for Entry {
 /// Parses one `retry_join` or `start_join` entry. Entries are validated when the configuration is
 /// loaded. Parsing can still fail, because a program that embeds the agent can modify the `Config`
 /// later.
-fn parse(config: &AgentConfig, setting: &'static str, entry: &str) -> Result<Source, AgentError> {
+fn parse(config: &Config, setting: &'static str, entry: &str) -> Result<Source, AgentError> {
     let fail = |reason: String| AgentError::Source {
         setting,
-        entry: quorate_providers::redact(entry),
+        entry: quorate_providers::internal::redact(entry),
         reason,
     };
     match JoinSource::parse(entry).map_err(|error| fail(error.to_string()))? {
@@ -244,12 +253,12 @@ mod tests {
     const API: &str = "provider=digitalocean region=nyc1 tag_name=a api_token=t";
 
     fn source(entry: &str) -> Source {
-        let config = quorate_config::testing::dev_config(&[]).into();
+        let config = quorate_config::testing::dev_config(&[]);
         parse(&config, "retry_join", entry).unwrap()
     }
 
     fn costs(sources: &Sources) -> Vec<Cost> {
-        sources.options().map(|options| options.cost).collect()
+        sources.costs().collect()
     }
 
     #[test]
@@ -264,7 +273,7 @@ mod tests {
         );
         assert_eq!(costs(&sources), [Cost::Light, Cost::Call, Cost::Light]);
         let (engine, actions) =
-            Engine::new(Policy::default(), sources.options()).handle(Event::Started);
+            Engine::new(Policy::default(), sources.costs()).handle(Event::Started);
         let engine = actions
             .into_iter()
             .fold(engine, |engine, action| match action {

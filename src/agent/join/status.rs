@@ -16,7 +16,7 @@ use quorate_base::types::Reason;
 use tokio::time::Instant;
 
 use super::{Entry, Sources, lookup};
-use crate::membership::evidence::{Instances, note_starting};
+use crate::membership::evidence::{Instances, note_awaited};
 
 /// The last known status of a join source, such as a `retry_join` entry. Times are stored as
 /// `Instant`s and converted to durations whenever the status is read.
@@ -77,6 +77,7 @@ impl SourceStatus {
                 refused: Vec::new(),
                 failed_ago: None,
                 next_in: None,
+                listing: None,
             },
             busy_at: Some(Instant::now()),
             failed_at: None,
@@ -88,15 +89,6 @@ impl SourceStatus {
             lookup_error: None,
             lacks_self: None,
         }
-    }
-
-    /// The source's last successful lookup, with its current age.
-    pub(crate) fn listing(&self) -> Option<Listing> {
-        let (listing, at) = self.listing.clone()?;
-        Some(Listing {
-            ago: at.elapsed(),
-            ..listing
-        })
     }
 
     /// The source's name and its error, if its last lookup failed.
@@ -112,6 +104,10 @@ impl SourceStatus {
             busy_for: self.busy_at.map(|at| at.elapsed()),
             failed_ago: self.failed_at.map(|at| at.elapsed()),
             next_in: self.next_at.map(until),
+            listing: self.listing.clone().map(|(listing, at)| Listing {
+                ago: at.elapsed(),
+                ..listing
+            }),
             ..self.source.clone()
         };
         // Whomever the readable part lists, the rest is what a bootstrap waits for.
@@ -138,7 +134,7 @@ struct History {
     refused: Vec<Refused>,
     machines: BTreeSet<Addresses>,
     is_partial: bool,
-    starting: Instances,
+    awaited: Instances,
     silent: Vec<SocketAddr>,
     foreign: Vec<SocketAddr>,
     timed_out: Vec<SocketAddr>,
@@ -185,7 +181,7 @@ impl StatusTracker {
         if let Some(machines) = detail.machines {
             history.machines = machines;
             history.is_partial = detail.is_partial;
-            note_starting(&mut history.starting, detail.instances, detail.is_partial);
+            note_awaited(&mut history.awaited, detail.instances, detail.is_partial);
         }
         if let Some(silent) = detail.silent {
             history.silent = silent;
@@ -237,10 +233,10 @@ impl StatusTracker {
     }
 
     /// The machines that a source has shown as starting, and still lists.
-    pub(super) fn starting(&self) -> Instances {
+    pub(super) fn awaited(&self) -> Instances {
         self.0
             .values()
-            .flat_map(|history| history.starting.clone())
+            .flat_map(|history| history.awaited.clone())
             .collect()
     }
 
@@ -282,7 +278,7 @@ impl StatusTracker {
                 );
             let unloaded =
                 is_unloaded.then(|| "its plug-in failed at the start; the log says why".to_owned());
-            let starting = history.starting.iter();
+            let starting = history.awaited.iter();
             let commands = starting.map(|(label, one)| (label.clone(), one.command.clone()));
             SourceStatus {
                 source: Source {
@@ -295,10 +291,11 @@ impl StatusTracker {
                     refused: history.refused.clone(),
                     failed_ago: None,
                     next_in: None,
+                    listing: None,
                 },
                 listing: history.listing.clone(),
                 notes: LookupNotes {
-                    starting: commands.collect(),
+                    awaited: commands.collect(),
                     ..history.notes.clone()
                 },
                 foreign: history.foreign.clone(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_autojoin::join::{Kind, Phase};
+use quorate_autojoin::join::Phase;
 use quorate_autojoin::why::{Readiness, ServerReport};
 use quorate_base::host::Real;
 use quorate_base::types::MemberStatus::{self, Alive, Failed};
@@ -25,7 +25,7 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let config = Arc::new(test_config(&["--dev"]).into());
+        let config = Arc::new(test_config(&["--dev"]));
         let (dir, host) = (DataDir::memory(), Arc::new(Real));
         let lookup = Lookup::new(quorate_providers::Io::real(), 8301);
         let (reported, server_status) = watch::channel(None);
@@ -39,6 +39,7 @@ impl World {
             lookup,
             gossip: client(),
             raft: None,
+            admission: None,
             raft_view: watch::channel(RaftView::default()).1,
             membership: Arc::new(Membership::new(dir.clone(), Some(ClusterId::new(7)))),
             dir,
@@ -46,7 +47,7 @@ impl World {
             end,
         };
         let mut driver = JoinDriver::new(inputs, Sources::default(), evidence, source_statuses);
-        driver.engine = Engine::new(Policy::default(), Vec::<Kind>::new());
+        driver.engine = Engine::new(Policy::default(), []);
         driver.handle(Event::Started);
         Self {
             driver,
@@ -94,7 +95,7 @@ fn join_policy_depends_on_role_and_cluster_state() {
     assert_ne!(usual, of_member);
     let rows = [
         (&three, true, true, usual.clone().founding(true)),
-        (&one, true, true, usual.clone()),
+        (&one, true, true, usual.clone().founding(true)),
         (&three, true, false, of_member.clone()),
         (&one, true, false, of_member),
         (&three, false, false, usual.clone()),

@@ -162,6 +162,8 @@ pub(super) async fn join(
         Err(failure) => return not_enrolled(source, token, failure),
     };
     let detail = Detail {
+        contacted: report.contacted.iter().map(|(_, node)| *node).collect(),
+        tried: [targets, skipped.clone()].concat(),
         error: (!report.failed.is_empty()).then(|| failures(&report)),
         refused: Some(refused(&report)),
         silent: Some(failed_with(&report, GossipError::is_unanswered)),
@@ -320,6 +322,7 @@ const fn reason(error: &GossipError) -> Reason {
         GossipError::KeyMismatch { .. }
         | GossipError::KeyMissing { .. }
         | GossipError::KeyAbsentThere { .. } => Reason::KeyMismatch,
+        GossipError::NotAllowed { .. } | GossipError::NotAllowedThere { .. } => Reason::NotAllowed,
         GossipError::Refused { conflict, .. } => conflict.kind.reason(),
         _ => Reason::PeersUnreachable,
     }
@@ -338,8 +341,10 @@ pub(super) fn random_delay(window: Window) -> Duration {
 mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
-    use quorate_autojoin::join;
-    use quorate_providers::{Dns, Environment, FakeFiles, Found, Io, Kept, Query};
+    use quorate_providers::internal::{
+        Dns, DnsError, FakeFiles, Question, Record, RecordData, RecordKind,
+    };
+    use quorate_providers::{Environment, Io, Query};
 
     use super::super::pause::tests::token;
     use super::*;
@@ -370,21 +375,23 @@ mod tests {
     struct Names;
 
     impl Dns for Names {
-        fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Found> {
-            async move { Ok(self.addresses_kept(host).await?.0) }.boxed()
-        }
-
-        fn addresses_kept<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Kept> {
-            let (last, seconds) = if host == "long.test" {
+        fn ask(&self, question: Question) -> BoxFuture<'_, Result<Vec<Record>, DnsError>> {
+            let (last, seconds) = if question.name == "long.test" {
                 (1, 60)
             } else {
                 (2, 20)
             };
-            let kept = (
-                vec![[192, 0, 2, last].into()],
-                Some(Duration::from_secs(seconds)),
-            );
-            std::future::ready(Ok(kept)).boxed()
+            let record = Record {
+                ttl: Duration::from_secs(seconds),
+                data: RecordData::Address([192, 0, 2, last].into()),
+            };
+            let found = match question.kind {
+                RecordKind::A => Ok(vec![record]),
+                _ => Err(DnsError::NoAddress {
+                    host: question.name,
+                }),
+            };
+            std::future::ready(found).boxed()
         }
     }
 
@@ -395,7 +402,7 @@ mod tests {
         Lookup::new(io, 8301)
     }
 
-    async fn found(entry: Entry) -> join::Found {
+    async fn found(entry: Entry) -> Found {
         let own = BTreeSet::from(["192.0.2.1:8301".parse().unwrap()]);
         let done = resolve(Some(entry), lookup(), 1, own, token()).await;
         match done.event {

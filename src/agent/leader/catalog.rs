@@ -4,11 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_base::types::{Member, NodeId};
+use quorate_base::types::{Member, MemberStatus, NodeId};
 use quorate_gossip::{Gossip, Roster};
 use quorate_raft::Raft;
-use quorate_server::protocol::cluster_version::cluster_version;
-use quorate_server::protocol::upgrade;
 use quorate_state::State;
 
 use super::member_nodes::MemberNodes;
@@ -26,11 +24,13 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    /// Updates the catalog. No node is removed or marked critical unless `is_gone`.
+    /// Updates the catalog. No node is removed or marked critical unless `is_gone`. A server is
+    /// added only if the leader `admits` it.
     pub(super) async fn sweep(
         &mut self,
         raft: &Raft,
         gossip: &Gossip,
+        admits: impl Fn(&Member) -> bool,
         mut is_gone: impl FnMut(NodeId) -> bool,
     ) {
         self.note_changes(gossip.roster(), raft.state());
@@ -43,7 +43,11 @@ impl Catalog {
         let named = self.due.iter().flat_map(|name| gossip.named(name));
         let members = holders.chain(named).map(|it| (it.says.node_id, it));
         let members: Vec<Member> = members.collect::<BTreeMap<_, _>>().into_values().collect();
-        let mut waiting = Vec::new();
+        let (kept_out, admitted): (Vec<Member>, Vec<Member>) = members
+            .iter()
+            .cloned()
+            .partition(|it| it.status == MemberStatus::Alive && !admits(it));
+        let mut waiting: Vec<_> = kept_out.iter().map(|it| it.says.node_id).collect();
         let mut is_gone = |node| {
             let is_gone = is_gone(node);
             waiting.extend((!is_gone).then_some(node));
@@ -54,8 +58,7 @@ impl Catalog {
         let has_removed = sweeper
             .sweep(raft, state, &self.due, &members, is_known, &mut is_gone)
             .await;
-        let may_write = cluster_version(raft, gossip) >= upgrade::V0_2;
-        let has_written = may_write && self.member_nodes.sweep(raft, &members, &mut is_gone).await;
+        let has_written = self.member_nodes.sweep(raft, &admitted, &mut is_gone).await;
         if has_removed && has_written {
             let open = waiting.into_iter().chain(self.stale_nodes.missing());
             self.due = open
@@ -94,12 +97,9 @@ fn names(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
-    use quorate_base::host::Real;
     use quorate_base::types::testing::server;
     use quorate_base::types::{Announcement, Health, MemberStatus, RaftId, Role};
-    use quorate_gossip::{GossipConfig, Tuning};
     use quorate_raft::testing::{Cluster, leader};
     use quorate_state::{Command, NodeRecord, RestoreStep, SERF_HEALTH};
 
@@ -108,19 +108,11 @@ mod tests {
     /// The gossip of the server `s1`, whose raft id is 1.
     fn gossip() -> Gossip {
         let mut own = Announcement::clone(&server(1, "s1", MemberStatus::Alive).says);
-        (own.gossip_addr, own.build) = (([127, 0, 0, 1], 0).into(), "0.4.0".to_owned());
+        own.gossip_addr = ([127, 0, 0, 1], 0).into();
         if let Role::Server(role) = &mut own.role {
             role.raft_id = RaftId::new(1);
         }
-        let config = GossipConfig {
-            host: Arc::new(Real),
-            bind: own.gossip_addr,
-            announcement: own,
-            keys: None,
-            homes: Vec::new(),
-            is_reserved: false,
-            tuning: Tuning::default(),
-        };
+        let config = quorate_gossip::testing::config(own.gossip_addr, own);
         Gossip::start(config).unwrap()
     }
 
@@ -143,7 +135,7 @@ mod tests {
         };
         assert_eq!(due(&mut catalog).len(), 501);
         for _ in 0..2 {
-            catalog.sweep(&raft, &gossip, |_| false).await;
+            catalog.sweep(&raft, &gossip, |_| true, |_| false).await;
         }
         assert_eq!(due(&mut catalog), [""; 0]);
 
@@ -160,7 +152,7 @@ mod tests {
         let mut backup = Vec::new();
         raft.state().export(&mut backup).unwrap();
         for (is_gone, health) in [(false, None), (false, None), (true, Some(Health::Critical))] {
-            catalog.sweep(&raft, &gossip, |_| is_gone).await;
+            catalog.sweep(&raft, &gossip, |_| true, |_| is_gone).await;
             assert_eq!(raft.state().health("web7", SERF_HEALTH), health);
         }
 
@@ -169,13 +161,13 @@ mod tests {
             raft.write(Command::Restore { id: 1, step }).await.unwrap();
         }
         assert_eq!(raft.state().health("web7", SERF_HEALTH), None);
-        catalog.sweep(&raft, &gossip, |_| true).await;
+        catalog.sweep(&raft, &gossip, |_| true, |_| true).await;
         let health = raft.state().health("web7", SERF_HEALTH);
         assert_eq!(health, Some(Health::Critical));
 
         let id = gossip.own().node_id;
         raft.write(Command::DeregisterNode { id }).await.unwrap();
-        catalog.sweep(&raft, &gossip, |_| false).await;
+        catalog.sweep(&raft, &gossip, |_| true, |_| false).await;
         assert_eq!(
             raft.state().health("s1", SERF_HEALTH),
             Some(Health::Passing)

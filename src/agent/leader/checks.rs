@@ -188,7 +188,7 @@ mod tests {
     use std::net::SocketAddr;
 
     use futures_util::future::BoxFuture;
-    use quorate_base::host::{Datagrams, Host, Listener, Real, Store, Stream};
+    use quorate_base::host::{Datagrams, Host, Listener, Real, Stream};
     use quorate_base::types::testing::server;
     use quorate_base::types::{Announcement, MemberStatus, RaftId};
     use quorate_gossip::{GossipConfig, Tuning};
@@ -222,10 +222,6 @@ mod tests {
         fn now_ms(&self) -> u64 {
             0
         }
-
-        fn store(&self) -> Option<Arc<dyn Store>> {
-            None
-        }
     }
 
     impl Datagrams for Mute {
@@ -256,12 +252,7 @@ mod tests {
     fn gossip(n: u16, host: Mute) -> Gossip {
         let config = GossipConfig {
             host: Arc::new(host),
-            bind: says(n).gossip_addr,
-            announcement: says(n),
-            keys: None,
-            homes: Vec::new(),
-            is_reserved: false,
-            tuning: Tuning::default(),
+            ..quorate_gossip::testing::config(says(n).gossip_addr, says(n))
         };
         Gossip::start(config).unwrap()
     }

@@ -13,7 +13,7 @@ use quorate_state::{Command, Deregistration, NodeInfo, Registration, SERF_HEALTH
 use tokio::time::Instant;
 
 /// Name and id of the service that every server has.
-const CONSUL: &str = "consul";
+pub(super) const CONSUL: &str = "consul";
 
 /// Retry delay after a failed write to the catalog. Meanwhile a new member cannot have a session,
 /// and a failed one stays in DNS.

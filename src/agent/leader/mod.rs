@@ -9,6 +9,7 @@ mod checks;
 mod health;
 pub(crate) mod member_nodes;
 pub(crate) mod stale_nodes;
+mod unreported;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,9 +17,10 @@ use std::time::Duration;
 
 use quorate_autojoin::autopilot::{Cause, Duty, Handover, Server, Stability, View};
 use quorate_autojoin::peers::{Probe, Question};
-use quorate_autojoin::why::WarningCode;
 use quorate_base::log::{info, warn};
-use quorate_base::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
+use quorate_base::types::{
+    AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId, WarningCode,
+};
 use quorate_gossip::members::{expected, holder};
 use quorate_raft::view::until;
 use quorate_raft::{MembershipError, Peer, Raft, Status};
@@ -31,12 +33,14 @@ use quorate_state::{Command, SessionsOf};
 use tokio::time::{Instant, timeout};
 
 use crate::components::{Components, ServerComponents};
+use crate::server::admission::ServerAdmission;
 use crate::server::autopilot::{ANSWERING, peers, servers, zones};
 
 use catalog::Catalog;
 use checks::Checks;
 use health::Health;
 use stale_nodes::StaleNodes;
+use unreported::Unreported;
 
 /// How often a leader checks the health of the servers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -55,6 +59,7 @@ pub(crate) struct Reconciler {
     components: Arc<Components>,
     raft: Raft,
     local: Local,
+    admission: Arc<ServerAdmission>,
     health: Health,
 }
 
@@ -64,6 +69,7 @@ impl Reconciler {
             health: Health::new(Arc::clone(&components.host), server.local.report()),
             raft: server.raft.clone(),
             local: server.local.clone(),
+            admission: Arc::clone(&server.admission),
             components,
         }
     }
@@ -83,6 +89,7 @@ impl Reconciler {
     async fn lead(&self) {
         let mut stability = Stability::default();
         let mut catalog = Catalog::default();
+        let mut unreported = Unreported::new(&self.raft.state());
         let mut checks = Checks::new(self.raft.clone(), self.components.gossip.clone());
         let mut members = self.components.gossip.watch_roster();
         let mut view = self.components.raft_view.clone();
@@ -106,12 +113,7 @@ impl Reconciler {
                 self.reconcile(cluster, &mut stability, &mut checks).await;
                 self.prune_replaced_servers();
                 self.mark_removed_servers_left(&mut checks);
-                catalog
-                    .sweep(&self.raft, &self.components.gossip, |node| {
-                        checks.is_gone(node)
-                    })
-                    .await;
-                self.keep_clients_on_consul(&catalog.stale_nodes);
+                self.sweep(&mut catalog, &mut unreported, &mut checks).await;
             }
             tokio::select! {
                 _ = timeout(self.poll_interval(), self.local.stopping_servers.announced()) => {}
@@ -120,6 +122,18 @@ impl Reconciler {
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
         }
+    }
+
+    /// Brings the catalog in line with the member list, and with the agents' reports.
+    async fn sweep(&self, catalog: &mut Catalog, unreported: &mut Unreported, checks: &mut Checks) {
+        let (raft, gossip) = (&self.raft, &self.components.gossip);
+        let is_gone = |node| checks.is_gone(node);
+        catalog
+            .sweep(raft, gossip, self.admission.verdict(), is_gone)
+            .await;
+        self.keep_clients_on_consul(&catalog.stale_nodes);
+        let writable_at = |node| self.local.writable_at(node);
+        unreported.sweep(raft, &gossip.roster(), writable_at).await;
     }
 
     /// Warns of the clients that still run Consul, and renews their sessions. The holder of a lock
@@ -375,11 +389,12 @@ impl Reconciler {
         Some(view)
     }
 
-    /// The servers that autopilot may consider. A server that is too old for the cluster, or fails
-    /// the TLS handshake, is left out unless it is already a raft peer. A peer that was pruned from the
+    /// The servers that autopilot may consider. A server that is too old for the cluster, fails the TLS
+    /// handshake or is not admitted, is left out unless it is already a raft peer. A peer that was pruned from the
     /// member list counts as one that has left.
     fn eligible_servers(&self, status: &Status) -> Vec<Member> {
         let required = Versions::observe(&self.raft, &self.components.gossip).required();
+        let admits = self.admission.verdict();
         let is_eligible = |member: &&Member| {
             let Some(role) = member.says.server() else {
                 return false;
@@ -390,7 +405,7 @@ impl Reconciler {
             }
             let fails_tls = self.components.tls.dials_tls() && self.fails_tls(role.raft_id);
             status.peer(role.raft_id).is_some()
-                || (upgrade::runs(required, &member.says) && !fails_tls)
+                || (upgrade::announced(&member.says) >= required && !fails_tls && admits(member))
         };
         let (listed, peers) = (self.components.gossip.servers(), status.peers.iter());
         let pruned = peers.filter_map(|entry| self.components.gossip.pruned(entry.peer.node_id));

@@ -6,10 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_autojoin::why::Warning;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{
-    Check, Health, META_ON_CONSUL, Member, MemberStatus, NOT_A_MEMBER, NodeId, short_list,
+    Check, Health, META_ON_CONSUL, Member, MemberStatus, NOT_A_MEMBER, NodeId, Warning, short_list,
 };
 use quorate_gossip::members::alive;
 use quorate_raft::Raft;

@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use quorate_base::host::leaving_from;
 use quorate_base::log::info;
 use quorate_base::types::{Announcement, FleetInterval, Role, ServerRole};
-use quorate_config::AgentConfig;
+use quorate_config::Config;
 use quorate_gossip::members::other_servers;
-use quorate_gossip::{Gossip, GossipConfig, Keys, Options, Spread, Tuning};
+use quorate_gossip::{Gossip, GossipConfig, Keys, Spread, Tuning};
 use quorate_server::enrol::StoredCredentials;
-use quorate_server::protocol::{KeyOffer, call, upgrade};
+use quorate_server::protocol::{KeyOffer, call};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -36,7 +36,7 @@ pub(super) const KEYS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts gossip. `role` is set on servers.
 pub(crate) async fn start(
-    config: &AgentConfig,
+    config: &Config,
     base: &Base,
     role: Option<&ServerRole>,
     credentials: Option<&StoredCredentials>,
@@ -56,15 +56,6 @@ pub(crate) async fn start(
     let is_new = base.former.or(announcement.cluster).is_none();
     let (keyring, keys) = gossip_keys::open(config, &base.dir, is_new).await?;
     let keys = credentials.map_or_else(|| keys.clone(), |it| it.initial_keys(keys.clone()));
-    let options = Options {
-        accepts_unencrypted: !config.encrypt_verify_incoming,
-        sends_unencrypted: !config.encrypt_verify_outgoing,
-        disable_coordinates: config.disable_coordinates,
-        awaits_keys: credentials.is_some_and(StoredCredentials::awaits_keys),
-        keyring,
-        predecessors: base.membership.predecessors(),
-        spread: spread(config),
-    };
     let settings = GossipConfig {
         host: leaving_from(Arc::clone(&base.host), config.gossip_bind().ip()),
         bind: config.gossip_bind(),
@@ -73,8 +64,16 @@ pub(crate) async fn start(
         homes: base.remembered.clone(),
         is_reserved: true,
         tuning: tuning(config),
+        accepts_unencrypted: !config.encrypt_verify_incoming,
+        sends_unencrypted: !config.encrypt_verify_outgoing,
+        disable_coordinates: config.disable_coordinates,
+        awaits_keys: credentials.is_some_and(StoredCredentials::awaits_keys),
+        keyring,
+        predecessors: base.membership.predecessors(),
+        spread: spread(config),
+        allowed: config.gossip_lan.allowed.clone(),
     };
-    let gossip = Gossip::start_with(settings, options)?;
+    let gossip = Gossip::start(settings)?;
     base.generations.follow(&gossip);
     Ok(gossip)
 }
@@ -127,9 +126,6 @@ pub(super) async fn drop_removed_keys(components: Arc<Components>) {
 /// The keys of this client's server, or those that a majority of the servers has without this one.
 async fn keys_of_servers(components: &Components) -> Option<Keys> {
     let members = components.gossip.servers();
-    if upgrade::has_server_before(upgrade::V0_5, &members) {
-        return None;
-    }
     let keys_of = |offer: KeyOffer| {
         gossip_keys::of_offer(&offer)
             .filter(|_| gossip_keys::outranks(&offer, components.membership.cluster()))
@@ -168,7 +164,7 @@ async fn fetch_keys(components: &Components) -> bool {
 }
 
 /// The intervals and timeouts of gossip.
-fn tuning(config: &AgentConfig) -> Tuning {
+fn tuning(config: &Config) -> Tuning {
     let (lan, usual) = (&config.gossip_lan, Tuning::default());
     let suspicion = lan.probe_interval * lan.suspicion_mult / 2;
     Tuning {
@@ -183,7 +179,7 @@ fn tuning(config: &AgentConfig) -> Tuning {
     }
 }
 
-const fn spread(config: &AgentConfig) -> Spread {
+const fn spread(config: &Config) -> Spread {
     Spread {
         interval: config.gossip_lan.gossip_interval,
         nodes: config.gossip_lan.gossip_nodes,
@@ -200,12 +196,12 @@ mod tests {
     #[test]
     fn failed_member_is_kept_for_the_reconnect_timeout() {
         let config = dev_config(&["--hcl=reconnect_timeout = \"9h\""]);
-        assert_eq!(tuning(&config.into()).failed_kept.as_secs(), 9 * 3_600);
+        assert_eq!(tuning(&config).failed_kept.as_secs(), 9 * 3_600);
     }
 
     #[test]
     fn gossip_lan_scales_the_default_timing() {
-        let mut config = AgentConfig::from(dev_config(&[]));
+        let mut config = dev_config(&[]);
         assert_eq!(tuning(&config), Tuning::default());
         assert_eq!(spread(&config), Spread::default());
         config.gossip_lan.probe_interval *= 5;

@@ -4,35 +4,39 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use quorate_api::Reader;
-use quorate_config::AgentConfig;
+use quorate_api::{ApiCaller, Node, Reader};
+use quorate_config::Config;
 use quorate_raft::Raft;
 
 use super::Agent;
 use crate::components::Components;
 use crate::listeners::dns;
+use crate::node::AgentNode;
 use crate::settings::Reloader;
 
 /// A handle on a running agent. It keeps the agent's ports open until it is dropped.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct Internals {
     components: Arc<Components>,
     reader: Reader,
 }
 
-impl Agent {
-    /// For the simulation only.
-    #[doc(hidden)]
-    pub fn internals(&self) -> Internals {
-        Internals {
-            components: Arc::clone(&self.components),
-            reader: self.reader.clone(),
+impl Internals {
+    pub fn of(agent: &Agent) -> Self {
+        Self {
+            components: Arc::clone(&agent.components),
+            reader: agent.reader.clone(),
         }
     }
-}
 
-impl Internals {
+    /// The agent as the HTTP API sees it, for a caller with this token.
+    pub fn node(&self, token: &str) -> Arc<dyn Node> {
+        Arc::new(AgentNode::new(
+            Arc::clone(&self.components),
+            ApiCaller::with_token(token),
+        ))
+    }
+
     /// The raft node; `None` on a client.
     pub fn raft(&self) -> Option<&Raft> {
         self.components.raft()
@@ -51,7 +55,7 @@ impl Internals {
     ///
     /// # Errors
     /// A file cannot be used. Nothing is applied then.
-    pub fn reload(&self, config: AgentConfig) -> Result<(), String> {
+    pub fn reload(&self, config: Config) -> Result<(), String> {
         self.components.settings.reload(&Reloader {
             load: Box::new(move || Ok(config.clone())),
             set_log_level: Box::new(drop),

@@ -19,14 +19,14 @@ use futures_util::FutureExt as _;
 use quorate_api::{ApiCaller, Reader};
 use quorate_base::host::{Host, Real};
 use quorate_base::log::info;
-use quorate_config::{AgentConfig, Config};
-use quorate_http::{Api, Node};
+use quorate_config::Config;
+use quorate_http::{Api, Node as _};
 use quorate_providers::Io;
 use tokio::sync::mpsc;
 
 use crate::components::Components;
 use crate::error::{AgentError, End};
-use crate::node::AgentNode;
+use crate::node::{AgentNode, embedded};
 use crate::server::rejoin_age;
 use crate::settings;
 use crate::tasks::Tasks;
@@ -48,52 +48,41 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Starts an agent. When this returns, all its ports listen; joining and the bootstrap continue
+    /// Starts an agent on this machine. When this returns, all its ports listen; joining and the bootstrap continue
     /// in the background.
     ///
     /// # Errors
     /// See [`AgentError`].
     pub async fn start(config: Config) -> Result<Self, AgentError> {
-        Self::start_on(Arc::new(Real), Io::real(), config).await
+        Self::start_with(Arc::new(Real), Io::real(), config).await
     }
 
-    /// Like [`Agent::start`], but runs on the given `host`, which may be a simulated machine.
-    /// Lookups for `retry_join` and `start_join` go through `io`. The HTTP API and the cloud
-    /// vendors' SDKs still use the real network.
-    ///
-    /// # Errors
-    /// See [`AgentError`].
-    pub async fn start_on(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Self, AgentError> {
-        Self::start_with(host, io, config.into()).await
-    }
-
-    /// Like [`Agent::start_on`], with all settings, such as ACLs and secure join.
+    /// Starts an agent on `host`, which may be a simulated machine. Lookups for `retry_join` and
+    /// `start_join` go through `io`. The HTTP API and the cloud vendors' SDKs still use the real
+    /// network.
     ///
     /// # Errors
     /// See [`AgentError`].
     pub async fn start_with(
         host: Arc<dyn Host>,
         io: Io,
-        config: AgentConfig,
+        config: Config,
     ) -> Result<Self, AgentError> {
         start::boxed(host, io, config).await
     }
 
-    /// The agent as its API sees it, for a caller without a token.
-    pub fn node(&self) -> Arc<dyn Node> {
-        self.node_with_token("")
-    }
-
-    /// Like [`Agent::node`], with an ACL token for the requests to servers. What the agent does by
-    /// itself, such as [`Node::leave`], checks no token; to serve other callers, use [`Agent::api`].
-    pub fn node_with_token(&self, token: &str) -> Arc<dyn Node> {
-        let node = AgentNode::new(Arc::clone(&self.components));
-        Arc::new(node.for_caller(ApiCaller::with_token(token)))
+    /// The agent, for a caller without a token.
+    pub fn node(&self) -> embedded::Node {
+        embedded::Node(self.backend())
     }
 
     /// The agent's HTTP API, with its access control. It works also if no HTTP port is open.
-    pub fn api(&self) -> Api {
-        self.api.clone()
+    pub fn api(&self) -> embedded::Api {
+        embedded::Api(self.api.clone())
+    }
+
+    pub(crate) fn backend(&self) -> AgentNode {
+        AgentNode::new(Arc::clone(&self.components), ApiCaller::default())
     }
 
     /// Returns the address of the plain HTTP listener, or `None` if there is no such listener.
@@ -114,7 +103,7 @@ impl Agent {
 
     /// The leader's address, if it is known. A client learns it from the servers' gossip.
     pub async fn leader(&self) -> Option<SocketAddr> {
-        self.node().leader().await.ok().flatten()
+        self.backend().leader().await.ok().flatten()
     }
 
     pub(super) fn settings(&self) -> Arc<settings::Settings> {

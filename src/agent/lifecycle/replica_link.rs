@@ -8,7 +8,6 @@ use quorate_api::NodeError;
 use quorate_base::acl::{ApiCaller, Secret};
 use quorate_server::protocol::{Request, Response};
 use quorate_server::serve::acl::Link;
-use quorate_state::Version;
 
 use crate::components::Components;
 
@@ -19,11 +18,6 @@ pub(crate) struct ReplicaLink(pub(crate) Weak<Components>);
 impl Link for ReplicaLink {
     fn token(&self) -> Option<Secret> {
         self.0.upgrade()?.access.tokens.now().replication.clone()
-    }
-
-    fn all_run(&self, version: Version, datacenter: &str) -> bool {
-        let components = self.0.upgrade();
-        components.is_some_and(|it| it.router.all_run(version, datacenter))
     }
 
     fn linked(&self) -> Vec<String> {

@@ -5,11 +5,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::Node as _;
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::{Host as _, Real, is_caused_by, run_blocking};
 use quorate_base::log::{error, info, warn};
 use quorate_base::types::ExponentialBackoff;
-use quorate_config::{AgentConfig, Config, Unchecked};
+use quorate_config::{Config, Unchecked};
 use quorate_providers::Io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
@@ -22,7 +23,7 @@ use crate::error::{AgentError, End};
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
 use crate::settings::moving::{can_listen, settings_after_move, unbindable};
-use crate::settings::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
+use crate::settings::{RELOAD_QUEUE_MAX, ReloadRequest, Reloader, Settings, outcome};
 
 /// How long a leave may take before the process exits anyway (as in Consul).
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -38,12 +39,7 @@ const RESTART_PAUSES_MS: [u64; 9] = [50, 200, 500, 1_000, 2_000, 4_000, 8_000, 1
 ///
 /// # Errors
 /// When the agent cannot start; nothing is left running then.
-pub async fn run(config: Config, reload: Reload) -> Result<u8, AgentError> {
-    Box::pin(run_agent(config.into(), reload.into())).await
-}
-
-/// Like [`run`], with all settings.
-pub async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Result<u8, AgentError> {
+pub async fn run(mut config: Config, reload: Reloader) -> Result<u8, AgentError> {
     let mut signals = Signals::new()?;
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
@@ -119,7 +115,7 @@ pub async fn await_interfaces(
 
 /// Waits until the agent has an address to advertise, and can listen on those of its settings.
 /// Returns `false` after a signal.
-pub async fn await_address(config: &mut AgentConfig) -> Result<bool, AgentError> {
+pub async fn await_address(config: &mut Config) -> Result<bool, AgentError> {
     let waiting = async {
         Box::pin(pick_address(config)).await?;
         await_duplicate_check(config).await;
@@ -139,7 +135,7 @@ pub async fn await_address(config: &mut AgentConfig) -> Result<bool, AgentError>
 
 /// Sets `advertise_addr` if no setting names it. With join sources it keeps trying, because their
 /// answer or the machine's routes may change.
-async fn pick_address(config: &mut AgentConfig) -> Result<(), AgentError> {
+async fn pick_address(config: &mut Config) -> Result<(), AgentError> {
     if !config.picks_address {
         return Ok(());
     }
@@ -178,7 +174,7 @@ async fn pick_address(config: &mut AgentConfig) -> Result<(), AgentError> {
 
 /// The kernel lists a new IPv6 address at once, but lets nobody bind it while it checks whether
 /// another machine has the same one.
-async fn await_duplicate_check(config: &AgentConfig) {
+async fn await_duplicate_check(config: &Config) {
     let is_withheld = |ip: &IpAddr| match ip {
         // A link-local address can never be bound without its interface.
         IpAddr::V6(v6) => !v6.is_unicast_link_local() && Real.addresses().contains(ip),
@@ -197,7 +193,7 @@ async fn await_duplicate_check(config: &AgentConfig) {
 
 /// Returns `None` if a signal ends a start with `secret_command`, which may take a minute. Other
 /// starts finish first, so that the agent can leave.
-async fn start(config: &AgentConfig, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
+async fn start(config: &Config, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
     tokio::select! {
         agent = Agent::start_with(Arc::new(Real), Io::real(), config.clone()) => agent.map(Some),
         () = signals.any(), if !config.secret.command.0.is_empty() => {
@@ -209,7 +205,7 @@ async fn start(config: &AgentConfig, signals: &mut Signals) -> Result<Option<Age
 
 /// Starts the agent again, once the stopped one has released its locks and ports. Work that cannot
 /// be cancelled, such as an fsync, holds them until it ends. Returns `None` if a signal comes first.
-async fn restart(config: &AgentConfig, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
+async fn restart(config: &Config, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
     for pause in RESTART_PAUSES_MS.map(Duration::from_millis) {
         match start(config, signals).await {
             Err(error) if is_in_use(&error) => {
@@ -241,7 +237,7 @@ fn is_in_use(error: &AgentError) -> bool {
 )]
 async fn supervise(
     mut agent: Agent,
-    config: &mut AgentConfig,
+    config: &mut Config,
     reload: &Arc<Reloader>,
     manager: &Manager,
     signals: &mut Signals,
@@ -299,6 +295,11 @@ async fn supervise(
             manager.stopping("interrupt");
             stop(agent, "interrupt", leaves_on_interrupt, signals).await
         }
+        _ = signals.restart.recv() => {
+            manager.stopping("restarting");
+            let leaves = agent.components.machine.is_ending();
+            stop(agent, "alarm", leaves, signals).await
+        }
     };
     Some(code)
 }
@@ -306,10 +307,7 @@ async fn supervise(
 /// An agent that starts before the network advertises loopback or another address than in its last
 /// run, or does not listen on an interface that its settings name. This returns the new settings
 /// once the machine has the missing address.
-async fn settings_with_network(
-    running: Arc<AgentConfig>,
-    reload: &Arc<Reloader>,
-) -> Box<AgentConfig> {
+async fn settings_with_network(running: Arc<Config>, reload: &Arc<Reloader>) -> Box<Config> {
     let lacks_network = running.bind_addr.is_unspecified() && running.advertise_addr.is_loopback();
     let late = address::kept(&running).filter(|kept| kept.ip != running.advertise_addr);
     if !lacks_network && !running.lacks_interface && late.is_none() {
@@ -379,6 +377,9 @@ async fn handle_reloads(
         manager.reloading();
         let done = reload_in_background(settings, reload).await;
         manager.reloaded();
+        if waiting.is_empty() {
+            outcome::store(&done.clone().and_then(|()| settings.all_applied()));
+        }
         for request in waiting {
             // Ignore a send error: the requester may have stopped waiting for the result.
             drop(request.send(done.clone()));
@@ -404,6 +405,9 @@ async fn reload_in_background(
 struct Signals {
     terminate: Signal,
     interrupt: Signal,
+    /// SIGALRM, with which the shipped units announce a restart. The agent stays a member, so that
+    /// its sessions and services last. Consul's conventions give every usual signal another meaning.
+    restart: Signal,
     hangup: Signal,
     user: Signal,
 }
@@ -416,6 +420,7 @@ impl Signals {
         Ok(Self {
             terminate: open(SignalKind::terminate())?,
             interrupt: open(SignalKind::interrupt())?,
+            restart: open(SignalKind::alarm())?,
             hangup: open(SignalKind::hangup())?,
             user: open(SignalKind::user_defined1())?,
         })
@@ -425,6 +430,7 @@ impl Signals {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}
+            _ = self.restart.recv() => {}
         }
     }
 }
@@ -471,7 +477,7 @@ async fn stop(agent: Agent, name: &str, leaves: bool, signals: &mut Signals) -> 
 
 /// Leaves the cluster gracefully. Gives up after `LEAVE_TIMEOUT`, or if another signal arrives.
 async fn leave(agent: &Agent, signals: &mut Signals) -> Result<(), String> {
-    let node = agent.node();
+    let node = agent.backend();
     tokio::select! {
         left = tokio::time::timeout(LEAVE_TIMEOUT, node.leave(false)) => match left {
             Ok(left) => left.map(drop).map_err(|error| error.to_string()),
@@ -505,12 +511,12 @@ mod tests {
 
     #[tokio::test]
     async fn restart_uses_reloaded_settings() {
-        let mut config = AgentConfig::from(settings("a", OLD));
-        let agent = Agent::start(config.base.clone()).await.unwrap();
+        let mut config = settings("a", OLD);
+        let agent = Agent::start(config.clone()).await.unwrap();
         let reload = Arc::new(Reloader {
             load: Box::new(|| {
-                let mut next = AgentConfig::from(settings("b", NEW));
-                next.dns_cache.enabled = true;
+                let mut next = settings("b", NEW);
+                next.dns.use_cache = true;
                 Ok(next)
             }),
             set_log_level: Box::new(|_| {}),
@@ -521,7 +527,7 @@ mod tests {
         let code = supervise(agent, &mut config, &reload, &manager, &mut signals).await;
         assert_eq!(code, None);
         assert_eq!(config.node_meta["rack"], "b");
-        assert!(config.dns_cache.enabled);
+        assert!(config.dns.use_cache);
         assert_eq!(config.encrypt, settings("b", NEW).encrypt);
     }
 
@@ -544,7 +550,7 @@ mod tests {
             load: Box::new(move || {
                 let ended = hangs.lock().unwrap().recv_timeout(TIMEOUT);
                 ended.map_err(|error| error.to_string())?;
-                Ok(settings("b", OLD).into())
+                Ok(settings("b", OLD))
             }),
             set_log_level: Box::new(|_| {}),
         });

@@ -14,7 +14,7 @@ use quorate_base::host::open_regular;
 use quorate_base::log::{error, info, warn};
 use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
 use quorate_base::types::Reason;
-use quorate_config::AgentConfig;
+use quorate_config::Config;
 use quorate_gossip::Keys;
 use quorate_gossip::members::alive;
 use quorate_server::protocol::call;
@@ -44,7 +44,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const ASKED_MAX: usize = 16;
 
 /// Returns the settings with the secret and its tokens filled in.
-pub(crate) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
+pub(crate) async fn load(mut config: Config) -> Result<Config, AgentError> {
     if let Some(path) = &config.secret.file {
         let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
         let failed = |why: String| format!("the secret file {} {why}", path.display());
@@ -99,7 +99,7 @@ async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret,
 }
 
 /// Loads the certificates of the server port and of the API.
-pub(crate) fn load_tls(config: &AgentConfig, now_ms: u64) -> Result<(Tls, Tls), AgentError> {
+pub(crate) fn load_tls(config: &Config, now_ms: u64) -> Result<(Tls, Tls), AgentError> {
     let (settings, https) = (config.tls_of_rpc(), config.load_https()?);
     let secret = config.secret.content.as_ref();
     let signed = secret.map(|it| it.sign_server(&settings.server_name, now_ms));
@@ -150,10 +150,7 @@ pub(super) struct SecretRenewer {
 
 impl SecretRenewer {
     /// Replaces `evidence` with a receiver of what was asked.
-    pub(super) fn new(
-        config: &AgentConfig,
-        evidence: &mut watch::Receiver<Evidence>,
-    ) -> Option<Self> {
+    pub(super) fn new(config: &Config, evidence: &mut watch::Receiver<Evidence>) -> Option<Self> {
         let secret = config.secret.content.clone();
         if secret.is_none() && !config.enrolment.admits_nodes() {
             return None;

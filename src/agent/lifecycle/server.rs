@@ -3,15 +3,15 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quorate_autojoin::bootstrap::{Predecessors, Safety};
 use quorate_base::acl::DefaultPolicy;
 use quorate_base::datadir::DataDir;
-use quorate_base::host::Volume;
+use quorate_base::host::{Location, work_on};
 use quorate_base::types::{RaftId, ServerRole};
-use quorate_config::{AclConfig, AgentConfig, BootstrapSafety, Config};
+use quorate_config::{AclConfig, BootstrapSafety, Config};
 use quorate_raft::{Raft, RaftConfig};
 use quorate_server::enrol::{Issuer, Policy, Rules};
 use quorate_server::protocol::generations::Generations;
@@ -30,11 +30,12 @@ use crate::membership::cluster_id::Membership;
 use crate::membership::duplicate;
 use crate::membership::evidence::Evidence;
 use crate::peers::datacenters::{self, Datacenters};
+use crate::server::admission::{self, ServerAdmission};
 use crate::server::bootstrap::{
     BootstrapDriver, BootstrapSettings, Dependencies, Gate, LedgerStore, expectation,
 };
 use crate::server::identity::Starting;
-use crate::server::{recover, rejoin_age, removed};
+use crate::server::{recover, rejoin_age, removed, secret_history};
 
 /// Raft's directory in the data directory.
 const RAFT_DIR: &str = "raft";
@@ -61,7 +62,7 @@ impl Server {
     /// Builds the components that need gossip.
     pub(super) async fn connect(
         self,
-        config: &AgentConfig,
+        config: &Config,
         base: &Base,
         network: &Network,
         rules: Rules,
@@ -101,7 +102,20 @@ impl Server {
         if config.backup.restores {
             gate.send_replace(Gate::Closed);
         }
+        let admission = Arc::new(ServerAdmission::new(admission::Inputs {
+            denies: config.acl.default_policy() == Some(DefaultPolicy::Deny),
+            has_provider: sources.queries().next().is_some(),
+            tls: base.tls.clone(),
+            raft: raft.clone(),
+            gossip: gossip.clone(),
+            pool: base.pool.clone(),
+            evidence: evidence.clone(),
+            admitted: Arc::clone(&local.admitted_servers),
+        }));
+        let members: Weak<ServerAdmission> = Arc::downgrade(&admission);
+        gossip.trust().consult(members);
         let dependencies = Dependencies {
+            admission: Arc::clone(&admission),
             raft: raft.clone(),
             gossip: gossip.clone(),
             pool: base.pool.clone(),
@@ -120,6 +134,7 @@ impl Server {
         let server = ServerComponents {
             raft,
             bootstrap: Arc::new(bootstrap),
+            admission,
             local,
             stores: stores.map(|stores| stores.with_addresses(sources.addresses())),
         };
@@ -137,16 +152,18 @@ impl Server {
 ///
 /// # Errors
 /// If one of them cannot be opened, or the raft log is gone.
-pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, AgentError> {
+pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentError> {
     let bind = config.server_bind();
     let mut limits = Limits::default();
     limits.connections = base.host.connections_max();
     limits.drain = config.leave_drain_time;
     let identity = base.identity.clone();
-    let listener = Listener::with_limits(&*base.host, bind, identity, limits)?;
+    let listener = Listener::bind(&*base.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
     let (acl, starting) = (config.acl.clone(), Starting::new(config, base.node_id));
+    let secret = config.secret.content.clone();
     let prepared = base.dir.work(move |dir| {
+        secret.map_or(Ok(()), |secret| secret_history::check(dir, &secret))?;
         check_default_policy(dir, &acl)?;
         prepare(dir, starting)
     });
@@ -176,11 +193,10 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
         snapshot_threshold: config.raft_snapshot_threshold,
         trailing_logs: config.raft_trailing_logs,
     };
-    let storage = base.dir.volume();
+    let storage = base.dir.location().cloned();
     let host = Arc::clone(&base.host);
     let wall = Box::new(move || host.now_ms());
-    let raft =
-        Raft::start_with_clock(settings, raft_id, storage, Arc::new(transport), wall).await?;
+    let raft = Raft::start(settings, raft_id, storage, Arc::new(transport), wall).await?;
     check_log(base, &ledger_store, &raft).await?;
     // A development agent with a join address is meant for that cluster, which may start later.
     let has_sources = config
@@ -243,7 +259,7 @@ async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Resu
 async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     let mut ledger_store = LedgerStore::open(base.dir.clone()).await?;
     if ledger_store.is_wiping() {
-        wipe(base.dir.volume()).await?;
+        wipe(base.dir.location()).await?;
         let wiped = ledger_store.ledger().wiped();
         ledger_store.write(wiped).await?;
     }
@@ -269,16 +285,14 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
 
 /// Deletes the raft state left by a failed attempt to bootstrap a cluster. No user data is lost:
 /// that state consists only of votes and one uncommitted log entry.
-async fn wipe(storage: Volume) -> Result<(), AgentError> {
-    let place = storage.clone();
-    let wiped = storage.work(move || match place {
-        Volume::Directory(dir) => match dir.join(RAFT_DIR).remove_dir_all() {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            // Before the bootstrap record says that the state is gone.
-            _ => dir.sync_dir(),
-        },
-        Volume::Store(store) => store.clear(RAFT_DIR),
-        Volume::Nowhere => Ok(()),
+async fn wipe(storage: Option<&Location>) -> Result<(), AgentError> {
+    let Some(dir) = storage.cloned() else {
+        return Ok(());
+    };
+    let wiped = work_on(storage, move || match dir.join(RAFT_DIR).remove_dir_all() {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+        // Before the bootstrap record says that the state is gone.
+        _ => dir.sync_dir(),
     });
     wiped.await.map_err(|source| AgentError::File {
         what: "delete the raft state of a failed bootstrap (raft/ in the data directory)"
@@ -332,7 +346,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join(RAFT_DIR)).unwrap();
         let (files, synced) = Faulty::recording();
-        wipe(Volume::Directory(files.at(dir.path()))).await.unwrap();
+        wipe(Some(&files.at(dir.path()))).await.unwrap();
         assert!(!dir.path().join(RAFT_DIR).exists());
         assert_eq!(synced.try_recv().unwrap(), dir.path());
     }

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::enrolled::ca_file;
 use super::replica_link::ReplicaLink;
 use super::server::TaskResources;
+use crate::access::servers_policy;
 use crate::catalog::AgentCatalog;
 use crate::components::{Components, ServerComponents};
 use crate::error::End;
@@ -28,7 +29,7 @@ use crate::route::secondaries;
 use crate::server::bootstrap::Gate;
 use crate::server::{addresses, rejoin_age};
 use crate::settings::{auto_reload, changed_files};
-use crate::shutdown::removal;
+use crate::shutdown::{default_deny, removal};
 use crate::status::Publisher;
 use crate::tasks::Tasks;
 use crate::warnings::{acl, clocks};
@@ -60,6 +61,7 @@ pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {
         tasks.spawn("ca-file", ca_file::run(Arc::clone(components)));
     }
     tasks.spawn("acl-warnings", acl::run(Arc::clone(components)));
+    tasks.spawn("default-deny", default_deny::run(Arc::clone(components)));
     tasks.spawn("unknown-tokens", acl::watch_tokens(Arc::clone(components)));
     tasks.spawn("failed-servers", components.router.close_failed());
     tasks.spawn("clocks", clocks::run(Arc::clone(components)));
@@ -98,7 +100,7 @@ pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {
 }
 
 /// Starts the tasks that run only on clients.
-pub(super) fn client(components: &Components, tasks: &Tasks, prober: Prober) {
+pub(super) fn client(components: &Arc<Components>, tasks: &Tasks, prober: Prober) {
     let (gossip, membership, evidence) = (
         &components.gossip,
         &components.membership,
@@ -116,6 +118,13 @@ pub(super) fn client(components: &Components, tasks: &Tasks, prober: Prober) {
     tasks.spawn("adopt", adoption);
     let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));
     tasks.spawn("lost-cluster", warning);
+    if !components.access.tokens.inherits() {
+        let it = Arc::clone(components);
+        tasks.spawn("servers-policy", async move {
+            let tokens = &it.access.tokens;
+            servers_policy::follow(&it.gossip, &it.peers, &it.router, tokens, &it.dir).await;
+        });
+    }
     tasks.spawn("prober", prober.run_client(components.registered.clone()));
 }
 
@@ -158,6 +167,11 @@ pub(super) fn server(
     tasks.spawn("removed", removal::run(Arc::clone(components)));
     let clock = Arc::clone(&components.clock);
     tasks.spawn("age", rejoin_age::run(components.dir.clone(), clock));
+    tasks.spawn("admission", Arc::clone(&server.admission).run());
+    tasks.spawn(
+        "current-server",
+        Arc::clone(&components.router).find_current_server(local.clone()),
+    );
     tasks.spawn("bootstrap", Arc::clone(&server.bootstrap).run());
     let port = Arc::new(ServerPort {
         components: Arc::clone(components),
@@ -167,7 +181,7 @@ pub(super) fn server(
     let listener = resources.listener.with_enrolments(Arc::new(local.clone()));
     tasks.spawn_to_end(
         "rpc",
-        listener.dispatch(port, tasks.stopping().cancelled_owned()),
+        listener.serve(port, tasks.stopping().cancelled_owned()),
     );
     tasks.spawn(
         "prober",
@@ -238,7 +252,7 @@ fn limits(components: &Components, tasks: &Tasks) {
 fn services(components: &Arc<Components>, tasks: &Tasks) {
     let sync = catalog::sync_on_changes(Arc::clone(components), components.settings.watch());
     tasks.spawn("services-sync", sync);
-    if components.config.acl.enabled || components.joiner.is_some() {
+    if components.config.acl.enabled || !components.is_server() {
         tasks.spawn(
             "alias-rights",
             catalog::aliases::guard_aliases(Arc::clone(components)),
@@ -248,7 +262,7 @@ fn services(components: &Arc<Components>, tasks: &Tasks) {
     let services = components.services.clone();
     tasks.spawn("services", async move {
         services
-            .run_for(Arc::new(move |caller| Arc::new(catalog.for_caller(caller))))
+            .run(Arc::new(move |caller| Arc::new(catalog.for_caller(caller))))
             .await;
     });
 }
@@ -297,6 +311,7 @@ pub(super) fn join(
         joiner: components.joiner.clone(),
         gossip: components.gossip.clone(),
         raft: components.raft().cloned(),
+        admission: (components.server.as_ref()).map(|it| Arc::clone(&it.admission)),
         raft_view: components.raft_view.clone(),
         membership: Arc::clone(&components.membership),
         dir: components.dir.clone(),

@@ -8,13 +8,14 @@ use futures_util::future::BoxFuture;
 use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::datadir::{DataDir, PeerAddress};
-use quorate_base::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
+use quorate_base::host::{
+    Clock, Host, Location, is_disk_full, leaving_from, why_not_bound, work_on,
+};
 use quorate_base::log::warn;
 use quorate_base::tls::Tls;
-use quorate_base::types::{ClusterId, NodeId, NodeName, chain};
-use quorate_config::{AgentConfig, Config, Mode, ProofKind};
+use quorate_base::types::{ClusterId, NodeId, NodeName, Warning, WarningCode, chain};
+use quorate_config::{Config, Mode, ProofKind};
 use quorate_gossip::Gossip;
 use quorate_providers::Io;
 use quorate_raft::view::RaftView;
@@ -31,7 +32,7 @@ use tokio::sync::{mpsc, watch};
 use super::enrolled::{CredentialRenewer, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
 use crate::access::tokens::{Inherited, Tokens};
-use crate::access::{Access, DeniedLookup};
+use crate::access::{Access, DeniedLookup, servers_policy};
 use crate::catalog::service_store::{self, DataDirFiles};
 use crate::components::Components;
 use crate::error::{AgentError, End};
@@ -84,7 +85,7 @@ pub(super) struct Network {
 pub(super) fn boxed(
     host: Arc<dyn Host>,
     io: Io,
-    config: AgentConfig,
+    config: Config,
 ) -> BoxFuture<'static, Result<Agent, AgentError>> {
     Box::pin(start(host, io, config))
 }
@@ -94,7 +95,7 @@ pub(super) fn boxed(
     clippy::cognitive_complexity,
     reason = "one sequence whose order matters"
 )]
-async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent, AgentError> {
+async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, AgentError> {
     let sources = Sources::parse(&config)?.with_servers(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
     let mut written = Box::new(config.clone());
@@ -208,13 +209,18 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
             None => tokens.guard_until_enrolled(),
         }
     }
+    // A stopped machine may be a server with data, so it counts for a bootstrap.
+    let io = match base.membership.cluster() {
+        None if server.is_some() => base.io.clone().with_stopped_machines(),
+        _ => base.io.clone(),
+    };
     let components = Arc::new(Components {
         access: Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host)),
         denied_lookup: DeniedLookup::default(),
         joiner,
         dir: base.dir,
         membership: base.membership,
-        lookup: Lookup::new(base.io.clone(), gossip.local_addr().port())
+        lookup: Lookup::new(io, gossip.local_addr().port())
             .answering(&config.dns)
             .advertising(config.advertise_addr),
         evidence: evidence.subscribe(),
@@ -246,7 +252,10 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     if let Some(renewer) = CredentialRenewer::new(&components, host_name, inherited) {
         tasks.spawn("enrolled", renewer.run());
     }
-    let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&components))));
+    let reader = Reader::new(Arc::new(AgentNode::new(
+        Arc::clone(&components),
+        quorate_api::ApiCaller::default(),
+    )));
     let (api, http_addr) = http::serve(api, &components, reader.clone(), &tasks);
     let dns_addr = dns::serve(dns, &components, &reader, &tasks);
     match components.server.as_ref().zip(resources) {
@@ -278,7 +287,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
 
 /// Stores the picked address for the next start, and the files' digests for `setup`, which may ask
 /// as soon as the agent has started.
-async fn remember_settings(config: &AgentConfig, dir: &DataDir) -> Result<(), AgentError> {
+async fn remember_settings(config: &Config, dir: &DataDir) -> Result<(), AgentError> {
     if !config.files.is_empty() {
         changed_files::store(dir, config.files.clone()).await;
     }
@@ -291,7 +300,7 @@ async fn remember_settings(config: &AgentConfig, dir: &DataDir) -> Result<(), Ag
 }
 
 /// Raises the warnings that only a restart with other settings ends.
-async fn warn_of_settings(config: &AgentConfig, base: &Base, enrols: bool, warnings: &Warnings) {
+async fn warn_of_settings(config: &Config, base: &Base, enrols: bool, warnings: &Warnings) {
     if !enrols && config.mode == Mode::Client && base.tls.expiry().is_none() {
         let warning = base.dir.work(unused_enrolment).await;
         warnings.set(WarningCode::NotEnrolled, warning);
@@ -304,7 +313,7 @@ async fn warn_of_settings(config: &AgentConfig, base: &Base, enrols: bool, warni
 
 /// Loads what the data directory says about restores and replacements of this cluster.
 async fn backup_status(
-    config: &AgentConfig,
+    config: &Config,
     base: &Base,
     local: Option<&Local>,
 ) -> Result<Arc<BackupStatus>, AgentError> {
@@ -325,7 +334,7 @@ async fn backup_status(
 
 /// Loads the agent's own tokens, and the rights that an enrolled client had in its last run.
 async fn tokens(
-    config: &AgentConfig,
+    config: &Config,
     base: &Base,
     inherited: Option<Inherited>,
     services: &Services,
@@ -335,6 +344,11 @@ async fn tokens(
         && let Some(rights) = inherit::load_rights(&base.dir).await
     {
         tokens.set_rights(rights);
+    }
+    if inherited.is_none() && config.mode == Mode::Client {
+        tokens
+            .apply_policy(servers_policy::load(&base.dir).await)
+            .await;
     }
     Ok(tokens)
 }
@@ -366,7 +380,7 @@ async fn open_base(
     host: Arc<dyn Host>,
     io: Io,
     dir: DataDir,
-    config: &AgentConfig,
+    config: &Config,
     tls: Tls,
 ) -> Result<Base, AgentError> {
     let (node_id, now_ms) = (config.node_id, host.now_ms());
@@ -416,7 +430,7 @@ async fn open_base(
         .proven_by(tls.clone());
     // Nearly all of a client's requests are its users'. Each would otherwise change threads twice.
     let runtime = (config.mode == Mode::Client).then(runtime::for_users);
-    let pool = Pool::running_on(
+    let pool = Pool::new(
         runtime,
         Arc::clone(&host),
         identity.clone(),
@@ -470,21 +484,18 @@ fn unless_disk_full(written: Result<(), AgentError>, mode: Mode) -> Result<(), A
 }
 
 async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentError> {
-    match Volume::of(host) {
-        Volume::Directory(simulated) => return Ok(DataDir::open_at(simulated)?),
-        Volume::Store(store) => return Ok(DataDir::on(store)),
-        Volume::Nowhere => {}
+    if let Some(simulated) = Location::simulated_by(host) {
+        return Ok(DataDir::open(simulated)?);
     }
     let Some(path) = config.data_dir.clone() else {
         return Ok(DataDir::memory());
     };
-    let place = Storage::Directory(path.as_path().to_owned());
     let is_server = config.mode == Mode::Server;
-    let opened = place.work(move || {
+    let opened = work_on(None, move || {
         if is_server {
             DataDir::check_not_consul(path.as_path())?;
         }
-        DataDir::open(path.as_path())
+        DataDir::open(Location::real(path.as_path()))
     });
     Ok(opened.await?)
 }

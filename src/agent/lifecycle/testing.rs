@@ -11,13 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::{Consistency, Reader};
-use quorate_base::host::Real;
 use quorate_http::{Found, Read};
-use quorate_providers::Io;
 use quorate_state::{Answer, Applied, Command, Query};
 
 use super::Agent;
-use crate::node::AgentNode;
 
 /// The node `server` with the metadata `rack=a`. It ends with the test's runtime.
 #[derive(Debug)]
@@ -41,7 +38,7 @@ impl DevAgent {
             "--node-meta=rack:a",
             "--server-port=0",
             "--serf-lan-port=0",
-            "--http-port=0",
+            "--http-port=auto",
             "--dns-port=-1",
         ];
         let agent = Box::pin(Agent::with_flags(&[&own[..], flags].concat())).await;
@@ -91,7 +88,7 @@ impl DevAgent {
 
     /// The read path, as the DNS server gets it.
     pub fn reader(&self) -> Reader {
-        Reader::new(Arc::new(self.agent.source()))
+        Reader::new(Arc::new(self.agent.backend()))
     }
 
     async fn read(&self, query: Query, min_index: Option<u64>) -> Found {
@@ -101,7 +98,7 @@ impl DevAgent {
             min_index,
             wait: Duration::from_mins(1),
         };
-        self.agent.node().read(read).await.unwrap()
+        self.agent.backend().read(read).await.unwrap()
     }
 }
 
@@ -112,15 +109,9 @@ impl AsRef<SocketAddr> for DevAgent {
 }
 
 impl Agent {
-    pub(crate) fn source(&self) -> impl quorate_api::Source + use<> {
-        AgentNode::new(Arc::clone(&self.components))
-    }
-
-    /// Starts an agent with all settings, like the command does.
+    /// Starts an agent with the flags of `quorate agent`.
     pub(crate) async fn with_flags(flags: &[&str]) -> Self {
-        let matches = quorate_config::command().get_matches_from([&["agent"], flags].concat());
-        let loaded = quorate_config::load_agent(&matches, |_| Ok(())).unwrap();
-        let started = Self::start_with(Arc::new(Real), Io::real(), loaded.config).await;
+        let started = Self::start(quorate_config::testing::test_config(flags)).await;
         // Nothing here serves reloads, so let them fail instead of wait.
         Self {
             reload_requests: None,
@@ -129,12 +120,14 @@ impl Agent {
     }
 
     pub(crate) async fn wait_until_ready(&self) {
+        let deadline = tokio::time::Instant::now() + Duration::from_mins(1);
         loop {
             let changed = self.components.why.next_change();
             if self.components.why.report().is_ready() {
                 return;
             }
-            changed.await;
+            let waited = tokio::time::timeout_at(deadline, changed).await;
+            assert!(waited.is_ok(), "{:?}", self.components.why.report());
         }
     }
 

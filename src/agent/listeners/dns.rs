@@ -47,15 +47,12 @@ pub(crate) fn serve(
     let reloads = futures_util::stream::unfold(components.settings.watch(), |mut settings| async {
         settings.changed().await.ok()?;
         let now = Arc::clone(&settings.borrow_and_update());
-        Some(((now.dns.clone(), now.dns_cache), settings))
+        Some((now.dns.clone(), settings))
     });
     let users = runtime::for_users();
     let _spawns_there = users.enter();
     let stopping = tasks.stopping().cancelled_owned();
-    tasks.spawn_to_end(
-        "dns",
-        dns.serve_with(backend, components.config.dns_cache, reloads, stopping),
-    );
+    tasks.spawn_to_end("dns", dns.serve(backend, reloads, stopping));
     Some(first)
 }
 
@@ -63,13 +60,15 @@ pub(crate) fn serve(
 pub(crate) fn backend(components: &Components, reader: &Reader) -> Backend {
     let host = Arc::clone(&components.host);
     let machine = Arc::clone(&components.machine);
-    let cloud = &components.config.cloud;
+    let dns = &components.config.dns;
     Backend {
-        preference: cloud.prefers_zone.then(|| ZonePreference {
+        preference: dns.prefer_zone.then(|| ZonePreference {
             own: Arc::new(move || machine.location().locality.clone()),
-            least: cloud.preferred_min,
+            least: dns.prefer_zone_min,
         }),
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
+        remote_reader: (!components.config.acl.server_tokens.is_empty())
+            .then(|| reader.for_caller(ApiCaller::of(TokenSetting::RemoteDns))),
         warnings: components.why.warnings.clone(),
         node: components.config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),
@@ -113,7 +112,7 @@ mod tests {
 
     #[tokio::test]
     async fn service_is_found_as_soon_as_it_is_registered() {
-        let config = dev_config(&["--dns-port=0", "--http-port=-1"]);
+        let config = dev_config(&["--dns-port=auto", "--http-port=-1"]);
         let agent = Agent::start(config).await.unwrap();
         agent.node().apply(register(5432)).await.unwrap();
 

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use nix::unistd::{Group, User};
-use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_api::{ApiCaller, Reader};
 use quorate_base::host::{ipv6_loopback_for, why_not_bound};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
-use quorate_config::{AgentConfig, ApiPlace, UnixSockets};
+use quorate_base::types::{Warning, WarningCode};
+use quorate_config::{ApiPlace, Config, UnixSockets};
 use quorate_http::{Api, Listener};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
@@ -47,7 +47,7 @@ impl Drop for SocketFile {
 }
 
 /// Binds every configured address of the API.
-pub(crate) async fn open(config: &AgentConfig, tls: &Tls) -> Result<Vec<ApiListener>, AgentError> {
+pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>, AgentError> {
     let mut opened = Vec::new();
     for port in config.api_ports() {
         let tcp = |listener: TcpListener, addr: SocketAddr| ApiListener {
@@ -180,12 +180,9 @@ pub(crate) fn serve(
     tasks: &Tasks,
 ) -> (Api, Option<SocketAddr>) {
     let first = opened.iter().find_map(|one| one.plain);
-    let node = AgentNode::new(Arc::clone(components));
+    let node = AgentNode::new(Arc::clone(components), ApiCaller::default());
     tasks.spawn("statsd", statsd::run(node.clone()));
-    let api = Api::with_backend(
-        reader,
-        Box::new(move |caller| Arc::new(node.for_caller(caller))),
-    );
+    let api = Api::new(Arc::new(node), reader);
     let users = runtime::for_users();
     let _spawns_there = users.enter();
     for one in opened {
@@ -225,10 +222,10 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
-    use crate::{Agent, Reload};
+    use crate::{Agent, Reloader};
 
     /// The settings of an in-memory server without DNS, extended by the HCL in `text`.
-    fn settings(text: &str) -> quorate_config::Config {
+    fn settings(text: &str) -> Config {
         dev_config(&["--dns-port=-1", &format!("--hcl={text}")])
     }
 
@@ -242,8 +239,8 @@ mod tests {
             let flags = [
                 "--bind=0.0.0.0",
                 "--client=0.0.0.0",
-                "--dns-port=0",
-                "--http-port=0",
+                "--dns-port=auto",
+                "--http-port=auto",
             ];
             let config = dev_config(&[&flags[..], &[advertise.as_str()]].concat());
             assert_eq!(config.gossip_bind().ip().to_string(), first);
@@ -313,11 +310,11 @@ mod tests {
         };
         ask("one-ca.pem").await.unwrap();
         ask("other-ca.pem").await.unwrap_err();
-        let reload = Reload {
+        let reload = Reloader {
             load: Box::new(move || Ok(settings(&text("other")))),
             set_log_level: Box::new(|_| {}),
         };
-        agent.settings().reload(&reload.into()).unwrap();
+        agent.settings().reload(&reload).unwrap();
         ask("other-ca.pem").await.unwrap();
         ask("one-ca.pem").await.unwrap_err();
         agent.stop().await;
@@ -351,7 +348,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let config = settings(&format!(
-            "ports {{ http = 0 }} watches {{ type = \"key\" key = \"a\" handler_type = \"http\"\n\
+            "ports {{ http = \"auto\" }} watches {{ type = \"key\" key = \"a\" handler_type = \"http\"\n\
              http_handler_config {{ path = \"http://{addr}/\" }} }}"
         ));
         let agent = Agent::start(config).await.unwrap();

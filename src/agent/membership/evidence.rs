@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use quorate_autojoin::bootstrap::machines::{Addresses, Census, Claims};
-use quorate_base::types::{Address, Member, MemberStatus, NodeId};
+use quorate_base::types::{Address, Announcement, Member, MemberStatus, NodeId};
 use quorate_gossip::members::alive;
 
 /// Records which addresses the join sources resolved to, and which of those addresses responded.
@@ -18,14 +18,18 @@ pub(crate) struct Evidence {
     pub(crate) listed: BTreeSet<SocketAddr>,
     /// Addresses at which an agent responded, including this agent itself.
     pub(crate) reached: BTreeSet<SocketAddr>,
+    /// The listed addresses at which a join attempt has ended, in whatever way.
+    pub(crate) tried: BTreeSet<SocketAddr>,
+    /// A provider, if there is one and none has listed an address of this agent.
+    pub(crate) provider_lacking_self: Option<String>,
     /// The machines that the sources have described, each with all its addresses.
     pub(crate) machines: BTreeSet<Addresses>,
     /// The names of the join sources that are not fully resolved yet.
     pub(crate) open_sources: BTreeSet<String>,
     /// The names of the providers whose last answer lacked a part, such as a zone.
     pub(crate) partial_sources: BTreeSet<String>,
-    /// The machines that a provider has shown as starting, and still lists.
-    pub(crate) starting: Instances,
+    /// The machines that a provider has shown as starting, stopped or being deleted, and still lists.
+    pub(crate) awaited: Instances,
     /// Whether this agent has looked up every join source and tried to join the resulting addresses
     /// at least once.
     pub(crate) is_first_round_over: bool,
@@ -40,21 +44,29 @@ pub(crate) struct Instance {
     /// Its name, unless another machine of the answer has the same.
     pub(crate) name: Option<String>,
     pub(crate) addresses: Addresses,
-    /// Why the provider takes it for starting, such as `is Pending`; `None` if it runs.
-    pub(crate) why_starting: Option<String>,
+    /// Why its agent may not answer, such as `is Pending`; `None` if it runs.
+    pub(crate) why_awaited: Option<String>,
     /// A command after which the provider leaves it out.
     pub(crate) command: Option<String>,
 }
 
-/// Updates the `starting` machines of a source with those that it has `listed` now. A machine stays
+impl Instance {
+    /// Whether this is the machine of an agent, by its address or its name.
+    fn runs(&self, agent: &Announcement) -> bool {
+        self.addresses.contains(&agent.gossip_addr)
+            || self.name.as_deref() == Some(agent.name.as_str())
+    }
+}
+
+/// Updates the `awaited` machines of a source with those that it has `listed` now. A machine stays
 /// for as long as it is listed, because a cloud calls it running well before its agent answers.
-pub(crate) fn note_starting(starting: &mut Instances, listed: Instances, is_partial: bool) {
-    starting.retain(|label, _| is_partial || listed.contains_key(label));
+pub(crate) fn note_awaited(awaited: &mut Instances, listed: Instances, is_partial: bool) {
+    awaited.retain(|label, _| is_partial || listed.contains_key(label));
     for (label, mut instance) in listed {
-        let before = starting.remove(&label);
-        if before.is_some() || instance.why_starting.is_some() {
+        let before = awaited.remove(&label);
+        if before.is_some() || instance.why_awaited.is_some() {
             instance.command = instance.command.or_else(|| before?.command);
-            starting.insert(label, instance);
+            awaited.insert(label, instance);
         }
     }
 }
@@ -62,35 +74,45 @@ pub(crate) fn note_starting(starting: &mut Instances, listed: Instances, is_part
 impl Evidence {
     /// Takes from `later` only what can hold a bootstrap back. Returns whether any of it was new.
     pub(crate) fn add_doubts(&mut self, later: &Self) -> bool {
-        let size = |all: &Self| all.listed.len() + all.partial_sources.len() + all.starting.len();
+        let size = |all: &Self| all.listed.len() + all.partial_sources.len() + all.awaited.len();
         let before = size(self);
         self.listed.extend(&later.listed);
         self.partial_sources
             .extend(later.partial_sources.iter().cloned());
-        self.starting.extend(later.starting.clone());
+        self.awaited.extend(later.awaited.clone());
         size(self) > before
     }
 
-    /// The starting machines whose agents are unknown, each with what its provider says about it.
+    /// Those of the `silent` machines that this agent has yet to try. One of them may be about to
+    /// answer with a cluster.
+    pub(crate) fn untried(&self, silent: &BTreeSet<Address>) -> BTreeSet<String> {
+        let untried = self.listed.difference(&self.tried);
+        let untried = untried.filter(|addr| silent.contains(&Address::from(**addr)));
+        untried.map(ToString::to_string).collect()
+    }
+
+    /// A provider that lacks this agent's machine, which may also be listed as one that is starting.
+    pub(crate) fn unlisted_by(&self, own: &Announcement) -> Option<String> {
+        let is_listed = self.awaited.values().any(|machine| machine.runs(own));
+        self.provider_lacking_self.clone().filter(|_| !is_listed)
+    }
+
+    /// The awaited machines whose agents are unknown, each with what its provider says about it.
     ///
     /// The last lookup may be older than a machine's address. So a live member with the machine's
     /// name counts as its agent too, and the bootstrap need not wait for the next lookup.
-    pub(crate) fn still_starting(&self, members: &[Member]) -> BTreeMap<String, String> {
+    pub(crate) fn still_awaited(&self, members: &[Member]) -> BTreeMap<String, String> {
         let has_answered = |instance: &Instance| {
-            let has_address =
-                |member: &Member| instance.addresses.contains(&member.says.gossip_addr);
-            let has_name =
-                |member: &Member| instance.name.as_deref() == Some(member.says.name.as_str());
             !instance.addresses.is_disjoint(&self.reached)
-                || alive(members).any(|member| has_address(member) || has_name(member))
+                || alive(members).any(|member| instance.runs(&member.says))
         };
         let silent = self
-            .starting
+            .awaited
             .iter()
             .filter(|(_, instance)| !has_answered(instance));
         silent
             .map(|(label, instance)| {
-                let why = instance.why_starting.as_deref();
+                let why = instance.why_awaited.as_deref();
                 let why = why.unwrap_or("has started, but its agent has not answered");
                 (label.clone(), why.to_owned())
             })
@@ -164,11 +186,11 @@ mod tests {
         assert!(evidence.failed_but_listed(&members).is_empty());
     }
 
-    fn listing(why_starting: Option<&str>) -> Instances {
+    fn listing(why_awaited: Option<&str>) -> Instances {
         let instance = Instance {
             name: Some("old".to_owned()),
             addresses: [SocketAddr::from(([198, 51, 100, 7], 8301))].into(),
-            why_starting: why_starting.map(str::to_owned),
+            why_awaited: why_awaited.map(str::to_owned),
             command: None,
         };
         [("i-1".to_owned(), instance)].into()
@@ -177,23 +199,23 @@ mod tests {
     #[test]
     fn starting_machine_is_remembered_while_it_may_be_listed() {
         let mut starting = Instances::new();
-        note_starting(&mut starting, listing(None), false);
+        note_awaited(&mut starting, listing(None), false);
         assert!(starting.is_empty());
-        note_starting(&mut starting, listing(Some("is pending")), false);
-        note_starting(&mut starting, listing(None), false);
-        note_starting(&mut starting, Instances::new(), true);
+        note_awaited(&mut starting, listing(Some("is pending")), false);
+        note_awaited(&mut starting, listing(None), false);
+        note_awaited(&mut starting, Instances::new(), true);
         assert_eq!(starting, listing(None));
-        note_starting(&mut starting, Instances::new(), false);
+        note_awaited(&mut starting, Instances::new(), false);
         assert!(starting.is_empty());
     }
 
     #[test]
     fn starting_machine_is_awaited_until_its_agent_is_known() {
         let mut evidence = Evidence {
-            starting: listing(Some("is pending")),
+            awaited: listing(Some("is pending")),
             ..Evidence::default()
         };
-        let address = *evidence.starting["i-1"].addresses.first().unwrap();
+        let address = *evidence.awaited["i-1"].addresses.first().unwrap();
         let mut at_address = server(1, "other", MemberStatus::Alive);
         std::sync::Arc::make_mut(&mut at_address.says).gossip_addr = address;
         for (member, awaited) in [
@@ -202,10 +224,10 @@ mod tests {
             (server(1, "old", MemberStatus::Alive), 0),
             (at_address, 0),
         ] {
-            assert_eq!(evidence.still_starting(&[member]).len(), awaited);
+            assert_eq!(evidence.still_awaited(&[member]).len(), awaited);
         }
         evidence.reached.insert(address);
-        assert!(evidence.still_starting(&[]).is_empty());
+        assert!(evidence.still_awaited(&[]).is_empty());
     }
 
     #[test]

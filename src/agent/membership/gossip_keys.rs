@@ -1,11 +1,13 @@
 //! Loads the gossip encryption keys from the configuration and from the keyring file in the data
 //! directory.
 
+use std::sync::Arc;
+
 use data_encoding::BASE64;
 use quorate_base::datadir::DataDir;
 use quorate_base::log::{info, warn};
-use quorate_base::types::{ClusterId, chain};
-use quorate_config::{AgentConfig, Config, GossipKey, Mode};
+use quorate_base::types::{Announcement, ClusterId, chain};
+use quorate_config::{Config, GossipKey, Mode};
 use quorate_gossip::{
     Fingerprint, Gossip, Key, KeyChange, KeyError, Keyring, KeyringFile, Keys, StoredKeyring,
 };
@@ -40,7 +42,7 @@ pub(crate) const fn toggles_encryption(before: &Config, next: &Config) -> bool {
 /// Loads the gossip keyring. Also returns the encryption keys that gossip should use at startup.
 /// An agent that has never been in a cluster (`is_new`) adopts the keyring that Consul left.
 pub(crate) async fn open(
-    config: &AgentConfig,
+    config: &Config,
     dir: &DataDir,
     is_new: bool,
 ) -> Result<(Keyring, Option<Keys>), AgentError> {
@@ -122,6 +124,36 @@ pub(crate) fn outranks(offer: &KeyOffer, own: Option<ClusterId>) -> bool {
     offer.cluster.is_some() && (own.is_none() || own == offer.cluster && offer.alive > 1)
 }
 
+/// Makes the key of a backup the only one of a new cluster, which has begun with that of the secret
+/// file. The lost cluster may have retired that key.
+pub(crate) async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
+    let Some(own) = gossip.keys().filter(|it| it.all().any(|it| *it != key)) else {
+        return Ok(());
+    };
+    let others = own
+        .all()
+        .filter(|it| **it != key)
+        .cloned()
+        .map(KeyChange::Remove);
+    let changes = [KeyChange::Install(key.clone()), KeyChange::Use(key.clone())];
+    // Clients fetch the keys that they lack.
+    let clients = async |members: Vec<Arc<Announcement>>| {
+        members
+            .iter()
+            .filter(|it| it.server().is_none())
+            .map(|it| it.name.to_string())
+            .collect()
+    };
+    for change in changes.into_iter().chain(others).collect::<Vec<_>>() {
+        let report = gossip.keyring(Some(change), clients).await;
+        if let Some(error) = report.members.into_iter().find_map(|it| it.keys.err()) {
+            return Err(error);
+        }
+    }
+    info!(target: "agent", key = %key.fingerprint(), "restored the gossip key");
+    Ok(())
+}
+
 /// Copies Consul's keys into the keyring, once. As in Consul, they take precedence over `encrypt`,
 /// which may be absent or hold a key that was retired long ago.
 fn adopt(dir: &DataDir, keyring: &mut Keyring) -> Result<Option<Keys>, AgentError> {
@@ -171,8 +203,8 @@ mod tests {
     #[tokio::test]
     async fn server_with_a_secret_file_keeps_its_key_when_encrypt_is_removed() {
         let place = tempfile::tempdir().unwrap();
-        let dir = DataDir::open(place.path()).unwrap();
-        let mut config = AgentConfig::from(dev_config(&["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="]));
+        let dir = DataDir::open(quorate_base::host::Location::real(place.path())).unwrap();
+        let mut config = dev_config(&["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="]);
         config.disable_keyring_file = false;
         config.secret.content = Some(ClusterSecret::new().unwrap());
         let configured = of(&config).unwrap();

@@ -11,7 +11,6 @@ use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::log::debug;
 use quorate_base::types::Coordinate;
 use quorate_http::{Consistency, Node, NodeError, Read};
-use quorate_server::protocol::upgrade;
 use quorate_state::{Answer, Command, Query};
 use tokio::time::sleep;
 
@@ -47,8 +46,7 @@ const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
 pub(crate) async fn publish(components: Arc<Components>) {
-    let node =
-        AgentNode::new(Arc::clone(&components)).for_caller(ApiCaller::of(TokenSetting::Agent));
+    let node = AgentNode::new(Arc::clone(&components), ApiCaller::of(TokenSetting::Agent));
     let mut pause = Duration::ZERO;
     sleep(FIRST_AFTER).await;
     loop {
@@ -58,11 +56,8 @@ pub(crate) async fn publish(components: Arc<Components>) {
         let Some(own) = node.coordinate() else {
             return std::future::pending().await;
         };
-        // Skip this round if the node is not in the catalog yet, or if a server runs version 0.1.
-        // That version can neither read nor store coordinates.
-        if upgrade::has_server_before(upgrade::V0_2, &components.gossip.servers())
-            || !*components.registered.borrow()
-        {
+        // Skip this round if the node is not in the catalog yet.
+        if !*components.registered.borrow() {
             continue;
         }
         match update(&node, components.config.node_name.as_str(), own).await {
@@ -78,7 +73,7 @@ pub(crate) async fn publish(components: Arc<Components>) {
 ///
 /// Compares against a fresh read of the catalog, because deregistering the node or restoring a
 /// snapshot may have removed the stored coordinate.
-async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<bool, NodeError> {
+async fn update(node: &AgentNode, name: &str, own: Coordinate) -> Result<bool, NodeError> {
     let read = Read {
         query: Query::Coordinates {
             node: Some(name.to_owned()),

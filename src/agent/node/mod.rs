@@ -1,6 +1,7 @@
 //! Connects the HTTP API's handlers to the running agent.
 
 pub(crate) mod coordinate;
+pub(crate) mod embedded;
 mod snapshot;
 mod stats;
 mod wan;
@@ -15,14 +16,15 @@ use futures_util::future::{BoxFuture, join_all};
 use quorate_api::audit::AgentChange;
 use quorate_api::enrolment::Operation;
 use quorate_api::fleet::{FleetOverview, NodeCount};
+use quorate_api::node::Pending;
 use quorate_api::wan::Wan;
 use quorate_api::{
-    AccessControl, ApiCaller, ErrorKind, Operations, Outcome, Reading, Select, Selected, Source,
-    Workers, limits, select_by_queries,
+    AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Workers, backups,
+    limits,
 };
-use quorate_autojoin::why::{Details, Report, ServerWord};
+use quorate_autojoin::why::{Report, ServerWord};
 use quorate_base::acl::{Level, Resource, TokenSetting};
-use quorate_base::types::{Announcement, Coordinate, Member, SessionId, short_list};
+use quorate_base::types::{Announcement, Coordinate, ListedWarning, Member, SessionId, short_list};
 use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
 use quorate_gossip::{KeyChange, KeyringReport, MemberKeys};
 use quorate_http::{
@@ -30,7 +32,6 @@ use quorate_http::{
     RaftConfiguration, Read, SnapshotDownload,
 };
 use quorate_server::protocol::call::{self, Call};
-use quorate_server::protocol::upgrade;
 use quorate_server::serve::backups::successions::show_manual_restore;
 use quorate_services::Services;
 use quorate_state::{Applied, Command, SessionEntry};
@@ -50,19 +51,17 @@ pub(crate) struct AgentNode {
 }
 
 impl AgentNode {
-    /// The agent for the anonymous caller.
-    pub(crate) fn new(components: Arc<Components>) -> Self {
-        let caller = ApiCaller::default();
-        Self { components, caller }
-    }
-
-    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
-        let components = Arc::clone(&self.components);
+    pub(crate) const fn new(components: Arc<Components>, caller: ApiCaller) -> Self {
         Self { components, caller }
     }
 
     fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
         self.components.router.ask_for(self.caller(), call)
+    }
+
+    /// Reads for the agent's own work, without a cache.
+    pub(crate) async fn read(&self, read: Read) -> Result<Found, NodeError> {
+        self.ask(call::read(read)).await
     }
 
     fn caller(&self) -> ApiCaller {
@@ -82,13 +81,11 @@ impl AgentNode {
             && self.components.access.identify(caller).token.is_some()
     }
 
-    /// The names of those members that fetch gossip keys as soon as they lack one. Earlier versions
-    /// do so only after they have failed. Without an answer from the leader, nobody counts.
+    /// The names of those members that fetch gossip keys as soon as they lack one.
+    /// Without an answer from the leader, nobody counts.
     async fn fetching_keys(self, mut members: Vec<Arc<Announcement>>) -> BTreeSet<String> {
-        members.retain(|member| member.server().is_none() && upgrade::runs(upgrade::V0_5, member));
-        let is_too_old =
-            upgrade::has_server_before(upgrade::V0_5, &self.components.gossip.servers());
-        if members.is_empty() || is_too_old {
+        members.retain(|member| member.server().is_none());
+        if members.is_empty() {
             return BTreeSet::new();
         }
         let names = members
@@ -133,12 +130,9 @@ impl AgentNode {
     /// only a reason code.
     async fn add_details(&self, servers: &mut [ServerWord]) {
         let caller = self.caller();
-        let members = self.components.gossip.servers();
-        let asked = servers.iter_mut().filter(|server| {
-            !caller.is_anonymous()
-                && server.said.is_ok()
-                && upgrade::server_runs(upgrade::V0_3, server.address, &members)
-        });
+        let asked = servers
+            .iter_mut()
+            .filter(|server| !caller.is_anonymous() && server.said.is_ok());
         let asked = asked.map(async |server| {
             let pool = self.components.router.pool();
             if let Ok(said) = Prober::ask_for(&caller, pool, server.address).await {
@@ -149,7 +143,11 @@ impl AgentNode {
     }
 }
 
-impl Source for AgentNode {
+impl Node for AgentNode {
+    fn for_caller(self: Arc<Self>, caller: ApiCaller) -> Arc<dyn Node> {
+        Arc::new(Self::new(Arc::clone(&self.components), caller))
+    }
+
     fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         async move {
             let confirmed = if self.components.access.tokens.is_guessed(caller) {
@@ -175,13 +173,6 @@ impl Source for AgentNode {
                     Ok(reading)
                 }
                 outcome if caller.datacenter.is_some() => outcome,
-                Err(error) if error.kind() == ErrorKind::TooOld => {
-                    let node = self.for_caller(caller.clone());
-                    Box::pin(select_by_queries(select, self.workers(), |read| {
-                        node.read(read)
-                    }))
-                    .await
-                }
                 outcome => {
                     self.components
                         .denied_lookup
@@ -193,12 +184,8 @@ impl Source for AgentNode {
         .boxed()
     }
 
-    fn keyring<'a>(
-        &'a self,
-        caller: &'a ApiCaller,
-        change: Option<KeyChange>,
-    ) -> BoxFuture<'a, KeyringReport> {
-        let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
+    fn keyring(&self, change: Option<KeyChange>) -> BoxFuture<'_, KeyringReport> {
+        let fetching = move |failed| self.clone().fetching_keys(failed);
         async move {
             let components = &self.components;
             let has_issued_keys = components.config.secret.content.is_some()
@@ -213,7 +200,7 @@ impl Source for AgentNode {
                 let skipped = Vec::new();
                 return KeyringReport { members, skipped };
             }
-            components.gossip.keyring_skipping(change, fetching).await
+            components.gossip.keyring(change, fetching).await
         }
         .boxed()
     }
@@ -227,54 +214,35 @@ impl Source for AgentNode {
         self.components.router.workers()
     }
 
-    fn operations(&self) -> Option<&dyn Operations> {
-        Some(self)
+    fn wan(&self) -> &dyn Wan {
+        &*self.components
     }
 
-    fn wan(&self) -> Option<&dyn Wan> {
-        Some(&*self.components)
+    fn access(&self) -> &dyn AccessControl {
+        &self.components.access
     }
 
-    fn access(&self) -> Option<&dyn AccessControl> {
-        Some(&self.components.access)
-    }
-}
-
-impl Operations for AgentNode {
-    fn limits<'a>(
-        &'a self,
-        caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<limits::Report, NodeError>> {
-        let node = self.for_caller(caller.clone());
-        async move { node.ask(call::limits(limits::Scope::Cluster)).await }.boxed()
+    fn limits(&self) -> Pending<'_, limits::Report> {
+        self.ask(call::limits(limits::Scope::Cluster)).boxed()
     }
 
-    fn leader_warnings<'a>(
-        &'a self,
-        caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<Vec<quorate_autojoin::why::ListedWarning>, NodeError>> {
-        let node = self.for_caller(caller.clone());
-        async move { node.ask(call::warnings()).await }.boxed()
+    fn leader_warnings(&self) -> Pending<'_, Vec<ListedWarning>> {
+        self.ask(call::warnings()).boxed()
     }
 
-    fn fleet<'a>(
-        &'a self,
-        caller: &'a ApiCaller,
-        only: Option<String>,
-    ) -> BoxFuture<'a, Result<FleetOverview, NodeError>> {
-        let node = self.for_caller(caller.clone());
+    fn fleet(&self, only: Option<String>) -> Pending<'_, FleetOverview> {
         async move {
-            let mut running = node.ask(call::fleet(only.clone())).await?;
+            let mut running = self.ask(call::fleet(only.clone())).await?;
             let mut names = self.components.why.left.recent();
             names.retain(|name| {
                 only.as_ref()
                     .is_none_or(|only| only.eq_ignore_ascii_case(name))
             });
             let mut left = NodeCount::default();
-            if !names.is_empty() && caller.datacenter.is_none() {
+            if !names.is_empty() && self.caller.datacenter.is_none() {
                 let access = &self.components.access;
                 let rights = access
-                    .authorizer(access.identify(caller), quorate_api::Resolution::Quick)
+                    .authorizer(self.caller(), quorate_api::Resolution::Quick)
                     .await?;
                 names.retain(|name| rights.allows(Resource::Node, Level::Read, name));
                 for name in &names {
@@ -291,11 +259,7 @@ impl Operations for AgentNode {
         .boxed()
     }
 
-    fn audit(
-        &self,
-        caller: ApiCaller,
-        change: AgentChange,
-    ) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn audit(&self, caller: ApiCaller, change: AgentChange) -> Pending<'_, ()> {
         self.components
             .router
             .ask_for(caller, call::audit(change))
@@ -310,42 +274,26 @@ impl Operations for AgentNode {
         );
     }
 
-    fn backups<'a>(
-        &'a self,
-        caller: &'a ApiCaller,
-    ) -> BoxFuture<'a, Result<quorate_api::backups::Report, NodeError>> {
-        let node = self.for_caller(caller.clone());
-        async move { node.ask(call::backups()).await }.boxed()
+    fn backups(&self) -> Pending<'_, backups::Report> {
+        self.ask(call::backups()).boxed()
     }
 
     fn replace_from_backup(
         &self,
-        replacement: quorate_api::backups::Replacement,
-    ) -> BoxFuture<'_, Result<Option<quorate_api::backups::Replaced>, NodeError>> {
+        replacement: backups::Replacement,
+    ) -> Pending<'_, Option<backups::Replaced>> {
         self.components.replace_from_backup(replacement).boxed()
     }
 
-    fn enrolment<'a>(
-        &'a self,
-        caller: &'a ApiCaller,
-        operation: Operation,
-    ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
+    fn enrolment(&self, operation: Operation) -> Pending<'_, serde_json::Value> {
         async move {
-            let node = self.for_caller(caller.clone());
-            match node.ask(call::enrolment(operation.clone())).await {
-                Err(error) if error.kind() == ErrorKind::TooOld => {
-                    operation.unsupported(&error.to_string())
-                }
-                json => serde_json::from_str(json?.expose()).map_err(|_quotes_it| {
-                    NodeError::Failed("a server sent invalid JSON".to_owned())
-                }),
-            }
+            let json = self.ask(call::enrolment(operation)).await?;
+            serde_json::from_str(json.expose())
+                .map_err(|_quotes_it| NodeError::Failed("a server sent invalid JSON".to_owned()))
         }
         .boxed()
     }
-}
 
-impl Node for AgentNode {
     fn own(&self) -> Own {
         let settings = self.components.settings.now();
         Own {
@@ -360,7 +308,7 @@ impl Node for AgentNode {
         self.components.gossip.members().to_vec()
     }
 
-    fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
+    fn leader(&self) -> Pending<'_, Option<SocketAddr>> {
         async {
             // Report no leader until this node is registered: an API client that sees a leader may
             // expect to find this node in the catalog.
@@ -372,83 +320,66 @@ impl Node for AgentNode {
         .boxed()
     }
 
-    fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>> {
+    fn peers(&self) -> Pending<'_, Vec<SocketAddr>> {
         self.ask(call::peers()).boxed()
     }
 
-    fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
-        self.components.join_manually(address).boxed()
+    fn join<'a>(&'a self, address: &'a str) -> Pending<'a, usize> {
+        self.components
+            .join_manually(address, self.caller())
+            .boxed()
     }
 
-    fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>> {
+    fn leave(&self, force: bool) -> Pending<'_, Vec<String>> {
         self.components.leave(force).boxed()
     }
 
-    fn force_leave<'a>(
-        &'a self,
-        name: &'a str,
-        prune: bool,
-    ) -> BoxFuture<'a, Result<(), NodeError>> {
+    fn force_leave<'a>(&'a self, name: &'a str, prune: bool) -> Pending<'a, ()> {
         async move {
-            let made = self.components.gossip.force_leave_now(name, prune).await;
+            let made = self.components.gossip.force_leave(name, prune).await;
             // "agent:" is the prefix of Consul's message.
             made.map_err(|error| NodeError::NotFound(format!("agent: {error}")))
         }
         .boxed()
     }
 
-    fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>> {
+    fn apply(&self, command: Command) -> Pending<'_, Applied> {
         self.ask(call::write(command)).boxed()
     }
 
-    fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
-        let Some(older) = upgrade::for_older(&read.query, &self.components.gossip.servers()) else {
-            return self.ask(call::read(read)).boxed();
-        };
-        read.query = older;
-        async {
-            let mut found = self.ask(call::read(read)).await?;
-            found.answer = upgrade::from_older(found.answer);
-            Ok(found)
-        }
-        .boxed()
-    }
-
-    fn renew_session(
-        &self,
-        id: SessionId,
-    ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
+    fn renew_session(&self, id: SessionId) -> Pending<'_, Option<SessionEntry>> {
         self.ask(call::renew_session(id)).boxed()
     }
 
-    fn raft_configuration(
-        &self,
-        stale: bool,
-    ) -> BoxFuture<'_, Result<RaftConfiguration, NodeError>> {
+    fn raft_configuration(&self, stale: bool) -> Pending<'_, RaftConfiguration> {
         self.ask(call::raft_configuration(stale)).boxed()
     }
 
-    fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>> {
+    fn autopilot(&self) -> Pending<'_, AutopilotReport> {
         self.ask(call::autopilot()).boxed()
     }
 
-    fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn remove_peer(&self, peer: PeerName) -> Pending<'_, ()> {
         let through = self.components.config.node_name.clone();
         self.ask(call::remove_server(peer, through)).boxed()
     }
 
-    fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn transfer_leader(&self, to: Option<String>) -> Pending<'_, ()> {
         self.ask(call::transfer_leader(to)).boxed()
     }
 
-    fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn reload(&self) -> Pending<'_, ()> {
         async {
             let read = self.components.settings.request_reload().await;
             read.map_err(NodeError::Failed)?;
             // Sync before returning, because the caller expects the reloaded services to be in the
             // catalog.
             let settings = self.components.settings.now();
-            self.components.access.tokens.reload(&settings.acl.tokens);
+            self.components
+                .access
+                .tokens
+                .reload(&settings.acl.tokens)
+                .await;
             let services = &self.components.services;
             let definitions = &settings.definitions;
             services
@@ -456,27 +387,23 @@ impl Node for AgentNode {
                 .await;
             // Ignore a failed catalog write: it has already been logged and will be retried.
             drop(services.synced().await);
-            Ok(())
+            self.components
+                .settings
+                .all_applied()
+                .map_err(NodeError::Failed)
         }
         .boxed()
-    }
-
-    fn keyring(&self, change: Option<KeyChange>) -> BoxFuture<'_, Vec<MemberKeys>> {
-        self.components.gossip.keyring(change).boxed()
     }
 
     fn coordinate(&self) -> Option<Coordinate> {
         self.components.gossip.coordinate()
     }
 
-    fn services(&self) -> Option<&Services> {
-        Some(&self.components.services)
+    fn services(&self) -> &Services {
+        &self.components.services
     }
 
-    fn save_snapshot(
-        &self,
-        consistency: Consistency,
-    ) -> BoxFuture<'_, Result<SnapshotDownload, NodeError>> {
+    fn save_snapshot(&self, consistency: Consistency) -> Pending<'_, SnapshotDownload> {
         snapshot::save(Arc::clone(&self.components), self.caller(), consistency).boxed()
     }
 
@@ -490,18 +417,13 @@ impl Node for AgentNode {
     }
 
     fn why(&self) -> Report {
-        self.components.why.report()
-    }
-
-    fn why_details(&self) -> Details {
         let bootstrap = self.components.bootstrap();
-        let mut details = Details::default();
-        details.founding = bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone());
-        details.listings = self.components.why.listings();
-        details.findings = self.components.why.findings();
-        details.warnings = self.components.why.warnings.now();
-        details.open_api = self.components.open_api();
-        details
+        Report {
+            founding: bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone()),
+            open_api: self.components.open_api(),
+            protection: self.components.protection(),
+            ..self.components.why.report()
+        }
     }
 
     fn why_changed(&self) -> BoxFuture<'static, ()> {
@@ -551,11 +473,11 @@ impl Node for AgentNode {
         &self,
         old: quorate_base::types::ClusterId,
         clients_follow: bool,
-    ) -> BoxFuture<'_, Result<(), NodeError>> {
+    ) -> Pending<'_, ()> {
         self.components.replace_cluster(old, clients_follow).boxed()
     }
 
-    fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
+    fn abandon_founding(&self) -> Pending<'_, Abandoned> {
         async {
             match self.components.bootstrap() {
                 Some(bootstrap) => bootstrap.abandon().await,

@@ -10,8 +10,8 @@ use futures_util::{StreamExt as _, stream};
 use quorate_api::ApiCaller;
 use quorate_base::types::chain;
 use quorate_http::{Consistency, NodeError, SnapshotDownload};
+use quorate_server::protocol::call;
 use quorate_server::protocol::wan::Part;
-use quorate_server::protocol::{call, upgrade};
 
 use crate::components::Components;
 
@@ -25,10 +25,6 @@ pub(crate) async fn save(
     caller: ApiCaller,
     consistency: Consistency,
 ) -> Result<SnapshotDownload, NodeError> {
-    if upgrade::has_server_before(upgrade::V0_2, &components.gossip.servers()) {
-        let text = "servers of version 0.1 cannot save snapshots; upgrade them first";
-        return Err(NodeError::Failed(text.to_owned()));
-    }
     let (server, id, saved) = components
         .router
         .ask_for(caller.clone(), call::save_snapshot(consistency))
@@ -62,7 +58,11 @@ async fn fetch(
         .local()
         .filter(|local| local.addr() == Some(server))
     {
-        return (call.answer)(local.answer(&ApiCaller::default(), &call.request).await);
+        return (call.answer)(
+            local
+                .answer(None, &ApiCaller::default(), &call.request)
+                .await,
+        );
     }
     let fetched = call
         .send(components.router.pool(), server, CHUNK_TIMEOUT)

@@ -130,7 +130,7 @@ fn quorate(components: &Components) -> Group {
     if let Some(raft) = components.raft()
         && components.membership.cluster().is_some()
     {
-        let version = cluster_version(raft, &components.gossip);
+        let version = cluster_version(&raft.shared_state());
         own.insert("cluster_version".to_owned(), version.to_string());
     }
     if let Some(count @ 1..) = components

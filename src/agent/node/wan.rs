@@ -9,7 +9,7 @@ use quorate_api::{ApiCaller, NodeError};
 use quorate_autojoin::peers::datacenters::Listed;
 use quorate_base::types::Member;
 use quorate_gossip::members::alive_servers;
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 
 use crate::components::{Components, join_address};
 use crate::join::lookup::wan::server_port;
@@ -44,12 +44,10 @@ impl Components {
         joined
     }
 
-    /// Lists the datacenters. If no server knows of other datacenters, a client lists only its own.
+    /// Lists the datacenters. A client without a live server lists only its own.
     async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
         let members = self.gossip.servers();
-        let is_asked = self.is_server()
-            || alive_servers(&members)
-                .any(|(member, _)| upgrade::runs(upgrade::V0_4, &member.says));
+        let is_asked = self.is_server() || alive_servers(&members).next().is_some();
         if is_asked {
             return self.router.ask(call::datacenters()).await;
         }

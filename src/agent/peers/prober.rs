@@ -19,6 +19,7 @@ use quorate_base::types::{ClusterId, FleetInterval, RaftId, chain};
 use quorate_http::{NodeError, RaftPeer};
 use quorate_raft::{Raft, Status};
 use quorate_server::protocol::call::{self, CallError};
+use quorate_server::protocol::upgrade::{OLDEST, check_receiver};
 use quorate_server::protocol::{Envelope, Request, encode};
 use quorate_server::rpc::{HelloError, Pool, RpcError};
 use tokio::sync::{mpsc, watch};
@@ -267,11 +268,15 @@ async fn send(peers: &Peers, pool: &Pool, probe: Probe) {
     peers.table(|table, now| table.record(probe, result, sent, now));
 }
 
-/// Sends one probe, using only request types that every released version supports.
+/// Sends one probe.
 async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallError> {
     let Probe { to, addr, question } = probe;
     Ok(match question {
-        Question::Reason => Answer::Reason(call::why().send(pool, addr, TIMEOUT).await?),
+        Question::Reason => {
+            // A client is not ready by the word of a server that it sends no requests to.
+            check_receiver(OLDEST, addr, &*peers.gossip.servers())?;
+            Answer::Reason(call::why().send(pool, addr, TIMEOUT).await?)
+        }
         Question::Standing => {
             let answer = call::bootstrap(Message::Ask)
                 .send(pool, addr, TIMEOUT)
@@ -305,7 +310,7 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
 pub(crate) async fn loses_large(pool: &Pool, addr: SocketAddr) -> bool {
     let pool = pool.sibling();
     let (is_last_hop, request) = (true, Request::Why);
-    // Servers of every version ignore bytes after a request.
+    // A server ignores bytes after a request.
     let padded = encode(&(
         Envelope {
             is_last_hop,

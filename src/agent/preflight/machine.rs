@@ -8,7 +8,7 @@ use quorate_autojoin::why::loopback_warning;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{is_caused_by, why_not_bound};
 use quorate_base::types::chain;
-use quorate_config::{AgentConfig, ApiPlace};
+use quorate_config::{ApiPlace, Config};
 use quorate_gossip::GossipError;
 use quorate_providers::Io;
 use tokio::time::timeout;
@@ -25,7 +25,7 @@ use crate::settings::changed_files;
 
 /// Picks the address if no setting names it, and returns the reason for the choice.
 pub(super) async fn pick_address(
-    config: &mut AgentConfig,
+    config: &mut Config,
     sources: &Sources,
 ) -> Result<Option<&'static str>, CheckResult> {
     if !config.picks_address {

@@ -21,7 +21,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{Host, Real, leaving_from};
 use quorate_base::types::chain;
-use quorate_config::{AgentConfig, Mode};
+use quorate_config::{Config, Mode};
 use quorate_providers::{Io, Query};
 use tokio::time::timeout;
 
@@ -36,7 +36,7 @@ const PATIENCE: Duration = Duration::from_secs(18);
 
 /// What all checks work with.
 struct Subject {
-    config: AgentConfig,
+    config: Config,
     sources: Sources,
     /// The provider strings among the sources, which may have credentials.
     queries: Vec<Query>,
@@ -59,7 +59,7 @@ impl Subject {
 }
 
 /// Runs the checks side by side, and reports their findings in a fixed order as they come.
-pub async fn run(mut config: AgentConfig, report: &mut (dyn FnMut(CheckResult) + Send)) {
+pub async fn run(mut config: Config, report: &mut (dyn FnMut(CheckResult) + Send)) {
     let sources = match Sources::parse(&config).and_then(|sources| sources.with_servers(&config)) {
         Ok(sources) => sources,
         Err(error) => return report(Check::Settings.failed(chain(&error))),

@@ -276,7 +276,8 @@ fn pool(subject: &Subject, tls: &Tls) -> Pool {
         config.datacenter.clone(),
         cluster,
     );
-    Pool::on(
+    Pool::new(
+        None,
         Arc::clone(&subject.host),
         identity.proven_by(tls.clone()),
         Limits::default(),

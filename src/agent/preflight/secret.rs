@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::chain;
-use quorate_config::AgentConfig;
+use quorate_config::Config;
 
 use super::{Check, CheckResult, Subject, patiently};
 use crate::lifecycle::secret::{load as load_secret, load_tls};
 
 pub(super) struct Secrets {
     /// The settings, with the content of the secret file.
-    pub(super) config: AgentConfig,
+    pub(super) config: Config,
     pub(super) tls: Tls,
 }
 

@@ -5,8 +5,7 @@ use std::fmt::Display;
 use quorate_autojoin::backup::decide::Cause;
 use quorate_autojoin::backup::observed::{Observed, Role};
 use quorate_autojoin::backup::{Fork, Location, Manifest};
-use quorate_autojoin::why::Warning;
-use quorate_base::types::{ClusterId, short_list};
+use quorate_base::types::{ClusterId, Warning, short_list};
 use quorate_server::bucket::BucketError;
 
 use super::observe::OBJECTION_TIME;

@@ -9,15 +9,12 @@ use futures_util::StreamExt as _;
 use quorate_api::backups::BackupAvailability;
 use quorate_autojoin::backup::Restored;
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::{chunked, lock, propagate_panic};
 use quorate_base::log::{info, warn};
-use quorate_base::types::{ClusterId, chain, short_list};
+use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
 use quorate_raft::{Raft, Status};
-use quorate_server::bucket::BucketError;
-use quorate_server::protocol::cluster_version::cluster_version;
-use quorate_server::protocol::upgrade;
+use quorate_server::bucket::{BucketError, Header};
 use quorate_server::serve::backups::Stores;
 use quorate_state::{Applied, Command, RestoreStep, SessionsOf, State};
 use rand::seq::IteratorRandom as _;
@@ -35,6 +32,7 @@ use super::uninitialised::UninitialisedServer;
 use crate::components::Components;
 use crate::membership::conflicts;
 use crate::membership::evidence::Evidence;
+use crate::membership::gossip_keys;
 use crate::server::bootstrap::Gate;
 use crate::server::identity::HandedOver;
 
@@ -273,6 +271,7 @@ impl Successor<'_> {
         if !is_complete {
             bucket.set_restored(self.cluster, &restored).await?;
         }
+        Box::pin(self.restore_gossip_key(&header)).await;
         let replicated = self.replicate(state).await;
         let is_leading = self.raft.status().is_leader() && self.raft.contact().leader.is_some();
         if replicated.is_err() && !is_leading {
@@ -289,6 +288,16 @@ impl Successor<'_> {
         Ok(())
     }
 
+    /// Only with a secret file. With `encrypt`, the operator's setting decides.
+    async fn restore_gossip_key(&self, header: &Header) {
+        if let Some(key) = self.stores.keys.gossip_key(header)
+            && self.components.config.secret.content.is_some()
+            && let Err(error) = gossip_keys::restore(&self.components.gossip, key).await
+        {
+            warn!(target: "agent.backup", error, "cannot restore the gossip key; check `quorate keyring -list`");
+        }
+    }
+
     async fn replicate(&self, state: State) -> Result<(), String> {
         let id = rand::random();
         let write = async |step| match self.raft.write(Command::Restore { id, step }).await {
@@ -302,12 +311,6 @@ impl Successor<'_> {
         else {
             return write(RestoreStep::Abort).await;
         };
-        // A leader without the setting may have added an older server.
-        if cluster_version(self.raft, &self.components.gossip) < upgrade::V0_5 {
-            return Err(
-                "not all servers are known to run 0.5; upgrade or remove the others".into(),
-            );
-        }
         let mut chunks = chunked(CHUNK_BYTES, move |mut to| state.export(&mut to));
         while let Some(chunk) = chunks.next().await {
             write(RestoreStep::Append(chunk.map_err(|it| it.to_string())?)).await?;

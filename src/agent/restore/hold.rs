@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use quorate_api::ApiCaller;
 use quorate_autojoin::backup::Machine;
-use quorate_autojoin::why::WarningCode;
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, chain};
+use quorate_base::types::{ClusterId, WarningCode, chain};
 use quorate_raft::Raft;
 use quorate_server::protocol::call;
 use tokio::time::{sleep, timeout};

@@ -7,10 +7,9 @@ use quorate_autojoin::backup::decide::{Cause, Stage, decide};
 use quorate_autojoin::backup::observed::{Observed, Role};
 use quorate_autojoin::backup::{Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, ExponentialBackoff, chain};
+use quorate_base::types::{ClusterId, ExponentialBackoff, Warning, WarningCode, chain};
 use quorate_raft::Raft;
 use quorate_raft::view::until;
 use quorate_server::bucket::{Bucket, BucketError};
@@ -275,7 +274,14 @@ impl<'a> Watcher<'a> {
     async fn upload(&self, bucket: &Bucket, manifest: &Manifest) -> Result<(), BucketError> {
         let state = last_state(self.components, self.raft).await;
         let keys = &self.observer.stores.keys;
-        let upload = Upload::new(state, self.raft, self.components.clock.now_ms(), keys).await?;
+        let upload = Upload::new(
+            state,
+            self.raft,
+            &self.components.gossip,
+            self.components.clock.now_ms(),
+            keys,
+        )
+        .await?;
         let mut name = Name::after(None, self.cluster, upload.position.index, rand::random());
         name.index = name.index.max(manifest.index.saturating_add(1));
         upload.store(bucket, name).await.map(drop)

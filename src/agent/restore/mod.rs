@@ -315,18 +315,9 @@ impl Components {
         let members = self.gossip.servers();
         let asked = members.iter().map(|member| async move {
             let addr = member.says.server()?.rpc_addr;
-            let offer = call::predecessors()
-                .send(self.router.pool(), addr, TIMEOUT)
-                .await;
-            if let Ok(offer) = offer {
-                return offer.cluster.filter(|_| offer.has_leader);
-            }
-            // A server of an earlier version knows only this request.
-            call::leader()
-                .send(self.router.pool(), addr, TIMEOUT)
-                .await
-                .ok()??;
-            self.membership.cluster().or(member.says.cluster)
+            let offer = call::predecessors().send(self.router.pool(), addr, TIMEOUT);
+            let offer = offer.await.ok()?;
+            offer.cluster.filter(|_| offer.has_leader)
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

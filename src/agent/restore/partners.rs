@@ -7,10 +7,9 @@ use futures_util::future::join_all;
 use quorate_api::backups::{BackupAvailability, BackupView};
 use quorate_autojoin::backup::Server;
 use quorate_autojoin::backup::observed::Peer;
-use quorate_autojoin::why::Warning;
-use quorate_base::types::{NodeName, short_list};
+use quorate_base::types::{NodeName, Warning, short_list};
 use quorate_gossip::members::{alive_servers, has_raft_id, other_servers};
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 
 use crate::components::Components;
 use crate::server::bootstrap::{Gate, Partners};
@@ -21,8 +20,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 async fn views(components: &Components) -> Vec<(NodeName, BackupView)> {
     let members = components.gossip.servers();
     let others = other_servers(&members, components.gossip.own().node_id)
-        .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)))
-        .filter(|it| upgrade::server_runs(upgrade::V0_5, it.1, &members));
+        .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)));
     let asked = others.map(async |(name, addr)| {
         let answer = call::backup_view().send(components.router.pool(), addr, ASK_TIMEOUT);
         Some((name.clone(), answer.await.ok()?))
@@ -109,15 +107,9 @@ pub(super) async fn partners(components: &Components) -> Partners {
 /// need not be blank, because one that knows nothing of the backup keeps making proposals.
 pub(super) fn left_out(components: &Components, gate: &Gate) -> Option<Warning> {
     let members = components.gossip.servers();
-    let (silent, older): (Vec<_>, Vec<_>) = alive_servers(&members)
-        .filter(|(_, role)| !gate.accepts(std::iter::once(role.raft_id)))
-        .map(|(it, _)| &it.says)
-        .partition(|it| upgrade::runs(upgrade::V0_5, it));
-    let [silent, older] = [silent, older].map(|all| short_list(all.iter().map(|it| &it.name)));
-    if !older.is_empty() {
-        let line = format!("{older} cannot take part in the restore, which needs version 0.5");
-        return Some(Warning::new(line, format!("Upgrade or stop {older}.")));
-    }
+    let silent =
+        alive_servers(&members).filter(|(_, role)| !gate.accepts(std::iter::once(role.raft_id)));
+    let silent = short_list(silent.map(|(server, _)| &server.says.name));
     (!silent.is_empty()).then(|| {
         Warning::new(
             format!("the restore waits until {silent} has confirmed that it knows of the backup"),

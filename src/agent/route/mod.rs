@@ -5,6 +5,7 @@
 //! write with an unknown outcome is never retried: if the first attempt succeeded, the retry could
 //! overwrite another client's later write.
 
+mod leaderless;
 mod remote;
 mod results;
 pub(crate) mod secondaries;
@@ -12,10 +13,9 @@ pub(crate) mod secondaries;
 pub(crate) mod tests;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::FutureExt as _;
 use quorate_api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
 use quorate_autojoin::peers::Probe;
@@ -27,7 +27,9 @@ use quorate_gossip::Gossip;
 use quorate_gossip::members::alive_servers;
 use quorate_http::NodeError;
 use quorate_server::protocol::call::Call;
-use quorate_server::protocol::{self, Request, Response, upgrade};
+use quorate_server::protocol::table::Class;
+use quorate_server::protocol::upgrade::check_receiver;
+use quorate_server::protocol::{self, Request, Response};
 use quorate_server::rpc::{Outcome, Pool, RpcError};
 use quorate_server::serve::limits::{Limiter, write_turn};
 use quorate_server::serve::local::Local;
@@ -77,6 +79,8 @@ pub(crate) struct Router {
     /// `None` on a client.
     datacenters: Option<Arc<Datacenters>>,
     pub(crate) limiter: Arc<Limiter>,
+    /// On a server without a leader, another server that has one.
+    current_server: Mutex<Option<SocketAddr>>,
 }
 
 /// The result of one attempt.
@@ -106,6 +110,7 @@ impl Router {
         Self {
             own: gossip.own().datacenter,
             join_evidence: None,
+            current_server: Mutex::default(),
             datacenters: None,
             limiter,
             gossip,
@@ -282,12 +287,17 @@ impl Router {
         } else if let Request::Wan(request) = request {
             return Box::pin(self.attempt_wan(local, caller, request, deadline)).await;
         }
-        match local.answer(caller, request).await {
+        if let Some(other) = self.stand_in(local, caller, request)
+            && let Some(answered) = Box::pin(self.ask_stand_in(other, caller, request)).await
+        {
+            return answered;
+        }
+        match local.answer(None, caller, request).await {
             Response::NotLeader => {}
             response => return classify(response),
         }
         // The leader of a replaced cluster may not know that yet, and would acknowledge writes.
-        let may_forward = !(local.backups.is_fenced() && request.needs_data());
+        let may_forward = !(local.backups.is_fenced() && request.row().class == Class::Data);
         match local.leader().filter(|_| may_forward) {
             Some(leader) => {
                 Box::pin(self.ask_leader(local, leader, caller, request, deadline)).await
@@ -320,8 +330,7 @@ impl Router {
         deadline: Instant,
     ) -> Attempt {
         self.await_first_join().await;
-        let needs_wan = caller.datacenter.is_some() || matches!(request, Request::Wan(_));
-        let server = match self.first_server(needs_wan) {
+        let server = match self.first_server(request) {
             Ok(server) => server,
             Err(error) => return Attempt::Fatal(error),
         };
@@ -370,21 +379,16 @@ impl Router {
         }
     }
 
-    /// The server that a client prefers. Those of earlier versions know no other datacenter.
-    fn first_server(&self, needs_wan: bool) -> Result<Probe, NodeError> {
-        let members = needs_wan.then(|| self.gossip.servers());
-        let fits = |it: &Probe| {
-            let members = members.as_ref();
-            // The table may be newer than this list. A server that has just appeared is no old one.
-            members.is_none_or(|all| !upgrade::server_lacks(upgrade::V0_4, it.addr, all))
-        };
-        self.peers.table(|table, _| {
-            table.servers().next().ok_or(NodeError::NoServers)?;
-            table
-                .servers()
-                .find(fits)
-                .ok_or_else(quorate_api::wan::no_path)
-        })
+    /// The server that a client prefers. One that is too old for the request comes last.
+    fn first_server(&self, request: &Request) -> Result<Probe, NodeError> {
+        let members = self.gossip.servers();
+        let fits =
+            |server: &Probe| check_receiver(request.row().since, server.addr, &*members).is_ok();
+        let first = self.peers.table(|table, _| {
+            let fitting = table.servers().find(fits);
+            fitting.or_else(|| table.servers().next())
+        });
+        first.ok_or(NodeError::NoServers)
     }
 
     /// Returns once gossip no longer sees the server alive.
@@ -458,57 +462,6 @@ impl Router {
         }
     }
 
-    /// Whether the caller has no token, and the leader would allow it everything unless it heeds
-    /// `forces_deny`.
-    fn relies_on_forced_deny(&self, caller: &ApiCaller) -> bool {
-        let allows =
-            |local: &Local| local.state().acls().default_policy() == Some(DefaultPolicy::Allow);
-        caller.forces_deny
-            && caller.needs_acls
-            && !caller.has_secret()
-            && self.local().is_some_and(allows)
-    }
-
-    /// Encodes a request in a form that the server at `to` understands.
-    fn encode_for(
-        &self,
-        to: SocketAddr,
-        caller: &ApiCaller,
-        request: &Request,
-        is_last_hop: bool,
-    ) -> Result<Bytes, NodeError> {
-        // A server of version 0.1 refuses the requests of 0.2 itself.
-        let since = upgrade::request_since(request);
-        // Raft can name a leader's address before gossip does. That is no old version, and an old
-        // server would refuse what it cannot decode.
-        let lacks = |version| upgrade::server_lacks(version, to, &self.gossip.servers());
-        let is_new = since >= upgrade::V0_3;
-        let ignores_callers = (is_new || caller.is_sent()) && lacks(upgrade::V0_3);
-        if ignores_callers && caller.needs_acls {
-            return Err(NodeError::of_kind(
-                ErrorKind::Unenforced,
-                &format!(
-                    ", but the server at {to} is too old to enforce ACLs; upgrade all servers before \
-                 setting acl.default_policy to deny"
-                ),
-            ));
-        } else if is_new && (ignores_callers || (since > upgrade::V0_3 && lacks(since))) {
-            return Err(NodeError::of_kind(
-                ErrorKind::TooOld,
-                &format!("; upgrade the server at {to} first"),
-            ));
-        } else if self.relies_on_forced_deny(caller) && lacks(upgrade::V0_8) {
-            return Err(NodeError::of_kind(
-                ErrorKind::Unenforced,
-                &format!(", but the leader at {to} allows by default; send a token, or upgrade it"),
-            ));
-        }
-        let anonymous = ApiCaller::default();
-        let caller = if ignores_callers { &anonymous } else { caller };
-        let encoded = protocol::encode_request(is_last_hop, caller, request);
-        encoded.map_err(|error| NodeError::Failed(error.to_string()))
-    }
-
     async fn send(
         &self,
         to: &SocketAddr,
@@ -517,9 +470,12 @@ impl Router {
         is_last_hop: bool,
         deadline: Instant,
     ) -> Attempt {
-        let payload = match self.encode_for(*to, caller, request, is_last_hop) {
+        if let Err(error) = check_receiver(request.row().since, *to, &*self.gossip.servers()) {
+            return Attempt::Fatal(error);
+        }
+        let payload = match protocol::encode_request(is_last_hop, caller, request) {
             Ok(payload) => payload,
-            Err(error) => return Attempt::Fatal(error),
+            Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
         };
         // Wait slightly past the deadline. The remote server also retries until the deadline, and
         // its error is more informative than a local timeout. If that server may forward the
@@ -561,7 +517,7 @@ fn classify(response: Response) -> Attempt {
 /// Decides whether a request may be retried after an RPC error.
 fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt {
     let text = NodeError::Failed(format!("rpc error making call to {to}: {}", chain(error)));
-    match (error.outcome(), request.how_to_verify()) {
+    match (error.outcome(), request.row().how_to_verify) {
         _ if matches!(error, RpcError::Busy { .. }) => {
             Attempt::Retry(overloaded(&error.to_string()))
         }

@@ -11,13 +11,14 @@ use quorate_api::wan::{FailedOver, Failover, no_path};
 use quorate_api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, NodeError, Select, Selection};
 use quorate_autojoin::peers::datacenters::{ExchangeFailure, ExchangeFailureKind};
 use quorate_base::telemetry::series;
-use quorate_base::types::{ClusterId, Datacenter, Member, chain};
+use quorate_base::types::{ClusterId, Datacenter, chain};
+use quorate_server::protocol::upgrade::check_receiver;
 use quorate_server::protocol::wan::{Part, Target, WanRequest};
-use quorate_server::protocol::{self, Request, Response, upgrade};
+use quorate_server::protocol::{self, Request, Response};
 use quorate_server::rpc::RpcError;
 use quorate_server::serve::limits::LinkId;
 use quorate_server::serve::local::Local;
-use quorate_state::{Answer, PreparedQuery, Query, Version};
+use quorate_state::{Answer, PreparedQuery, Query};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Attempt, PAUSE_MAX, Router, after_failure, classify};
@@ -36,16 +37,6 @@ impl Router {
     /// On a server, the cluster that is pinned to another datacenter's name.
     pub(crate) fn cluster_of(&self, name: &str) -> Option<ClusterId> {
         self.datacenters()?.cluster_of(name)
-    }
-
-    /// Whether all live servers of a datacenter, which may be the own one, run at least `version`.
-    pub(crate) fn all_run(&self, version: Version, datacenter: &str) -> bool {
-        if datacenter == self.own.as_str() {
-            return !upgrade::has_server_before(version, &self.gossip.servers());
-        }
-        let runs = |it: &Member| upgrade::runs(version, &it.says);
-        let known = self.datacenters().zip(datacenter.parse().ok());
-        known.is_some_and(|(wan, name)| wan.table(|table| table.live_servers(&name).all(runs)))
     }
 
     /// Sends a request to one server of the caller's datacenter.
@@ -78,7 +69,10 @@ impl Router {
             }
             None => return Attempt::Fatal(no_path()),
         };
-        if let Err(error) = check_version(wan, &name, to, request) {
+        let checked =
+            wan.table(|table| check_receiver(request.row().since, to, table.live_servers(&name)));
+        if let Err(error) = checked {
+            wan.table(|table| table.pass_over(&name, to));
             return Attempt::Fatal(error);
         }
         let target = Target {
@@ -86,11 +80,10 @@ impl Router {
             clusters: Some(clusters),
         };
         // This is the only place where a caller, and so its token, leaves the datacenter.
-        let takes_pass =
-            || matches!(request, Request::Select(_)) && self.all_run(upgrade::V0_5, name.as_str());
+        let is_select = matches!(request, Request::Select(_));
         let sent = local
             .guard()
-            .for_other_datacenter(caller, name.as_str(), takes_pass);
+            .for_other_datacenter(caller, name.as_str(), is_select);
         let payload = match protocol::encode_request_to(Some(target), false, &sent, request) {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
@@ -192,7 +185,7 @@ impl Router {
     ) -> Attempt {
         let (anyone, request) = (ApiCaller::default(), Request::from(part));
         let tried = if local.addr() == Some(at) {
-            classify(local.answer(&anyone, &request).await)
+            classify(local.answer(None, &anyone, &request).await)
         } else if self.servers().contains(&at) {
             self.send(&at, &anyone, &request, true, deadline).await
         } else {
@@ -276,22 +269,6 @@ impl Router {
 /// Whether this server is so new that a datacenter may exist although it has not heard of it.
 fn may_learn_more(wan: &Datacenters) -> bool {
     wan.cluster().is_none() || wan.is_catching_up()
-}
-
-/// Refuses a request that the server at `to` is too old for.
-fn check_version(
-    wan: &Datacenters,
-    name: &Datacenter,
-    to: SocketAddr,
-    request: &Request,
-) -> Result<(), NodeError> {
-    let since = upgrade::request_since(request);
-    let is_older = |it: &Member| it.says.gossip_addr == to && !upgrade::runs(since, &it.says);
-    if since > upgrade::V0_4 && wan.table(|table| table.live_servers(name).any(is_older)) {
-        let advice = format!("; upgrade the server of {name} at {to} first");
-        return Err(NodeError::of_kind(ErrorKind::TooOld, &advice));
-    }
-    Ok(())
 }
 
 /// This server's definition of a query. A follower may be a moment behind the leader's result.

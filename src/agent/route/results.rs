@@ -4,12 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_api::{
-    ApiCaller, ErrorKind, NodeError, Outcome, Select, Selected, allocate, check_result_size,
-};
+use quorate_api::{ApiCaller, NodeError, Outcome, Select, Selected, allocate, check_result_size};
+use quorate_server::protocol::Payload;
 use quorate_server::protocol::call::{self, CallError};
 use quorate_server::protocol::wan::Part;
-use quorate_server::protocol::{Payload, upgrade};
 use quorate_state::limits::Rule;
 
 use super::Router;
@@ -17,23 +15,9 @@ use super::Router;
 impl Router {
     /// Routes a read, and fetches its result.
     pub(crate) async fn select(&self, caller: &ApiCaller, select: &Select) -> Outcome {
-        // A client looks first, because a refusal would make it change its server.
-        let has_older_server =
-            || self.local.is_none() && !self.all_run(upgrade::V0_6, self.own.as_str());
-        let mut omits_outputs = select.selection.omits_outputs() && !has_older_server();
-        let reading = loop {
-            let mut sent = select.clone();
-            if !omits_outputs {
-                sent.selection = sent.selection.with_outputs();
-            }
-            match self.ask_for(caller.clone(), call::select(sent)).await {
-                // A client does not know the versions of another datacenter's servers.
-                Err(error) if omits_outputs && error.kind() == ErrorKind::TooOld => {
-                    omits_outputs = false;
-                }
-                reading => break reading?,
-            }
-        };
+        let reading = self
+            .ask_for(caller.clone(), call::select(select.clone()))
+            .await?;
         let shown = reading.with(());
         Ok(shown.with(match reading.data {
             Payload::Known => None,

@@ -4,14 +4,14 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use quorate_api::{Consistency, Reading, Select, Selection};
 use quorate_autojoin::why::Readiness;
 use quorate_base::host::Real;
 use quorate_base::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};
 use quorate_gossip::{GossipConfig, Tuning};
 use quorate_server::protocol::{Envelope, Payload};
-use quorate_server::rpc::{Caller, Identity, Listener, Refusal, Service};
+use quorate_server::rpc::testing::pool;
+use quorate_server::rpc::{Caller, Dispatch, Identity, Limits, Listener, Work};
 use quorate_state::{Applied, Command, Query};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -53,8 +53,8 @@ struct Script {
     asked: watch::Sender<usize>,
 }
 
-impl Service for Script {
-    fn call(&self, _caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+impl Dispatch for Script {
+    fn dispatch(self: Arc<Self>, _caller: Caller, payload: Bytes) -> Work {
         async move {
             let envelope: Envelope = protocol::decode(&payload).unwrap();
             self.asked.send_modify(|asked| *asked += 1);
@@ -69,6 +69,7 @@ impl Service for Script {
             }
         }
         .boxed()
+        .into()
     }
 }
 
@@ -82,7 +83,7 @@ struct FakeServer {
 
 impl FakeServer {
     async fn acting(n: u8, client: &Gossip, act: Act) -> Self {
-        let listener = Listener::bind(&Real, loopback(), identity(n)).unwrap();
+        let listener = Listener::bind(&Real, loopback(), identity(n), Limits::default()).unwrap();
         let addr = listener.addr();
         let script = Arc::new(Script {
             act: Mutex::new(act),
@@ -156,13 +157,8 @@ fn gossip(n: u8, role: Role) -> Gossip {
         ..Tuning::default()
     };
     Gossip::start(GossipConfig {
-        host: Arc::new(Real),
-        bind: loopback(),
-        announcement,
-        keys: None,
-        homes: Vec::new(),
-        is_reserved: false,
         tuning,
+        ..quorate_gossip::testing::config(loopback(), announcement)
     })
     .unwrap()
 }
@@ -179,7 +175,7 @@ pub(crate) fn client_of(n: u8) -> Gossip {
 
 /// A router without regular probes, so that the servers see only what the test causes.
 fn router(gossip: &Gossip, hold: Duration) -> Router {
-    let pool = Pool::new(identity(100));
+    let pool = pool(identity(100));
     let (peers, prober) = Peers::new(gossip.clone(), pool.clone());
     tokio::spawn(prober.send_batches());
     let router = Router::new(gossip.clone(), pool, peers, None, hold, &Real);
@@ -350,13 +346,6 @@ async fn write_ends_as_unknown_when_gossip_fails_its_server() {
 }
 
 #[tokio::test]
-async fn token_is_kept_for_a_server_that_gossip_does_not_list() {
-    let (router, caller) = (router(&client(), LONG), ApiCaller::with_token("denied"));
-    let sent = router.encode_for(loopback(), &caller, &write(), true);
-    assert_eq!(protocol::decode_request(&sent.unwrap()).unwrap().1, caller);
-}
-
-#[tokio::test]
 async fn read_moves_on_from_hung_server() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
@@ -383,7 +372,7 @@ async fn mismatched_response_is_error() {
 async fn client_prefers_server_with_leader() {
     for act in [IS_LEADERLESS, IS_CONFUSED] {
         let (gossip, servers) = among(&[act, IS_LED]).await;
-        let (peers, prober) = Peers::new(gossip, Pool::new(identity(100)));
+        let (peers, prober) = Peers::new(gossip, pool(identity(100)));
         prefer(&peers, &servers[0]);
         let mut reason = peers.reason();
         tokio::spawn(prober.run_client(watch::channel(false).1));
@@ -396,7 +385,7 @@ async fn client_prefers_server_with_leader() {
 #[tokio::test]
 async fn client_probes_all_servers_then_only_preferred() {
     let (gossip, servers) = among(&[IS_LED, IS_LEADERLESS]).await;
-    let (peers, prober) = Peers::new(gossip.clone(), Pool::new(identity(100)));
+    let (peers, prober) = Peers::new(gossip.clone(), pool(identity(100)));
     prefer(&peers, &servers[0]);
     tokio::spawn(prober.run_client(watch::channel(false).1));
     within(servers[0].asked().wait_for(|asked| *asked >= 4))

@@ -43,7 +43,6 @@ mod tests {
     use bytes::Bytes;
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
-    use quorate_base::host::Storage;
     use quorate_base::types::testing::server;
     use quorate_base::types::{MemberStatus, RaftId};
     use quorate_raft::{Peer, RaftConfig, Transport, TransportError};
@@ -90,7 +89,7 @@ mod tests {
         let own_id = own.says.server().unwrap().raft_id;
         let settings = RaftConfig::default();
         let transport = Arc::new(Seen(seen));
-        let raft = Raft::start(settings, own_id, Storage::Nowhere, transport);
+        let raft = Raft::start(settings, own_id, None, transport, Box::new(|| 0));
         let raft = raft.await.unwrap();
         let (_members, told) = watch::channel(Arc::from([own, other]));
         tokio::spawn(run(told, raft.clone(), raft.view()));

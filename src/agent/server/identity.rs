@@ -122,7 +122,7 @@ impl Starting {
         // Reading the log takes as long as starting raft, so do it only if the owner is in doubt.
         let in_doubt = found.log == Log::Used && found.owner != Some(Owner::Node(self.node_id));
         let path = dir.location().filter(|_| in_doubt);
-        if let Some(Ok(stored)) = path.map(|path| offline::look_at(path, id)) {
+        if let Some(Ok(stored)) = path.map(|path| offline::look(path, id)) {
             if stored.last.is_none() && stored.term == 0 {
                 found.log = Log::Empty;
             }

@@ -65,7 +65,7 @@ pub(crate) fn recall(dir: &DataDir, clock: &Clock) -> Result<(), AgentError> {
 /// Whether this server is the only voter, so that it cannot have missed anything. Returns false if
 /// the raft data cannot be read.
 fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
-    let stored = dir.path().map(|path| offline::look(path, own));
+    let stored = dir.location().map(|location| offline::look(location, own));
     stored.is_some_and(|stored| stored.is_ok_and(|stored| stored.voters() == BTreeSet::from([own])))
 }
 

@@ -4,10 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::datadir::DataDir;
 use quorate_base::log::warn;
-use quorate_base::types::{chain, short_list};
+use quorate_base::types::{Warning, WarningCode, chain, short_list};
 use quorate_config::LoadedFiles;
 use tokio::time::timeout;
 

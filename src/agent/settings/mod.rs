@@ -6,16 +6,16 @@
 pub(crate) mod auto_reload;
 pub(crate) mod changed_files;
 pub(crate) mod moving;
+pub(crate) mod outcome;
 
-use std::fmt;
 use std::sync::Arc;
 
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::open_regular;
 use quorate_base::log::{error, info, warn};
 use quorate_base::tls::{ClusterSecret, Tls};
-use quorate_config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use quorate_base::types::{Warning, WarningCode};
+use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use quorate_gossip::{Gossip, Keys};
 use quorate_server::enrol::{Issuer, Rules};
 use tokio::sync::mpsc::error::TrySendError;
@@ -24,37 +24,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::membership::gossip_keys;
 
 /// The callbacks that a running agent uses to reload its configuration and change the log level.
-pub struct Reload {
+pub struct Reloader {
     /// Reads all configuration sources again. The error lists every problem found.
     pub load: Box<dyn Fn() -> Result<Config, String> + Send + Sync>,
     /// Sets the log level.
     pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
-}
-
-impl fmt::Debug for Reload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reload").finish_non_exhaustive()
-    }
-}
-
-/// Like [`Reload`], with all settings.
-pub struct Reloader {
-    pub load: Box<dyn Fn() -> Result<AgentConfig, String> + Send + Sync>,
-    pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
-}
-
-impl From<Reload> for Reloader {
-    fn from(
-        Reload {
-            load,
-            set_log_level,
-        }: Reload,
-    ) -> Self {
-        Self {
-            load: Box::new(move || load().map(AgentConfig::from)),
-            set_log_level,
-        }
-    }
 }
 
 /// Maximum number of queued reload requests. It slightly exceeds the number of API connections that
@@ -67,7 +41,7 @@ pub(crate) type ReloadRequest = oneshot::Sender<Result<(), String>>;
 /// The current settings, and the queue of reload requests.
 #[derive(Debug)]
 pub(crate) struct Settings {
-    now: watch::Sender<Arc<AgentConfig>>,
+    now: watch::Sender<Arc<Config>>,
     reload_requests: mpsc::Sender<ReloadRequest>,
     tls: Tls,
     /// The certificates of the API.
@@ -84,7 +58,7 @@ impl Settings {
     /// Creates the settings and the receiver for reload requests. `tls` holds the certificates of
     /// the server port, and `https` those of the API.
     pub(crate) fn new(
-        config: AgentConfig,
+        config: Config,
         tls: Tls,
         https: Tls,
         gossip: Gossip,
@@ -109,7 +83,7 @@ impl Settings {
     }
 
     /// The current settings.
-    pub(crate) fn now(&self) -> Arc<AgentConfig> {
+    pub(crate) fn now(&self) -> Arc<Config> {
         Arc::clone(&self.now.borrow())
     }
 
@@ -119,7 +93,7 @@ impl Settings {
     }
 
     /// Subscribes to changes of the settings.
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<AgentConfig>> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Config>> {
         self.now.subscribe()
     }
 
@@ -156,6 +130,21 @@ impl Settings {
         });
         self.warnings.set(WarningCode::ReloadFailed, warning);
         applied
+    }
+
+    /// Fails if the last reload has found a change that it could not apply.
+    pub(crate) fn all_applied(&self) -> Result<(), String> {
+        let mut warnings = self.warnings.now();
+        if let Some(unusable) = warnings.remove(&WarningCode::SecretFileUnusable) {
+            return Err(format!("{}; any other change is applied", unusable.line));
+        }
+        let warning = warnings.remove(&WarningCode::RestartNeeded);
+        warning.map_or(Ok(()), |it| {
+            Err(format!(
+                "{}, so restart the agent; any other change is applied",
+                it.line
+            ))
+        })
     }
 
     fn apply(&self, reload: &Reloader) -> Result<(), String> {
@@ -215,19 +204,26 @@ impl Settings {
 
     /// Whether the secret file differs from the one that this server has started with. An unusable
     /// one only raises a warning, because the running server does not need it.
-    fn has_other_secret(&self, next: &AgentConfig) -> bool {
+    fn has_other_secret(&self, next: &Config) -> bool {
         let Some((path, used)) = next.secret.file.as_ref().zip(self.tls.secret()) else {
             return false;
         };
         let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
-        let read = file.and_then(ClusterSecret::read);
+        let read = file.and_then(ClusterSecret::read).and_then(|read| {
+            let is_related = read
+                .backup_secrets()
+                .any(|it| used.backup_secrets().any(|own| own == it));
+            is_related
+                .then_some(read)
+                .ok_or_else(|| "belongs to another cluster".to_owned())
+        });
         let warning = read.as_ref().err().map(|why| {
             Warning::new(
                 format!(
                     "a restart would fail: the secret file {} {why}",
                     path.display()
                 ),
-                "Put a copy of the file there, and run `quorate reload`. To keep the file off the \
+                "Put a copy of the cluster's file there, and run `quorate reload`. To keep the file off the \
                  disk, use `secure_join.secret_command`.",
             )
         });
@@ -259,7 +255,7 @@ impl Settings {
     }
 }
 
-fn warn_of_unmet_needs(warnings: &Warnings, config: &AgentConfig) {
+fn warn_of_unmet_needs(warnings: &Warnings, config: &Config) {
     let advice = "Add what is missing, rename or move a skipped file, or remove what has no effect. Then reload the agent (`systemctl reload quorate`); it warns if it needs a restart.";
     let lines = &config.without_effect;
     let warning = (!lines.is_empty()).then(|| Warning::new(lines.join("; "), advice));
@@ -267,25 +263,27 @@ fn warn_of_unmet_needs(warnings: &Warnings, config: &AgentConfig) {
 }
 
 /// Takes the settings that are marked `is_reloaded` from `next`. Keep both in sync.
-fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> AgentConfig {
+fn reloaded(before: &Config, next: Config, has_new_keys: bool) -> Config {
     let (mut enrolment, admits) = (before.enrolment.clone(), next.enrolment);
     enrolment.secure_join.rules = admits.secure_join.rules;
     enrolment.secure_join.allow_tokens = admits.secure_join.allow_tokens;
     enrolment.secure_join.certificate_ttl = admits.secure_join.certificate_ttl;
     enrolment.auto_encrypt.allow_tls = admits.auto_encrypt.allow_tls;
     enrolment.auto_config.authorization = admits.auto_config.authorization;
-    let (without_effect, files) = (next.without_effect, next.files);
-    let (dns_cache, rates, acl, next) = (next.dns_cache, next.rates, next.acl, next.base);
     let acl = AclConfig {
-        tokens: acl.tokens,
+        tokens: next.acl.tokens,
         ..before.acl.clone()
     };
-    let mut base = Config {
+    let mut config = Config {
+        acl,
+        enrolment,
+        rates: next.rates,
+        without_effect: next.without_effect,
+        files: next.files,
         log_level: next.log_level,
         node_meta: next.node_meta,
         definitions: next.definitions,
         tls: next.tls,
-        tls_extras: next.tls_extras,
         discard_check_output: next.discard_check_output,
         enable_agent_tls_for_checks: next.enable_agent_tls_for_checks,
         dns: DnsConfig {
@@ -293,40 +291,25 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
             port: before.dns.port,
             domain: before.dns.domain.clone(),
             alt_domain: before.dns.alt_domain.clone(),
+            prefer_zone: before.dns.prefer_zone,
+            prefer_zone_min: before.dns.prefer_zone_min,
             ..next.dns
         },
         http: HttpConfig {
             max_conns_per_client: next.http.max_conns_per_client,
             ..before.http.clone()
         },
-        ..before.base.clone()
+        ..before.clone()
     };
     if has_new_keys {
-        (base.encrypt, base.encrypt_accept) = (next.encrypt, next.encrypt_accept);
+        (config.encrypt, config.encrypt_accept) = (next.encrypt, next.encrypt_accept);
     }
-    AgentConfig {
-        base,
-        has_retry_interval: before.has_retry_interval,
-        dns_cache,
-        gossip_lan: before.gossip_lan,
-        acl,
-        secret: before.secret.clone(),
-        wan: before.wan.clone(),
-        rates,
-        audit: before.audit.clone(),
-        cloud: before.cloud.clone(),
-        backup: before.backup.clone(),
-        enrolment,
-        without_effect,
-        lacks_interface: before.lacks_interface,
-        picks_address: before.picks_address,
-        files,
-    }
+    config
 }
 
 /// A reloaded configuration, together with its gossip keys and TLS certificates.
 struct Loaded {
-    next: AgentConfig,
+    next: Config,
     keys: Option<Keys>,
     rpc: Tls,
     https: Tls,

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::warnings::{TICK, Warnings};
-use quorate_autojoin::why::WarningCode;
 use quorate_base::host::{Host as _, Real, interface_of, run_blocking};
 use quorate_base::log::{info, warn};
-use quorate_config::{AgentConfig, ApiPlace};
+use quorate_base::types::WarningCode;
+use quorate_config::{ApiPlace, Config};
 use tokio::time::Instant;
 
 use crate::address::local_addresses;
@@ -56,7 +56,7 @@ struct OwnAddress {
 }
 
 impl OwnAddress {
-    fn all(config: &AgentConfig) -> [Self; 3] {
+    fn all(config: &Config) -> [Self; 3] {
         [
             config.advertise_addr,
             config.bind_addr,
@@ -83,10 +83,10 @@ impl OwnAddress {
 
 /// Returns once an address of `running` is gone, and the settings give a replacement for it.
 pub(crate) async fn settings_after_move(
-    running: Arc<AgentConfig>,
+    running: Arc<Config>,
     warnings: Warnings,
     reload: &Arc<Reloader>,
-) -> Box<AgentConfig> {
+) -> Box<Config> {
     let before = OwnAddress::all(&running);
     let mut all = local_addresses().into_iter();
     let advertised = all.find(|own| own.ip == running.advertise_addr);
@@ -131,12 +131,12 @@ fn is_move(before: &[OwnAddress], after: &[OwnAddress]) -> bool {
 
 /// A restart that cannot bind would end the process. A setting may still name the old address, and
 /// the kernel withholds a new IPv6 address while it checks for duplicates.
-pub(crate) fn can_listen(config: &AgentConfig) -> bool {
+pub(crate) fn can_listen(config: &Config) -> bool {
     unbindable(config).next().is_none()
 }
 
 /// The addresses in the settings on which the agent cannot listen now.
-pub(crate) fn unbindable(config: &AgentConfig) -> impl Iterator<Item = IpAddr> {
+pub(crate) fn unbindable(config: &Config) -> impl Iterator<Item = IpAddr> {
     let mut ips = vec![config.bind_addr, config.gossip_bind().ip()];
     if config.dns.port.is_some() {
         ips.extend(&config.dns.addrs);

@@ -9,7 +9,7 @@ use quorate_autojoin::autopilot::{Candidate, Outlook, Peer, next_leader};
 use quorate_base::log::{info, warn};
 use quorate_gossip::members::alive_servers;
 use quorate_raft::{Raft, TransferError};
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 use quorate_server::serve::stopping::draining_servers;
 
 use crate::components::Components;
@@ -19,11 +19,10 @@ use crate::server::autopilot::peers;
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Components {
-    /// Whether the server at `addr` could store a backup now. One before 0.8 cannot be asked.
+    /// Whether the server at `addr` could store a backup now.
     pub(super) async fn reaches_store(&self, addr: SocketAddr, limit: Duration) -> bool {
         let pool = self.router.pool();
-        upgrade::server_runs(upgrade::V0_8, addr, &self.gossip.servers())
-            && call::check_store().send(pool, addr, limit).await.is_ok()
+        call::check_store().send(pool, addr, limit).await.is_ok()
     }
 
     /// Lets a voter lead that reaches the store, if this leader does not. A store that is down for all,

@@ -120,7 +120,14 @@ impl Stopped<'_> {
         {
             return Ok(());
         }
-        let mut upload = Upload::new(state, raft, components.clock.now_ms(), &stores.keys).await?;
+        let mut upload = Upload::new(
+            state,
+            raft,
+            &components.gossip,
+            components.clock.now_ms(),
+            &stores.keys,
+        )
+        .await?;
         let mut committed = position(&raft.shared_state(), raft);
         (upload.position.term, committed.term) = (Some(term), Some(term));
         upload.committed = (committed != upload.position).then_some(committed);

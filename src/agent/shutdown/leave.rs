@@ -21,7 +21,7 @@ use quorate_base::log::{info, warn};
 use quorate_base::types::{MemberStatus, RaftId, Reason, chain, short_list};
 use quorate_http::NodeError;
 use quorate_raft::Raft;
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::components::Components;
@@ -319,8 +319,7 @@ impl Components {
     /// its configuration only once that is committed.
     async fn leads_without(&self, addr: SocketAddr, own: RaftId) -> bool {
         let caller = ApiCaller {
-            // Earlier versions cannot decode a request that names its caller.
-            is_server: !upgrade::server_lacks(upgrade::V0_3, addr, &self.gossip.servers()),
+            is_server: true,
             ..ApiCaller::default()
         };
         let asked = call::raft_configuration(false).send_for(

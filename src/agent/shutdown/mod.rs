@@ -1,5 +1,6 @@
 //! The ways in which an agent ends in order: it leaves, it is removed, or it only stops.
 
+pub(crate) mod default_deny;
 mod handover;
 mod last_backup;
 mod leave;

@@ -7,7 +7,7 @@ use quorate_autojoin::autopilot::{Outlook, voters_to_keep};
 use quorate_base::log::warn;
 use quorate_gossip::members::alive_servers;
 use quorate_raft::{Raft, TransferError};
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::components::Components;
@@ -72,9 +72,7 @@ impl Components {
 
     async fn tell_leader(&self, raft: &Raft) {
         let status = raft.status();
-        if let Some((_, leader)) = status.leader.filter(|(id, _)| *id != status.id)
-            && !upgrade::server_lacks(upgrade::V0_6, leader.rpc_addr, &self.gossip.servers())
-        {
+        if let Some((_, leader)) = status.leader.filter(|(id, _)| *id != status.id) {
             let pool = self.router.pool();
             let told = call::stopping(status.id).send(pool, leader.rpc_addr, CONFIRM_TIMEOUT);
             let _the_caller_looks_at_the_votes = told.await;

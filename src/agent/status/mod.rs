@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_api::warnings::{LIVE_WITHIN, Warnings, is_settling, log_readiness};
-use quorate_autojoin::why::{Finding, Listing, Readiness, Report, Source};
+use quorate_autojoin::why::{Finding, Readiness, Report, Source};
 use quorate_base::host::lock;
 use quorate_base::types::Reason;
 use tokio::sync::watch;
@@ -129,7 +129,7 @@ impl Why {
     }
 
     /// Returns the agent's readiness and the status of each join source, such as a `retry_join` or
-    /// `start_join` entry.
+    /// `start_join` entry. The caller adds the bootstrap's progress and the open addresses.
     pub(crate) fn report(&self) -> Report {
         let shown = self.shown.borrow().clone();
         Report {
@@ -139,22 +139,17 @@ impl Why {
             is_live: self.is_live(),
             sources: self.sources(),
             said: shown.said,
+            findings: self.findings(),
+            warnings: self.warnings.now(),
+            founding: None,
+            open_api: Vec::new(),
+            protection: String::new(),
         }
     }
 
     pub(crate) fn sources(&self) -> Vec<Source> {
         let statuses = self.source_statuses.borrow();
         statuses.iter().map(SourceStatus::now).collect()
-    }
-
-    /// Returns the result of the last successful lookup for each join source, such as a
-    /// `retry_join` entry.
-    pub(crate) fn listings(&self) -> Vec<Option<Listing>> {
-        self.source_statuses
-            .borrow()
-            .iter()
-            .map(SourceStatus::listing)
-            .collect()
     }
 
     /// Waits until the agent's readiness, a warning or the status of a `retry_join` entry changes.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::poll;
-use quorate_api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
+use quorate_api::{ApiCaller, Consistency, Criteria, Node as _, Select, Selection, query};
 use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::types::{ClusterId, Health, Service, SessionId, chain};
 use quorate_config::testing::dev_config;
@@ -22,7 +22,7 @@ async fn server() -> Agent {
     let mut min_index = None;
     loop {
         let found = agent
-            .source()
+            .backend()
             .select(&ApiCaller::default(), select(&own, min_index))
             .await;
         match found {
@@ -65,16 +65,16 @@ fn web(port: u16, tag: &str, status: Health) -> Command {
 async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_that_it_names() {
     use quorate_server::protocol::wan::Target;
     use quorate_server::protocol::{Request, Response, decode, encode_request_to};
-    use quorate_server::rpc::{Identity, Pool};
+    use quorate_server::rpc::{self, Identity};
 
     let agent = server().await;
     agent.wait_until_ready().await;
-    let says = agent.node().own().says;
+    let says = agent.backend().own().says;
     let own = says.cluster.unwrap();
     let other = ClusterId::new(2);
     let name = "s2".parse().unwrap();
     let none = tokio::sync::watch::channel(None).1;
-    let pool = Pool::new(Identity::new(
+    let pool = rpc::testing::pool(Identity::new(
         says.node_id,
         name,
         "dc2".parse().unwrap(),
@@ -117,17 +117,17 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
 #[tokio::test]
 async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
     use quorate_server::protocol::{Request, encode_request};
-    use quorate_server::rpc::{Identity, Pool};
+    use quorate_server::rpc::{self, Identity};
 
     let agent = server().await;
-    let says = agent.node().own().says;
+    let says = agent.backend().own().says;
     let write = Request::Write(set("a", "b", None));
     let payload = encode_request(true, &ApiCaller::default(), &write).unwrap();
     for (generation, is_served) in [(says.generation - 1, false), (says.generation, true)] {
         let name = says.name.clone();
         let none = tokio::sync::watch::channel(None).1;
         let identity = Identity::new(says.node_id, name, says.datacenter.clone(), none);
-        let pool = Pool::new(identity.in_life(generation));
+        let pool = rpc::testing::pool(identity.in_life(generation));
         let to = says.server().unwrap().rpc_addr;
         let answer = pool
             .call(to, payload.clone(), Duration::from_secs(20))
@@ -140,8 +140,8 @@ async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
 #[tokio::test]
 async fn blocking_reads_wake_only_for_data_that_they_show() {
     let agent = server().await;
-    let node = agent.node();
-    let source = agent.source();
+    let node = agent.backend();
+    let source = agent.backend();
     let caller = ApiCaller::default();
     let filter = |text: &str| Criteria {
         filter: text.to_owned(),
@@ -201,8 +201,8 @@ async fn blocking_reads_wake_only_for_data_that_they_show() {
 #[tokio::test]
 async fn equal_blocking_reads_of_different_callers_share_one_computation() {
     let agent = server().await;
-    let node = agent.node();
-    let source = agent.source();
+    let node = agent.backend();
+    let source = agent.backend();
     for n in 0..300 {
         node.apply(set(&format!("k/{n}"), "v", None)).await.unwrap();
     }
@@ -228,7 +228,7 @@ async fn equal_blocking_reads_of_different_callers_share_one_computation() {
 #[tokio::test]
 async fn lock_delay_holds_while_the_end_of_the_session_is_being_committed() {
     let agent = server().await;
-    let node = agent.node();
+    let node = agent.backend();
     node.apply(on_node("a", None, Vec::new())).await.unwrap();
     for id in 1..=3 {
         node.apply(session(id, "a", &[], false)).await.unwrap();
@@ -247,7 +247,7 @@ async fn lock_delay_holds_while_the_end_of_the_session_is_being_committed() {
 #[tokio::test]
 async fn transaction_with_oversized_results_is_refused_before_it_writes() {
     let agent = server().await;
-    let node = agent.node();
+    let node = agent.backend();
     node.apply(set("k/large", &"x".repeat(1 << 20), None))
         .await
         .unwrap();
@@ -304,14 +304,14 @@ async fn raft_message_with_a_client_or_node_certificate_is_refused() {
             tls.as_str(),
             "--bind=127.0.0.1",
             "--serf-lan-port=0",
-            "--http-port=0",
+            "--http-port=auto",
             "--dns-port=-1",
         ];
         let agent = Agent::with_flags(&[&common[..], flags].concat()).await;
         agent.wait_until_ready().await;
         agent
     };
-    let issues = "--hcl=auto_encrypt { allow_tls = true }";
+    let issues = r#"--hcl=auto_encrypt { allow_tls = true } acl { default_policy = "deny" tokens { initial_management = "root" } }"#;
     let mutual = format!("verify_incoming = true {}", own("server"));
     let server = start(&["--dev", "--node=s", "--server-port=0", issues], &mutual).await;
     let to = server.leader().await.unwrap();
@@ -321,7 +321,8 @@ async fn raft_message_with_a_client_or_node_certificate_is_refused() {
         let node = format!("--node={name}");
         let data = format!("--data-dir={}", path(name));
         let enrols = format!("--hcl=auto_encrypt {{ tls = {enrols} }}");
-        let flags = [&join, &port, &node, &data, &enrols].map(String::as_str);
+        let token = r#"--hcl=acl { tokens { agent = "root" } }"#.to_owned();
+        let flags = [&join, &port, &node, &data, &enrols, &token].map(String::as_str);
         let client = start(&flags, &tls).await;
         let message = RaftMessage {
             cluster: ClusterId::new(1),
@@ -353,7 +354,7 @@ async fn dns_lookup_that_began_before_the_agent_had_a_token_fails_instead_of_fin
         ];
         let agent = Agent::with_flags(&[&ports[..], &["--dev", &acl]].concat()).await;
         agent.wait_until_ready().await;
-        let source = agent.source();
+        let source = agent.backend();
         let operator = ApiCaller::with_token(root);
         let mut min_index = None;
         loop {

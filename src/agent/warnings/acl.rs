@@ -1,5 +1,4 @@
-//! Warns when the servers refuse the agent's own work, and when ACLs are not enforced yet, differ
-//! between servers, or are not copied from the primary datacenter.
+//! Warns when the servers refuse the agent's own work, and when ACLs are not enforced yet.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -7,17 +6,12 @@ use std::sync::Arc;
 use quorate_api::fleet::REPORT_INTERVAL;
 use quorate_api::warnings::TICK;
 use quorate_api::{AccessControl as _, ErrorKind, NodeError, Resolution};
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, Secret, TokenSetting};
+use quorate_base::acl::{ApiCaller, Level, Resource, Rule, Secret, TokenSetting};
 use quorate_base::host::every;
-use quorate_base::log::warn;
-use quorate_base::types::{Reason, join_with, short_list};
-use quorate_raft::Status;
-use quorate_server::serve::acl::agreement;
+use quorate_base::types::{Reason, Warning, WarningCode, join_with, short_list};
 use tokio::time::sleep;
 
 use crate::components::Components;
-use crate::error::{AgentError, End};
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
@@ -33,13 +27,22 @@ pub(crate) async fn run(components: Arc<Components>) {
         if let Ok(warning) = dns(&components).await {
             warnings.set(WarningCode::AclDnsDenied, warning);
         }
-        compare_policies(&components).await;
     }
 }
 
 pub(super) fn sync_refused(components: &Components) -> Option<Warning> {
     let advice = "Remove that cause on a server. This agent tries again by itself.";
     Some(Warning::new(components.services.refused()?, advice))
+}
+
+pub(super) fn not_writable(components: &Components) -> Option<Warning> {
+    components.services.is_locked_out().then(|| {
+        Warning::new(
+            "the servers refuse this agent's tokens, so the catalog cannot follow the health of its services",
+            "Give it valid tokens. Until then, the leader takes those services out of DNS that have a \
+             healthy instance elsewhere.",
+        )
+    })
 }
 
 pub(super) fn not_enforced(components: &Components) -> Option<Warning> {
@@ -52,8 +55,7 @@ pub(super) fn not_enforced(components: &Components) -> Option<Warning> {
     })
 }
 
-/// A service that has lost its grant stays in the catalog until it changes. So this also asks what the
-/// next write would need.
+/// Also names the services of the files that have no grant, before their first write has failed.
 async fn sync_denied(components: &Components) -> Result<Option<Warning>, NodeError> {
     let (access, tokens) = (&components.access, &components.access.tokens);
     let issued = tokens.issued();
@@ -105,6 +107,9 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
                 Err(_no_answer) => break,
             };
         }
+        if why.said().reason == Reason::Ready && Box::pin(has_lost_agent_token(&components)).await {
+            components.services.look_again();
+        }
         in_use.retain(|(_, token)| unknown.contains(token));
         let warning = (!in_use.is_empty()).then(|| {
             let names = short_list(in_use.iter().map(|(name, _)| name));
@@ -119,6 +124,20 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
         why.warnings.set(WarningCode::AclTokenUnknown, warning);
         unknown = in_use.into_iter().map(|(_, token)| token).collect();
     }
+}
+
+/// Whether the agent's token is gone, and its sync has not noticed that because nothing has changed.
+async fn has_lost_agent_token(components: &Components) -> bool {
+    let caller = components
+        .access
+        .identify(&ApiCaller::of(TokenSetting::Agent));
+    !caller.is_anonymous()
+        && !components.services.is_agent_token_refused()
+        && (components
+            .access
+            .authorizer(caller, Resolution::Cached)
+            .await)
+            .is_err_and(|error| error.kind() == ErrorKind::UnknownToken)
 }
 
 pub(super) fn name_held(components: &Components) -> Option<Warning> {
@@ -137,65 +156,12 @@ pub(super) fn name_held(components: &Components) -> Option<Warning> {
     ))
 }
 
-/// Warns about servers with another default policy, and stops a server that would open its cluster.
-async fn compare_policies(components: &Components) -> Option<()> {
-    let guard = components.router.local()?.guard();
-    let found = guard
-        .compare(&components.gossip, components.router.pool())
-        .await?;
-    if found.must_stop {
-        // If the record cannot be written, the next start ends here too.
-        drop(components.dir.work(agreement::remember_deny).await);
-        let end = End::Failed(AgentError::AclPolicyMissing.to_string());
-        let _already_ending = components.end.try_send(end);
-    }
-    if found.must_not_lead {
-        hand_over(components).await;
-    }
-    let words = |policy| match policy {
-        None => "enforces no ACLs",
-        Some(DefaultPolicy::Allow) => "allows by default",
-        Some(DefaultPolicy::Deny) => "denies by default",
-    };
-    let others = found.different.iter();
-    let others: Vec<_> = others
-        .map(|server| format!("{} {}", server.name, words(server.policy)))
-        .collect();
-    let warning = (!others.is_empty()).then(|| {
-        Warning::new(
-            format!(
-                "this server {}, but {}",
-                words(found.own),
-                others.join(", ")
-            ),
-            "Give all servers the same `acl.enabled` and `acl.default_policy`. Until then, the \
-             most permissive one serves its copy of the data.",
-        )
-    });
-    let warnings = &components.why.warnings;
-    warnings.set(WarningCode::AclPoliciesDiffer, warning);
-    Some(())
-}
-
-/// If this server leads, hands the leadership to a voter that enforces ACLs.
-async fn hand_over(components: &Components) -> Option<()> {
-    let (raft, guard) = (components.raft()?, components.router.local()?.guard());
-    let status = Some(raft.status()).filter(Status::is_leader)?;
-    let to = status.voters().find(|it| {
-        it.last_answer.is_some_and(|ago| ago < TICK)
-            && guard.is_enforced_at(it.peer.node_id) == Some(true)
-    })?;
-    warn!(target: "agent.acl", to = to.peer.name,
-        "handing leadership over: the cluster denies by default, but this server enforces no ACLs");
-    raft.transfer_leader(Some(to.id)).await.ok()
-}
-
 async fn dns(components: &Components) -> Result<Option<Warning>, NodeError> {
-    let Some(selection) = components.denied_lookup.recently_emptied() else {
+    let Some((setting, selection)) = components.denied_lookup.recently_emptied() else {
         return Ok(None);
     };
     let (access, tokens) = (&components.access, &components.access.tokens);
-    let caller = access.identify(&ApiCaller::of(TokenSetting::Dns));
+    let caller = access.identify(&ApiCaller::of(setting));
     let is_enrolled = components.joiner.is_some() && tokens.issued().is_some();
     let token = if is_enrolled && tokens.now().dns.is_none() {
         "this node's token is not used, because it may not read `node_prefix \"\"` and \
@@ -219,13 +185,20 @@ async fn dns(components: &Components) -> Result<Option<Warning>, NodeError> {
             format!("{token} needs the rule {missing}")
         }
     };
+    if setting == TokenSetting::RemoteDns && tokens.now().dns == tokens.issued() {
+        return Ok(Some(Warning::new(
+            "a DNS lookup from another machine was refused, because this server's own token answers only loopback",
+            "If that machine may look up all names, add its network to `dns_config.trusted_cidrs` and \
+             reload. To limit what it sees, set `acl.tokens.dns` instead.",
+        )));
+    }
     let joiner = components.joiner.as_ref().filter(|_| is_enrolled);
     let advice = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
     Ok(Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),
         advice.as_deref().unwrap_or(
             "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
-             it with `quorate acl set-agent-token dns`, and as `acl.tokens.dns` for the next start.",
+             it with `quorate acl set-agent-token dns`.",
         ),
     )))
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::warnings::PROBE_INTERVAL;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::CLOCK_TOLERANCE_MS;
 use quorate_base::log::warn;
 use quorate_base::types::short_list;
+use quorate_base::types::{Warning, WarningCode};
 use quorate_raft::Status;
 use quorate_server::protocol::{Time, call};
 use tokio::time::{Instant, sleep};

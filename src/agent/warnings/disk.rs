@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_api::warnings::PROBE_INTERVAL;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::every;
 use quorate_base::telemetry::series;
+use quorate_base::types::{Warning, WarningCode};
 use quorate_raft::Raft;
 use tokio::time::Instant;
 

@@ -6,11 +6,10 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_api::warnings::SETTLING_TIME;
-use quorate_autojoin::why::{Warning, WarningCode, loopback_warning};
-use quorate_base::types::Announcement;
+use quorate_autojoin::why::loopback_warning;
+use quorate_base::types::{Announcement, Warning, WarningCode};
 use quorate_gossip::members::other_servers;
 use quorate_gossip::{Counters, Gossip};
-use quorate_server::protocol::upgrade;
 use tokio::time::Instant;
 
 use crate::components::Components;
@@ -108,8 +107,7 @@ fn address_gone(own: &Announcement, ip: IpAddr) -> Warning {
 /// Whether a server is known that connects to every new member, as `members` does.
 fn expects_call(gossip: &Gossip, own: &Announcement) -> bool {
     let members = gossip.servers();
-    let mut servers = other_servers(&members, own.node_id);
-    servers.any(|server| upgrade::runs(upgrade::V0_3, &server.says))
+    other_servers(&members, own.node_id).next().is_some()
 }
 
 fn unreachable(own: &Announcement, is_deaf: bool) -> Warning {

@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::tls::Fault;
-use quorate_base::types::{MemberStatus, Reason, short_list};
+use quorate_base::types::{MemberStatus, Reason, Warning, WarningCode, short_list};
 use quorate_gossip::ConflictKind;
 
 use crate::components::Components;
@@ -27,6 +26,10 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
     {
         let cause = "it has no gossip key, and no `secure_join` block to get one";
         causes.insert(addr.ip().to_canonical(), cause.to_owned());
+    }
+    if let Some(ip) = components.gossip.trust().refused(counts_for) {
+        let cause = "its address is not admitted: run `quorate join` with it here, or see `serf_lan_allowed_cidrs`";
+        causes.insert(ip, cause.to_owned());
     }
     for failure in components.tls.troubles(counts_for) {
         if failure.is_caller && matches!(failure.fault, Fault::Ours(_)) {

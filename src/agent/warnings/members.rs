@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use quorate_api::warnings::{PROBE_INTERVAL, TICK};
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::every;
-use quorate_base::types::{Member, MemberStatus, NodeId, short_list};
+use quorate_base::types::{Member, MemberStatus, NodeId, Warning, WarningCode, short_list};
 use quorate_gossip::Roster;
 use tokio::time::{Instant, timeout};
 

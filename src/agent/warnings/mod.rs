@@ -20,10 +20,12 @@ use std::sync::Arc;
 
 use quorate_api::Reader;
 use quorate_api::warnings::TICK;
-use quorate_autojoin::why::{Warning, WarningCode as Code};
 use quorate_base::host::every;
+use quorate_base::types::Warning;
+use quorate_base::types::WarningCode as Code;
 use quorate_server::enrol::Issuer;
 
+use self::mistakes::versions;
 use crate::components::Components;
 
 /// Judges the agent's present state, without input, output or a memory of its own.
@@ -35,7 +37,8 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::SameAddress,         mistakes::same_address),
     (Code::OtherCluster,        mistakes::other_cluster),
     (Code::SeveralBootstrap,    mistakes::several_bootstrap),
-    (Code::ServerTooOld,        mistakes::too_old),
+    (Code::ServerTooOld,        versions::old_servers),
+    (Code::AgentTooOld,         versions::old_agents),
     (Code::ClientsHeld,         mistakes::held_clients),
     (Code::Unencrypted,         mistakes::unencrypted),
     (Code::CertificateExpiring, mistakes::expiring),
@@ -55,6 +58,8 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::DuplicateAgents,     joining::duplicates),
     (Code::NodeNameHeld,        acl::name_held),
     (Code::SyncRefused,         acl::sync_refused),
+    (Code::CatalogNotWritable,  acl::not_writable),
+    (Code::ServerNotAdmitted,   |agent| agent.server.as_ref()?.admission.warning()),
     (Code::AclNotEnforced,      acl::not_enforced),
     (Code::NodesWithoutRule,    |agent| issuer(agent)?.missing_rule_warning()),
     (Code::NodesOutsideRule,    |agent| issuer(agent)?.review_warning()),

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::fleet::{NodeReport, REPORT_INTERVAL};
-use quorate_autojoin::why::{ListedWarning, WarningCode};
-use quorate_base::types::{FleetInterval, Reason};
-use quorate_server::protocol::{call, upgrade};
+use quorate_base::types::{FleetInterval, ListedWarning, Reason, WarningCode};
+use quorate_server::protocol::call;
 use tokio::time::{Instant, sleep};
 
 use crate::components::Components;
@@ -82,11 +81,9 @@ async fn send(components: &Components, report: NodeReport) -> bool {
         return false;
     };
     let call = call::report(report.bounded());
-    !upgrade::has_server_before(upgrade::V0_7, &components.gossip.servers())
-        && call
-            .send(components.router.pool(), server.addr, TIMEOUT)
-            .await
-            .is_ok()
+    call.send(components.router.pool(), server.addr, TIMEOUT)
+        .await
+        .is_ok()
 }
 
 /// The reason of an agent that is stuck, and its warnings.
@@ -115,10 +112,6 @@ fn problems(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
 }
 
 fn notes(components: &Components) -> Vec<ListedWarning> {
-    // An older leader would count a note as a warning.
-    if upgrade::has_server_before(upgrade::V0_8, &components.gossip.servers()) {
-        return Vec::new();
-    }
     let notes = components.why.warnings.notes().into_iter();
     notes
         .map(|(code, note)| ListedWarning::new(code, note))

@@ -6,8 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_api::warnings::PROBE_INTERVAL;
 use quorate_autojoin::peers::{Probe, Question};
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::types::{FleetInterval, short_list};
+use quorate_base::types::{FleetInterval, Warning, WarningCode, short_list};
 use quorate_gossip::members::other_servers;
 use tokio::time::sleep;
 

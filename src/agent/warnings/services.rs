@@ -3,9 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_api::warnings::PROBE_INTERVAL;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::{every, listening_sockets, run_blocking};
-use quorate_base::types::{Service, short_list};
+use quorate_base::types::{Service, Warning, WarningCode, short_list};
 
 use crate::components::Components;
 

@@ -1,8 +1,7 @@
 //! On a server, warns of trouble in the raft configuration that autopilot may not resolve.
 
 use quorate_autojoin::cloud::{META_CLOUD, META_ZONE, REGION_IS_ZONE};
-use quorate_autojoin::why::Warning;
-use quorate_base::types::{MemberStatus, short_list};
+use quorate_base::types::{MemberStatus, Warning, short_list};
 use quorate_gossip::members::{alive_servers, holder};
 use quorate_raft::{PeerStatus, Raft};
 

@@ -1,9 +1,11 @@
 //! Collects the facts that determine whether the agent is ready, and if not, why.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::why::{Facts, Readiness, Voter};
+use quorate_autojoin::why::{Facts, ProbedServer, Readiness, Voter};
 use quorate_base::types::{Member, MemberStatus, NodeId};
 use quorate_gossip::members::{alive_servers, other_servers};
 use quorate_raft::{Raft, Status};
@@ -50,7 +52,11 @@ impl Gatherer {
             .is_some_and(|status| status.leader.is_some());
         let servers = self.servers(&members);
         let is_registered = *components.registered.borrow();
-        Facts {
+        let own = components.gossip.own();
+        let troubles = components.tls.troubles(Duration::MAX);
+        let mut facts = Facts {
+            name: own.name.to_string(),
+            rpc_addr: own.server().map(|role| role.rpc_addr),
             is_server: status.is_some(),
             leaving: components.why.leaving.borrow().clone(),
             removed: components.why.removed.borrow().clone(),
@@ -68,7 +74,8 @@ impl Gatherer {
                 .is_called_with_another_key(components.gossip.counters().turned_key, is_alone),
             founding: components.bootstrap().map(BootstrapDriver::said),
             voters: status
-                .map(|status| voters(&status, &members))
+                .as_ref()
+                .map(|status| voters(status, &members))
                 .unwrap_or_default(),
             not_calling: components
                 .peers
@@ -81,7 +88,31 @@ impl Gatherer {
             gone: gone(&members),
             told: components.peers.reason().borrow().clone(),
             sources: sources(components),
+            server_ports: self.server_ports(components, &members),
+            reported: components.why.reported.borrow().clone(),
+            has_secret_file: components.tls.secret().is_some(),
+            has_wrong_dates: troubles
+                .first()
+                .is_some_and(|last| last.fault.is_about_dates()),
+            lacks_credentials: components.joiner.is_none()
+                && components.gossip.keys().is_none()
+                && components.tls.has_no_ca(),
+            servers_are_blank: alive_servers(&members)
+                .all(|(server, _)| server.says.cluster.is_none()),
+            disk_error: components.bootstrap().and_then(BootstrapDriver::disk_error),
+            writes_keep_failing: components.peers.write_timeouts() > 1,
+            foreign: foreign(components),
+            warnings: components.why.warnings.now(),
+            ..Facts::default()
+        };
+        for entry in components.why.source_statuses.borrow().iter() {
+            facts.lookups.insert(entry.now().name, entry.notes.clone());
+            facts.timed_out.extend(&entry.timed_out);
         }
+        if let Some((raft, status)) = components.raft().zip(status) {
+            super::server::add_facts(&mut facts, components, raft, &status);
+        }
+        facts
     }
 
     /// Returns whether this agent is up to date. Every agent must be registered in the catalog. A
@@ -124,6 +155,30 @@ impl Gatherer {
         let servers = other_servers(members, self.own);
         servers.map(|member| member.says.name.to_string()).collect()
     }
+
+    fn server_ports(
+        &self,
+        components: &Components,
+        members: &[Member],
+    ) -> BTreeMap<String, ProbedServer> {
+        let ports = other_servers(members, self.own).filter_map(|member| {
+            let (role, peers) = (member.says.server()?, &components.peers);
+            let error = peers.table(|table, _| table.failure(role.raft_id));
+            let addr = role.rpc_addr;
+            Some((member.says.name.to_string(), ProbedServer { addr, error }))
+        });
+        ports.collect()
+    }
+}
+
+/// The join addresses of other programs. An agent that was stopping looks the same, so members are
+/// left out.
+fn foreign(components: &Components) -> Vec<SocketAddr> {
+    let members = components.gossip.roster();
+    let statuses = components.why.source_statuses.borrow();
+    let all = statuses.iter().flat_map(|status| &status.foreign);
+    let is_member = |addr| members.iter().any(|it| it.says.gossip_addr == addr);
+    all.copied().filter(|addr| !is_member(*addr)).collect()
 }
 
 /// Detects that the cluster has a leader which cannot connect to this server. Returns a status
@@ -200,7 +255,7 @@ fn sources(components: &Components) -> Vec<quorate_autojoin::why::Source> {
     };
     for source in &mut sources {
         source.refused.retain(|it| {
-            let addr = it.address.parse::<std::net::SocketAddr>();
+            let addr = it.address.parse::<SocketAddr>();
             it.reason != quorate_base::types::Reason::KeyMismatch
                 || !addr.is_ok_and(|addr| issuer.is_awaited_by(addr.ip()))
         });

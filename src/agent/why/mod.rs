@@ -5,16 +5,16 @@
 
 mod arrival;
 mod facts;
-mod observations;
 mod peers;
+mod server;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::warnings::TICK;
-use quorate_autojoin::why::{Readiness, WarningCode, diagnose};
+use quorate_autojoin::why::{Readiness, diagnose};
 use quorate_base::host::every;
-use quorate_base::types::Reason;
+use quorate_base::types::{Reason, WarningCode};
 use quorate_raft::view::RaftView;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -42,19 +42,19 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
     // A ready agent polls only to notice that the leader's server port has stopped responding.
     let mut tick = every(TICK);
     loop {
-        let facts = gatherer.facts(&components);
         let mut enrolment = None;
         if let Some(joiner) = &components.joiner {
             let (reason, warning) = joiner.failure().unzip();
             warnings.set(WarningCode::NotEnrolled, warning);
             enrolment = reason;
         }
-        let mut observations = observations::gather(&components, enrolment);
-        observations.awaited = arrival
+        let mut facts = gatherer.facts(&components);
+        facts.enrolment = enrolment;
+        facts.awaited = arrival
             .as_mut()
             .and_then(|arrival| arrival.awaited(&components.gossip.servers()));
-        let diagnosis = diagnose(&facts, &observations);
-        let stall = observations.stall_warning();
+        let diagnosis = diagnose(&facts);
+        let stall = facts.stall_warning();
         warnings.set(WarningCode::ReplicationStalled, stall);
         publish(&components.why.findings, diagnosis.findings);
         let said = diagnosis.said;

@@ -76,8 +76,7 @@ impl Fetcher {
     pub(super) async fn send(&self, request: Request) -> Result<(StatusCode, Vec<u8>), Failure> {
         let url = request.url().clone();
         let failed = |error: &(dyn Error + 'static)| {
-            let causes = std::iter::successors(Some(error), |error| (*error).source());
-            unavailable(&url, causes.last().unwrap_or(error))
+            unavailable(&url, quorate_base::types::root_cause(error))
         };
         let without_url = |error: reqwest::Error| failed(&error.without_url());
         let client = self.client.get_or_try_init(|| self.build()).await;

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
+use quorate_base::types::{Warning, WarningCode};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

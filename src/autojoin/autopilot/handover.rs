@@ -24,7 +24,6 @@ impl View {
     /// The next step, if a voter is among the `stopping` servers or the leader has no vote. A learner
     /// that takes a vote over does not wait for `server_stabilization_time`, because the voter may not
     /// have that long.
-    #[doc(hidden)]
     pub fn handover(&self, stopping: &BTreeSet<RaftId>, zones: &Zones) -> Option<Handover> {
         let voters = || self.peers.iter().filter(|peer| peer.is_voter);
         let stops = |peer: &&Peer| stopping.contains(&peer.raft_id);
@@ -62,7 +61,6 @@ impl View {
     }
 
     /// The former voters that have caught up, and need not wait for `server_stabilization_time`.
-    #[doc(hidden)]
     pub fn returned(&self, has_been_voter: impl Fn(RaftId) -> bool) -> Vec<Peer> {
         let waits = |peer: &&Peer| !peer.is_voter && !self.stable.contains(&peer.raft_id);
         let is_back = |peer: &&Peer| has_been_voter(peer.raft_id) && self.is_healthy(peer);
@@ -76,7 +74,6 @@ impl View {
 
     /// Makes the `stopping` servers unfit for a promotion. While one of them votes, no other voter
     /// becomes a spare.
-    #[doc(hidden)]
     pub fn disregard(&mut self, stopping: &BTreeSet<RaftId>) {
         self.stable.retain(|id| !stopping.contains(id));
         for peer in &mut self.peers {

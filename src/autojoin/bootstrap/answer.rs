@@ -115,7 +115,7 @@ fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     let agrees = match expectation {
         setting if !setting.is_set() => true,
         Expectation::Servers(expect) => usize::try_from(expect) == Ok(proposal.members.len()),
-        Expectation::Nothing | Expectation::Alone => false,
+        Expectation::Nothing => true,
     };
     if !agrees {
         return Some(No::Expects(expectation));
@@ -127,7 +127,7 @@ fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     if is_named != proposal.has(own.raft_id) || proposal.ballot.proposer == own.raft_id {
         return Some(No::OtherDisk);
     }
-    if !knows_proposer(view, proposal) {
+    if !knows_proposer(view, proposal) || !proposal.members.iter().all(|it| view.admits(it)) {
         return Some(No::Stranger);
     }
     (!view.ledger.has_room(proposal.ballot.proposer, true)).then_some(No::Full)

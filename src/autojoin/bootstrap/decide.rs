@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use quorate_base::types::{ClusterId, NodeName};
 
 use super::{
-    BootstrapState, Contact, Expectation, Ledger, LedgerState, Proposal, Raft, Server, Unseen,
-    View, Waiting, bound,
+    BootstrapState, Contact, Expectation, Ledger, LedgerState, Proposal, Raft, Server, View,
+    Waiting, bound,
 };
 
 /// A server's next bootstrap step. The caller of `decide` must handle every variant.
@@ -91,7 +91,7 @@ type Rule = fn(&View) -> Option<Decision>;
 /// Returns a server's next bootstrap step. `view` is what the server knows about itself and its
 /// peers.
 pub fn decide(view: &View) -> Decision {
-    let rules: [Rule; 13] = [
+    let rules: [Rule; 15] = [
         lost,
         remember,
         resume,
@@ -104,6 +104,8 @@ pub fn decide(view: &View) -> Decision {
         in_progress,
         too_few_blank,
         too_few,
+        unseen,
+        unlisted,
         stand_by,
     ];
     rules
@@ -114,7 +116,7 @@ pub fn decide(view: &View) -> Decision {
 
 /// What would keep this server and all peers in `view` from bootstrapping, once none of them has a
 /// cluster. A server gives up its data for a successor only if nothing would.
-pub fn obstacle_once_blank(mut view: View, unseen: &Unseen) -> Option<Waiting> {
+pub fn obstacle_once_blank(mut view: View) -> Option<Waiting> {
     for peer in view.peers.values_mut() {
         peer.announced = None;
         peer.contact = Contact::Answered;
@@ -124,10 +126,10 @@ pub fn obstacle_once_blank(mut view: View, unseen: &Unseen) -> Option<Waiting> {
             view.own.expectation = peer.expectation;
         }
     }
-    let rules: [Rule; 4] = [not_asked, mismatch, too_few, too_few_blank];
+    let rules: [Rule; 5] = [not_asked, mismatch, too_few, too_few_blank, unseen];
     match rules.iter().find_map(|rule| rule(&view)) {
         Some(Decision::Wait(waiting)) => Some(waiting),
-        _ => unseen.obstacle(&view),
+        _ => None,
     }
 }
 
@@ -204,13 +206,9 @@ fn ask(view: &View) -> Option<Decision> {
 }
 
 /// Waits while servers have different `bootstrap_expect` values (rule 3 of
-/// `docs/internals/one-cluster.md`). As in Consul, a peer started with `-bootstrap` also counts
-/// as a mismatch. The check is skipped if this server was started with `-bootstrap` (rule 10).
+/// `docs/internals/one-cluster.md`).
 fn mismatch(view: &View) -> Option<Decision> {
     let own = view.own.expectation;
-    if own == Expectation::Alone {
-        return None;
-    }
     let others: Vec<(NodeName, Expectation)> = view
         .alive()
         .filter(|peer| peer.expectation.is_set() && peer.expectation != own)
@@ -283,6 +281,27 @@ fn too_few_blank(view: &View) -> Option<Decision> {
     }))
 }
 
+/// Waits while no majority is enough. An unread part of a list may hold any number of servers (rule 5
+/// of `docs/internals/one-cluster.md`). An awaited machine may hold a cluster, and can
+/// still say so (rule 12).
+fn unseen(view: &View) -> Option<Decision> {
+    let partial = view.open_sources.intersection(&view.partial_sources);
+    let sources: Vec<String> = partial.chain(&view.awaited).cloned().collect();
+    (view.is_guarded() && !sources.is_empty()).then_some(Decision::Wait(Waiting::UnknownPeers {
+        silent: Vec::new(),
+        unreached: Vec::new(),
+        sources,
+    }))
+}
+
+/// Keeps a server from founding alone until a provider lists it (rule 10 of
+/// `docs/internals/one-cluster.md`). Of two such servers, the later one then sees the earlier one.
+fn unlisted(view: &View) -> Option<Decision> {
+    let founds_alone = view.is_guarded() && view.own.expectation == Expectation::Servers(1);
+    let source = view.unlisted_by.clone().filter(|_| founds_alone)?;
+    Some(Decision::Wait(Waiting::Unlisted { source }))
+}
+
 /// Waits if another server is supposed to propose the cluster. Among the servers with
 /// `bootstrap_expect`, the server with the lowest node id proposes (rule 6 of
 /// `docs/internals/one-cluster.md`).
@@ -301,20 +320,12 @@ fn stand_by(view: &View) -> Option<Decision> {
 /// with the same view choose the same voters. Every peer that is [in no cluster or bootstrap
 /// attempt](BootstrapState::Blank) is asked, even if it will not be a voter (rule 6 of
 /// `docs/internals/one-cluster.md`).
-///
-/// With `-bootstrap`, there is one voter and no peer is asked (rule 10).
 fn propose(view: &View) -> Decision {
-    let (count, ask) = match view.own.expectation {
-        Expectation::Nothing => return Decision::Wait(Waiting::NotAsked),
-        Expectation::Alone => (1, Vec::new()),
-        Expectation::Servers(expect) => {
-            let blank = view.blank().map(|peer| peer.server.clone());
-            (
-                usize::try_from(expect).unwrap_or(usize::MAX),
-                blank.collect(),
-            )
-        }
+    let Expectation::Servers(expect) = view.own.expectation else {
+        return Decision::Wait(Waiting::NotAsked);
     };
+    let count = usize::try_from(expect).unwrap_or(usize::MAX);
+    let ask = view.blank().map(|peer| peer.server.clone()).collect();
     let mut members: Vec<Server> = candidates(view).take(count).cloned().collect();
     members.sort();
     Decision::Propose(Draft { members, ask })
@@ -328,7 +339,7 @@ fn propose(view: &View) -> Decision {
 fn candidates(view: &View) -> impl Iterator<Item = &Server> {
     let without_setting: BTreeSet<&Server> = view
         .blank()
-        .filter(|peer| !peer.expectation.is_set())
+        .filter(|peer| !peer.expectation.is_set() && view.admits(&peer.server))
         .map(|peer| &peer.server)
         .collect();
     with_same_setting(view).into_iter().chain(without_setting)
@@ -339,7 +350,7 @@ fn candidates(view: &View) -> impl Iterator<Item = &Server> {
 fn with_same_setting(view: &View) -> BTreeSet<&Server> {
     let others = view
         .blank()
-        .filter(|peer| peer.expectation == view.own.expectation)
+        .filter(|peer| peer.expectation == view.own.expectation && view.admits(&peer.server))
         .map(|peer| &peer.server);
     others.chain([&view.own.server]).collect()
 }

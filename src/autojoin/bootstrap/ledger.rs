@@ -214,7 +214,6 @@ impl Ledger {
 
     /// Forgets the clusters that an operator has declared lost, so that they no longer prevent a
     /// bootstrap. Returns `None` if none of them is recorded.
-    #[doc(hidden)]
     pub fn without(&self, lost: &Predecessors) -> Option<Self> {
         let mut next = self.clone();
         next.heard.retain(|cluster| !lost.contains(*cluster));

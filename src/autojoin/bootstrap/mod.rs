@@ -82,8 +82,8 @@
 //! # What it does not do
 //!
 //! Servers that know of disjoint sets of servers create two clusters; no protocol without an
-//! arbiter can prevent that. Also, `-bootstrap` creates a cluster without the consent of other
-//! servers, because the operator explicitly requested it.
+//! arbiter can prevent that. So `bootstrap_expect = 1` without any join source is the operator's
+//! order to create a cluster alone.
 //!
 //! # What the driver must do
 //!
@@ -114,7 +114,6 @@ mod tally;
 mod testing;
 #[cfg(test)]
 mod tests;
-mod unseen;
 mod view;
 mod waiting;
 
@@ -126,6 +125,5 @@ pub use message::{Answer, BootstrapState, Message, No, ProposalStatus, Says};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};
 pub use succession::{Follower, Offer, Predecessors, ReplacementDecision, consider};
 pub use tally::{Aborted, Tally, Verdict};
-pub use unseen::{Unseen, is_ignored_by_restore};
-pub use view::{Contact, Expectation, Own, Peer, Raft, Safety, View};
+pub use view::{Contact, Expectation, Own, Peer, Raft, Safety, View, is_ignored_by_restore};
 pub use waiting::Waiting;

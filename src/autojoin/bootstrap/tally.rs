@@ -10,9 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_base::types::{ClusterId, NodeName, RaftId};
 
 use super::view::length;
-use super::{
-    Answer, Draft, Expectation, Ledger, LedgerState, No, Proposal, Safety, Says, Server, View,
-};
+use super::{Answer, Draft, Ledger, LedgerState, No, Proposal, Safety, Says, Server, View};
 
 /// The responses collected for one bootstrap proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -162,7 +160,6 @@ impl Tally {
     }
 
     /// The state with which the proposer gives up for a reason of its own; `None` if it is over.
-    #[doc(hidden)]
     pub fn given_up(&self, view: &View) -> Option<Ledger> {
         let ballot = self.proposal.ballot;
         self.is_held(view).then(|| view.ledger.with_over(ballot))
@@ -220,13 +217,11 @@ impl Tally {
     /// Each agreeing server sends its own estimate, and the highest is used. Otherwise a proposer
     /// that sees only two of five servers could mistake those two for a majority.
     ///
-    /// With [`Safety::Open`] or `-bootstrap`, only this server's count is used (rules 5 and 10 of
+    /// With [`Safety::Open`], only this server's count is used (rule 5 of
     /// `docs/internals/one-cluster.md`).
     fn electorate(&self, view: &View) -> u64 {
         let own = view.electorate();
-        let asks_nobody =
-            view.own.safety == Safety::Open || view.own.expectation == Expectation::Alone;
-        if asks_nobody {
+        if view.own.safety == Safety::Open {
             return own;
         }
         self.yes.values().copied().fold(own, u64::max)

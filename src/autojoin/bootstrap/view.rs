@@ -31,6 +31,17 @@ pub struct View {
     /// still lead to an unknown server, so it counts like one more address in `unreached` (rule 5
     /// of `docs/internals/one-cluster.md`).
     pub open_sources: BTreeSet<String>,
+    /// The providers whose last answer lacked a part, such as a zone.
+    pub partial_sources: BTreeSet<String>,
+    /// The machines that no majority outvotes, because each may have a cluster and can still say so:
+    /// those that a provider lists as starting, stopped or being deleted, and listed addresses whose
+    /// first join attempt is under way (rule 12 of `docs/internals/one-cluster.md`).
+    pub awaited: BTreeSet<String>,
+    /// A provider whose list lacks this server, if no provider lists it. Such a list is too old to
+    /// show that there is no other server (rule 10).
+    pub unlisted_by: Option<String>,
+    /// The other servers that may get the data and a vote; `None` if all may.
+    pub admitted: Option<BTreeSet<NodeId>>,
     /// Clusters that this server learned of through direct contact with one of their agents.
     ///
     /// Such an agent may be missing from the gossip member list. That happens if the join was
@@ -98,11 +109,9 @@ pub enum Expectation {
     #[default]
     Nothing,
     /// `bootstrap_expect`: create a cluster of this many servers, including this server. The
-    /// maximum is [`MEMBERS_MAX`](super::MEMBERS_MAX). Zero is treated as unset.
+    /// maximum is [`MEMBERS_MAX`](super::MEMBERS_MAX). Zero is treated as unset. `-bootstrap` and `-dev`
+    /// count as 1.
     Servers(u32),
-    /// `-bootstrap` or `-dev`: create a cluster alone (rule 10 of
-    /// `docs/internals/one-cluster.md`).
-    Alone,
 }
 
 /// The `bootstrap_safety` setting: whether unreachable servers can block the bootstrap (rule 5 of
@@ -132,7 +141,43 @@ pub enum Raft {
     Committed,
 }
 
+/// Whether a server leaves `peer` out of its view while it restores from a store that lets only one
+/// successor succeed. A server that has failed before it had a cluster usually counts, because it
+/// may form one behind a partition. Here the store prevents that, and an earlier group of new
+/// servers must not block the next one.
+pub fn is_ignored_by_restore(peer: &Peer, safety: Safety, ledger: &Ledger) -> bool {
+    let is_in_cluster = matches!(
+        peer.last_said,
+        Some(BootstrapState::InCluster(_) | BootstrapState::Heard(_))
+    );
+    let is_member = ledger
+        .bound()
+        .is_some_and(|proposal| proposal.has(peer.server.raft_id));
+    safety != Safety::Strict
+        && peer.status == MemberStatus::Failed
+        && peer.announced.is_none()
+        && !is_in_cluster
+        && !is_member
+}
+
 impl View {
+    /// Whether the operator wants this server to wait for machines that it cannot ask.
+    pub(super) fn is_guarded(&self) -> bool {
+        self.own.safety != Safety::Open
+    }
+
+    /// Whether this server may agree to a proposal (rule 12). The proposer may not know of an
+    /// awaited machine, because others can join it before its own lookup has succeeded.
+    pub fn allows_promise(&self) -> bool {
+        !self.is_guarded() || self.awaited.is_empty()
+    }
+
+    /// Whether `server` may be a voter of this server's cluster.
+    pub fn admits(&self, server: &Server) -> bool {
+        let is_admitted = |all: &BTreeSet<NodeId>| all.contains(&server.node_id);
+        *server == self.own.server || self.admitted.as_ref().is_none_or(is_admitted)
+    }
+
     /// Returns the clusters that this server knows to exist. A cluster maps to `true` if it is
     /// known first-hand, meaning that one of its own servers reported it. Clusters saved in the
     /// [`Ledger`] always count as first-hand.
@@ -210,12 +255,7 @@ impl View {
     /// Estimates how many servers exist. At least a majority of them must agree to create a cluster
     /// (rule 5 of `docs/internals/one-cluster.md`). The estimate counts this server and its
     /// peers. Depending on `bootstrap_safety`, each unreached `retry_join` address counts too.
-    ///
-    /// With `-bootstrap`, only this server counts (rule 10).
     pub fn electorate(&self) -> u64 {
-        if self.own.expectation == Expectation::Alone {
-            return 1;
-        }
         let peers = self.peers.values().filter(|peer| self.counts(peer)).count();
         let unknown = match self.own.safety {
             Safety::Open => 0,
@@ -227,7 +267,6 @@ impl View {
     /// Adds the addresses of the failed servers in `listed` to `unreached`, unless those servers count
     /// anyway. A server that a join source still lists may be running behind a partition, whereas a
     /// replaced machine leaves the list.
-    #[doc(hidden)]
     pub fn count_listed(&mut self, listed: BTreeMap<NodeId, Address>) {
         for (node, address) in listed {
             if self.peers.get(&node).is_some_and(|peer| !self.counts(peer)) {
@@ -245,8 +284,8 @@ impl View {
     /// Returns whether enough servers agree to create a cluster. `consent` counts the servers that
     /// agree, including this server. `electorate` estimates how many servers exist.
     ///
-    /// More than half must agree, or all with `Safety::Strict`. `-bootstrap` needs no other server
-    /// (rules 5, 8 and 10 of `docs/internals/one-cluster.md`).
+    /// More than half must agree, or all with `Safety::Strict`.
+    /// See rules 5 and 8 of `docs/internals/one-cluster.md`.
     pub(super) fn is_enough(&self, consent: u64, electorate: u64) -> bool {
         match (self.own.expectation, self.own.safety) {
             (Expectation::Servers(_), Safety::Strict) => consent >= electorate,
@@ -304,7 +343,6 @@ impl fmt::Display for Expectation {
         match self {
             Self::Nothing => f.write_str("no bootstrap_expect"),
             Self::Servers(count) => write!(f, "bootstrap_expect = {count}"),
-            Self::Alone => f.write_str("bootstrap = true"),
         }
     }
 }

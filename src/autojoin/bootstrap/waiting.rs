@@ -39,6 +39,12 @@ pub enum Waiting {
         /// `retry_join` entries whose lookup has not returned a complete result.
         sources: Vec<String>,
     },
+    /// This server would create a cluster alone, but its provider does not list it (rule 10 of
+    /// `docs/internals/one-cluster.md`).
+    Unlisted {
+        /// The `retry_join` entry.
+        source: String,
+    },
     /// Fewer than `bootstrap_expect` servers are available to form a cluster (rule 2 of
     /// `docs/internals/one-cluster.md`).
     Servers {
@@ -79,7 +85,7 @@ impl Waiting {
             Self::LedgerLost => Reason::LedgerLost,
             Self::Ambiguous { .. } => Reason::AmbiguousCluster,
             Self::Mismatch { .. } => Reason::ExpectMismatch,
-            Self::UnknownPeers { .. } => Reason::WaitingUnknownPeers,
+            Self::UnknownPeers { .. } | Self::Unlisted { .. } => Reason::WaitingUnknownPeers,
             Self::Servers { .. } => Reason::WaitingForServers,
             Self::StandBy { .. } => Reason::WaitingForProposer,
             Self::InProgress { .. } => Reason::FoundingInProgress,
@@ -113,6 +119,7 @@ impl Waiting {
                 let plural = if more == 1 { "" } else { "s" };
                 vec![format!("{more} more server{plural}")]
             }
+            Self::Unlisted { source } => vec![source.clone()],
             Self::StandBy { proposer } => vec![proposer.to_string()],
             Self::InProgress { proposer, .. } => proposer.iter().map(ToString::to_string).collect(),
             Self::Blocked { silent, .. } => texts(silent),
@@ -149,6 +156,11 @@ impl fmt::Display for Waiting {
                 let (count, names) = (here.len(), short_list(here));
                 write!(f, "{count} of {expect} servers are here: {names}")
             }
+            Self::Unlisted { source } => write!(
+                f,
+                "{source} does not list this server, so it may lack other servers too; tag this \
+                 machine, or correct the entry"
+            ),
             Self::StandBy { proposer } => {
                 write!(f, "waiting for {proposer} to start the bootstrap")
             }

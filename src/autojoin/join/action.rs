@@ -44,8 +44,8 @@ pub enum Action {
     },
     /// Log this notice and update the metrics.
     Notice(Notice),
-    /// Shut the agent down with an error. The engine has stopped.
-    GiveUp(Outcome),
+    /// Shut the agent down with an error. The engine has stopped with [`Outcome::Exhausted`].
+    GiveUp,
 }
 
 /// A correlation id, which matches an event to the action that caused it.
@@ -163,12 +163,4 @@ pub enum Outcome {
     /// The agent never joined, and every `retry_join` entry is misconfigured or has run out of
     /// attempts.
     Exhausted,
-    /// Joining failed, and the addresses came from a source that allows only one attempt
-    /// (`Kind::Once`).
-    OnceFailed {
-        /// The source.
-        source: SourceId,
-        /// The cause.
-        reason: Reason,
-    },
 }

@@ -15,7 +15,7 @@
 //!                   |   +--- refresh, LeaderLost, Isolated, BelowFloor, --+
 //!                   |        Asked, Changed
 //!                   v
-//!                Stopped: told to (from every state), all sources exhausted, a `Once` failed
+//!                Stopped: told to (from every state), or all sources exhausted
 //!
 //!  each source:  Idle -> Resolving -> Joining -> Sleeping -> Resolving ...
 //!                           |            |
@@ -61,6 +61,6 @@ pub use engine::{Engine, Phase};
 pub use event::{Event, Failure, Found, Retry};
 pub use evidence::Evidence;
 pub use policy::Policy;
-pub use source::{Activity, Cost, Ended, Kind, Source, SourceId, SourceOptions};
+pub use source::{Activity, Cost, Ended, Source, SourceId};
 
 pub use quorate_base::types::Reason;

@@ -10,17 +10,6 @@ use super::{Action, Reason, Token, Window};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SourceId(pub u16);
 
-/// Whether a join source's failure is retried or fatal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Kind {
-    /// Failed attempts are retried. The Quorate agent always uses this variant.
-    Retry,
-    /// If the first join attempt fails, the `Engine` stops. If that attempt succeeds, later
-    /// failures are retried as with `Retry`. This variant is for other programs that use `Engine`
-    /// as a library.
-    Once,
-}
-
 /// How much load a lookup puts on external services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
@@ -31,25 +20,6 @@ pub enum Cost {
     /// has joined, such `retry_join` entries take turns: only one is looked up per refresh
     /// interval.
     Call,
-}
-
-/// The per-source settings of the engine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct SourceOptions {
-    /// Whether a failure is retried or fatal.
-    pub kind: Kind,
-    /// How expensive a lookup is.
-    pub cost: Cost,
-}
-
-impl From<Kind> for SourceOptions {
-    /// Defaults to the higher cost, [`Cost::Call`].
-    fn from(kind: Kind) -> Self {
-        Self {
-            kind,
-            cost: Cost::Call,
-        }
-    }
 }
 
 /// What a source is doing.
@@ -96,7 +66,6 @@ pub enum Ended {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Source {
     id: SourceId,
-    pub(super) kind: Kind,
     pub(super) cost: Cost,
     pub(super) activity: Activity,
     pub(super) last_failure: Option<Reason>,
@@ -123,11 +92,10 @@ pub struct Source {
 }
 
 impl Source {
-    pub(super) const fn new(id: SourceId, options: SourceOptions, fast_retries_left: u32) -> Self {
+    pub(super) const fn new(id: SourceId, cost: Cost, fast_retries_left: u32) -> Self {
         Self {
             id,
-            kind: options.kind,
-            cost: options.cost,
+            cost,
             activity: Activity::Idle,
             last_failure: None,
             listing: Listing::new(),
@@ -156,7 +124,6 @@ impl Source {
 
     /// Whether the last answer has led to this agent. `None` unless the source calls a provider's API:
     /// a file or a name may rightly list only the other servers.
-    #[doc(hidden)]
     pub fn provider_lists_self(&self) -> Option<bool> {
         (self.cost == Cost::Call).then(|| self.listing.has_own())
     }

@@ -15,8 +15,13 @@ const LATENCY_STEP: Duration = Duration::from_millis(2);
 impl Table {
     /// Lists the live servers, most preferred first. Each item is a probe that asks for that
     /// server's readiness status ([`Question::Reason`]).
+    ///
+    /// Once a server is in a cluster, those without one are left out. They may never be admitted.
     pub fn servers(&self) -> impl Iterator<Item = Probe> {
-        self.alive().map(|row| row.probe(Question::Reason))
+        let is_formed = self.alive().any(|row| row.member.says.cluster.is_some());
+        self.alive()
+            .filter(move |row| !is_formed || row.member.says.cluster.is_some())
+            .map(|row| row.probe(Question::Reason))
     }
 
     /// Makes a server the least preferred, after a request to it has failed.
@@ -70,5 +75,28 @@ impl Table {
             }
         }
         Some(best)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use quorate_base::types::testing::server;
+    use quorate_base::types::{MemberStatus, NodeId};
+
+    use super::*;
+
+    #[test]
+    fn server_without_a_cluster_is_asked_only_while_no_live_one_has_any() {
+        let mut blank = server(1, "blank", MemberStatus::Alive);
+        Arc::make_mut(&mut blank.says).cluster = None;
+        for (status, asked) in [(MemberStatus::Alive, 2), (MemberStatus::Failed, 1)] {
+            let members = [blank.clone(), server(2, "member", status)];
+            let mut table = Table::default();
+            table.set_members(&members, NodeId::new(9), Duration::ZERO, |_| 0);
+            let addresses: Vec<_> = table.servers().map(|it| it.addr.to_string()).collect();
+            assert_eq!(addresses, [format!("192.0.2.{asked}:8300")]);
+        }
     }
 }

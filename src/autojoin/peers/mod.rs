@@ -300,7 +300,6 @@ impl Table {
     }
 
     /// The error of the latest probe of `server`, if it failed.
-    #[doc(hidden)]
     pub fn failure(&self, server: RaftId) -> Option<String> {
         let (failure, _) = self.row(server)?.history.failure.as_ref()?;
         Some(failure.error.clone())

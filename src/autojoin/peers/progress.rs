@@ -17,7 +17,6 @@ pub(super) type Progress = BTreeMap<RaftId, (Option<u64>, u32)>;
 impl Table {
     /// Records one round of a leader. `behind` lists each answering server that lacks entries, with
     /// the last index that it has. The leader lists itself with its commit index.
-    #[doc(hidden)]
     pub fn note_progress(&mut self, behind: impl Iterator<Item = (RaftId, Option<u64>)>) {
         let counted = behind.map(|(server, index)| {
             let before = self.progress.get(&server).filter(|(at, _)| *at == index);
@@ -28,7 +27,6 @@ impl Table {
     }
 
     /// The stalled servers. The leader is among them if it commits nothing.
-    #[doc(hidden)]
     pub fn stalled(&self) -> BTreeSet<RaftId> {
         let all = self.progress.iter();
         let stalled = all.filter(|(_, (_, rounds))| *rounds >= STALLED_ROUNDS);

@@ -1,8 +1,8 @@
 //! What a check returns.
 
-use quorate_base::types::Reason;
+use quorate_base::types::{Reason, Warning, WarningCode};
 
-use super::{Readiness, Warning, WarningCode};
+use super::Readiness;
 
 /// The result of one check.
 #[derive(Debug)]

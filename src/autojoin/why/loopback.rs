@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::Warning;
+use quorate_base::types::Warning;
 
 /// Warns if the agent `name` advertises loopback as `own`, although one of its `peers` is on
 /// another machine. `local` lists this machine's addresses, and is called only if they matter.

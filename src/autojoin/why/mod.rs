@@ -1,33 +1,28 @@
 //! Explains why this agent is not ready to serve requests. The explanation is a single reason code,
 //! plus a message that names what is missing.
 //!
-//! This module does no I/O. After every change, the agent collects its observations and runs one
+//! This module does no I/O. After every change, the agent collects the [`Facts`] and runs one
 //! ordered table of named checks. Each check passes, fails, or cannot tell yet. The first that does
 //! not pass gives the reason, and the others are listed. An agent that passes all is ready.
 //!
 //! The order is: this machine, credentials, discovery, network, bootstrap, leader, catching up.
-//! [`decide()`] runs the same table on the [`Facts`] alone.
 
 mod checks;
-mod codes;
+mod facts;
 mod finding;
 mod loopback;
-mod observed;
 mod report;
 mod table;
 pub mod testing;
 #[cfg(test)]
 mod tests;
-mod warning;
 mod words;
 
-pub use codes::WarningCode;
+pub use facts::{Awaited, Facts, LookupNotes, LostCluster, ProbedServer, Stall};
 pub use finding::{Finding, Problem};
 pub use loopback::{loopback_warning, unbound_warning};
-pub use observed::{Awaited, LookupNotes, LostCluster, Observations, ProbedServer, Stall};
-pub use report::{Details, Report};
-pub use table::{decide, diagnose};
-pub use warning::{ListedWarning, Warning};
+pub use report::Report;
+pub use table::diagnose;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -71,72 +66,6 @@ impl Readiness {
     }
 }
 
-/// A snapshot of the agent's state. `decide` uses it to work out why the agent is or is not ready.
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is a fact of its own, and any of them may hold with any other"
-)]
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Facts {
-    /// Whether this agent is a server rather than a client.
-    pub is_server: bool,
-    /// This agent's progress in leaving the cluster, one line per step; `None` if the agent is not
-    /// leaving.
-    pub leaving: Option<Vec<String>>,
-    /// Set if this agent was permanently removed from its cluster.
-    pub removed: Option<Readiness>,
-    /// The cluster this agent is in.
-    pub cluster: Option<ClusterId>,
-    /// Whether this agent is the only live member in its gossip member list.
-    pub is_alone: bool,
-    /// Whether this agent is a server and knows of a leader.
-    pub is_led: bool,
-    /// Whether this agent has caught up with the cluster. Its node must be in the catalog. The
-    /// agent must also have applied all log entries that were already committed when it learned of
-    /// the leader.
-    pub is_current: bool,
-    /// Set if another agent has refused this agent. Holds the reason for the latest refusal.
-    pub refusal: Option<Readiness>,
-    /// Set if this agent has not joined a cluster yet, and has found two different clusters.
-    pub ambiguity: Option<Readiness>,
-    /// Describes the agents that this agent recently turned away because of their id, name or
-    /// datacenter. The list has no duplicates.
-    pub strangers: Vec<Readiness>,
-    /// How many more servers `bootstrap_expect` requires.
-    pub lacking: usize,
-    /// Whether this agent was recently contacted by agents that use a different gossip encryption
-    /// key, or no key.
-    pub is_called_with_another_key: bool,
-    /// Set if this agent could not connect to a server because their TLS settings do not match.
-    pub tls_called: Option<Readiness>,
-    /// A TLS mismatch on an incoming connection.
-    pub tls_caller: Option<Readiness>,
-    /// This server's progress in bootstrapping a cluster, such as "waiting for servers". It is
-    /// `None` on a client.
-    pub founding: Option<Readiness>,
-    /// The voters of this server's cluster.
-    pub voters: Vec<Voter>,
-    /// Other servers that should have connected to this server's RPC port, but have not. They are
-    /// alive according to gossip, so they probably cannot reach the port.
-    pub not_calling: Vec<String>,
-    /// Set if the leader cannot reach this server's RPC port. This is inferred when other servers
-    /// report a leader, and that leader's raft configuration includes this server, yet nothing
-    /// arrives from the leader.
-    pub cut_off: Option<Readiness>,
-    /// Set if this server hears from the leader but cannot reach the leader's RPC port.
-    pub leader_unreached: Option<Readiness>,
-    /// Names of the other servers that are alive in gossip.
-    pub servers: Vec<String>,
-    /// The known servers that gossip no longer considers alive. Each pair holds a server's name and
-    /// a text with its address and gossip status.
-    pub gone: Vec<(String, String)>,
-    /// The readiness status that this client last fetched from a server, or an error if no server
-    /// answered. This field is `None` until the first request finishes, and is unused on servers.
-    pub told: Option<Result<ServerReport, String>>,
-    /// The status of each join source.
-    pub sources: Vec<Source>,
-}
-
 /// A voter of this server's cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Voter {
@@ -164,14 +93,12 @@ impl ServerReport {
     }
 
     /// Whether the server passes requests on to a leader, as it does while it waits for its vote.
-    #[doc(hidden)]
     pub const fn has_leader(&self) -> bool {
         matches!(self.said.reason, Reason::Ready | Reason::Formed)
     }
 
     /// Whether the server is on its way into or out of the cluster. Its status then says nothing about
     /// the other servers.
-    #[doc(hidden)]
     pub const fn is_in_transit(&self) -> bool {
         matches!(
             self.said.reason,
@@ -214,6 +141,8 @@ pub struct Source {
     pub failed_ago: Option<Duration>,
     /// The time until the next attempt.
     pub next_in: Option<Duration>,
+    /// The result of the last successful lookup.
+    pub listing: Option<Listing>,
 }
 
 /// The addresses that a join source (a `retry_join` entry) returned in its last successful lookup.

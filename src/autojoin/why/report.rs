@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_base::types::Reason;
+use quorate_base::types::{Reason, Warning, WarningCode};
 
-use super::{BootstrapProgress, Finding, Listing, Readiness, Source, Warning, WarningCode};
+use super::{BootstrapProgress, Finding, Readiness, Source};
 
 /// Explains why the agent is or is not ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,36 +24,24 @@ pub struct Report {
     pub is_live: bool,
     /// The status of each join source.
     pub sources: Vec<Source>,
-}
-
-/// Extra diagnostics that the `/v1/agent/why` endpoint returns alongside the readiness [`Report`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Details {
-    /// The addresses from the last successful lookup of each `retry_join` entry, or `None` if no
-    /// lookup has succeeded. The order matches [`Report::sources`].
-    pub listings: Vec<Option<Listing>>,
     /// This server's progress in bootstrapping a cluster. It is `None` if a cluster already exists,
     /// or if the agent is a client.
     pub founding: Option<BootstrapProgress>,
-    #[doc(hidden)]
+    /// The checks that have not passed, in order.
     pub findings: Vec<Finding>,
-    #[doc(hidden)]
     pub warnings: BTreeMap<WarningCode, Warning>,
     /// The addresses beyond loopback at which the API serves every caller.
-    #[doc(hidden)]
     pub open_api: Vec<String>,
-}
-
-impl Details {
-    /// The observed cause of the reason.
-    #[doc(hidden)]
-    pub fn cause(&self) -> Option<WarningCode> {
-        self.findings.first()?.problem.cause
-    }
+    /// What keeps strangers out of the cluster, in one line.
+    pub protection: String,
 }
 
 impl Report {
+    /// The observed cause of the reason.
+    pub fn cause(&self) -> Option<WarningCode> {
+        self.findings.first()?.problem.cause
+    }
+
     /// Whether the agent is ready to serve requests.
     pub fn is_ready(&self) -> bool {
         self.said.reason == Reason::Ready

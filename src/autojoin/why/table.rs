@@ -4,19 +4,15 @@ use quorate_base::types::Reason;
 
 use super::checks::{bootstrap, cluster, credentials, discovery, machine, network, replication};
 use super::finding::Outcome;
-use super::{Facts, Finding, Observations, Problem, Readiness, words};
+use super::{Facts, Finding, Problem, Readiness, words};
 
 struct Check {
     name: &'static str,
     scope: Scope,
-    run: fn(&Facts, &Observations) -> Outcome,
+    run: fn(&Facts) -> Outcome,
 }
 
-const fn check(
-    name: &'static str,
-    scope: Scope,
-    run: fn(&Facts, &Observations) -> Outcome,
-) -> Check {
+const fn check(name: &'static str, scope: Scope, run: fn(&Facts) -> Outcome) -> Check {
     Check { name, scope, run }
 }
 
@@ -120,10 +116,10 @@ pub struct Diagnosis {
 }
 
 /// Runs all checks.
-pub fn diagnose(facts: &Facts, observed: &Observations) -> Diagnosis {
+pub fn diagnose(facts: &Facts) -> Diagnosis {
     let mut findings: Vec<Finding> = Vec::new();
     for check in CHECKS.iter().filter(|check| check.scope.includes(facts)) {
-        let outcome = (check.run)(facts, observed);
+        let outcome = (check.run)(facts);
         let is_unknown = matches!(outcome, Outcome::Unknown(_));
         let problem = match outcome {
             Outcome::Passed => continue,
@@ -141,13 +137,8 @@ pub fn diagnose(facts: &Facts, observed: &Observations) -> Diagnosis {
     }
     let said = match (findings.first(), facts.cluster) {
         (Some(first), _) => first.problem.said.clone(),
-        (None, Some(cluster)) => words::ready(cluster, observed.stall.as_ref()),
+        (None, Some(cluster)) => words::ready(cluster, facts.stall.as_ref()),
         (None, None) => Readiness::plain(Reason::Looking),
     };
     Diagnosis { said, findings }
-}
-
-/// Returns the reason that best explains why the agent is or is not ready.
-pub fn decide(facts: &Facts) -> Readiness {
-    diagnose(facts, &Observations::default()).said
 }

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use quorate_base::types::Reason;
+use quorate_base::types::{Reason, Warning, WarningCode};
 
 use super::{
-    BootstrapProgress, Details, Doing, Finding, Gap, Listing, Problem, Readiness, Refused, Report,
-    Source, Warning, WarningCode,
+    BootstrapProgress, Doing, Finding, Gap, Listing, Problem, Readiness, Refused, Report, Source,
 };
 
 /// Returns a sample readiness report. It describes a server that needs two more servers to
 /// bootstrap a cluster of three.
 pub fn waiting() -> Report {
+    let said = Readiness {
+        reason: Reason::WaitingForServers,
+        line: "1 of 3 servers are here: s1".to_owned(),
+        missing: vec!["2 more servers".to_owned()],
+    };
     Report {
-        said: Readiness {
-            reason: Reason::WaitingForServers,
-            line: "1 of 3 servers are here: s1".to_owned(),
-            missing: vec!["2 more servers".to_owned()],
-        },
+        said: said.clone(),
         held: Duration::from_millis(12_345),
         since_ms: 1_735_787_045_678,
         is_formed: false,
@@ -36,24 +36,18 @@ pub fn waiting() -> Report {
             }],
             failed_ago: Some(Duration::from_millis(1_500)),
             next_in: Some(Duration::from_millis(250)),
+            listing: Some(Listing {
+                count: 2,
+                is_complete: false,
+                gaps: vec![Gap {
+                    part: "page 2".to_owned(),
+                    kind: "timeout".to_owned(),
+                    error: "no answer within 10 s".to_owned(),
+                }],
+                addresses: vec!["192.0.2.1:8301".to_owned(), "192.0.2.2:8301".to_owned()],
+                ago: Duration::from_millis(2_500),
+            }),
         }],
-    }
-}
-
-/// The details of [`waiting`].
-pub fn details() -> Details {
-    Details {
-        listings: vec![Some(Listing {
-            count: 2,
-            is_complete: false,
-            gaps: vec![Gap {
-                part: "page 2".to_owned(),
-                kind: "timeout".to_owned(),
-                error: "no answer within 10 s".to_owned(),
-            }],
-            addresses: vec!["192.0.2.1:8301".to_owned(), "192.0.2.2:8301".to_owned()],
-            ago: Duration::from_millis(2_500),
-        })],
         founding: Some(BootstrapProgress {
             expect: Some(3),
             here: vec!["s1".to_owned()],
@@ -64,7 +58,7 @@ pub fn details() -> Details {
         findings: vec![Finding {
             check: "bootstrap",
             is_unknown: false,
-            problem: Problem::with_remedy(waiting().said, "Start the others."),
+            problem: Problem::with_remedy(said, "Start the others."),
         }],
         warnings: [(
             WarningCode::UdpBlocked,
@@ -72,5 +66,6 @@ pub fn details() -> Details {
         )]
         .into(),
         open_api: Vec::new(),
+        protection: String::new(),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_base::types::{ClusterId, Reason, short_list};
 
-use super::{Doing, Observations, Readiness, Refused, ServerReport, Source, Stall, Voter};
+use super::{Doing, Facts, Readiness, Refused, ServerReport, Source, Stall, Voter};
 
 /// The elapsed times that can appear in a message about a slow `retry_join` entry, longest first.
 /// The actual time is rounded down, so 13 s appears as "no answer for 10 s or more". The list stops
@@ -76,12 +76,12 @@ pub(super) fn refused(refusal: &Refused) -> Readiness {
 
 /// If servers are missing, appends what each `provider=auto` entry searched. The servers may all be
 /// running, but outside of what its query covers.
-pub(super) fn with_auto_queries(mut said: Readiness, observed: &Observations) -> Readiness {
+pub(super) fn with_auto_queries(mut said: Readiness, facts: &Facts) -> Readiness {
     let lacks_servers = matches!(
         said.reason,
         Reason::DiscoveryEmpty | Reason::OnlySelf | Reason::NoServers | Reason::WaitingForServers
     );
-    for (entry, notes) in &observed.lookups {
+    for (entry, notes) in &facts.lookups {
         let Some(query) = notes.auto_query.as_ref().filter(|_| lacks_servers) else {
             continue;
         };

@@ -78,7 +78,7 @@ pub struct ApiCaller {
     #[serde(skip)]
     pub is_detour: bool,
     /// At a server, the node whose agent has sent the request, unless that is the server itself. It
-    /// travels after the request, where earlier versions skip it.
+    /// travels after the request, where a reader may skip it.
     #[serde(skip)]
     pub origin: Option<ecow::EcoString>,
     /// It travels after `origin`, and only the audit log reads it.
@@ -97,7 +97,7 @@ pub struct ApiCaller {
 /// What has made an agent send a request, according to that agent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Initiator {
-    /// The agent's own work, a client of a unix socket, or an agent before version 0.6.
+    /// The agent's own work, or a client of a unix socket.
     #[default]
     Unknown,
     /// A client of the HTTP API at this address.
@@ -128,6 +128,14 @@ impl ApiCaller {
         Self {
             datacenter: Some(name.into()),
             ..self
+        }
+    }
+
+    /// A caller with another token, or none, to which the restrictions of this one still apply.
+    pub fn with_other_token(&self, token: &str) -> Self {
+        Self {
+            forces_deny: self.forces_deny,
+            ..Self::with_token(token)
         }
     }
 
@@ -167,6 +175,8 @@ pub enum TokenSetting {
     /// Like `ConfigFile`, for a definition that the node's enrolment grants.
     Granted,
     Dns,
+    /// Like `Dns`, for a machine that a server does not answer with its own token.
+    RemoteDns,
     Replication,
 }
 
@@ -188,6 +198,10 @@ impl TokenSetting {
         matches!(self, Self::ConfigFile | Self::Granted)
     }
 
+    pub const fn is_for_dns(self) -> bool {
+        matches!(self, Self::Dns | Self::RemoteDns)
+    }
+
     /// The name after `acl.tokens.`.
     pub const fn name(self) -> &'static str {
         match self {
@@ -195,7 +209,7 @@ impl TokenSetting {
             Self::Agent => "agent",
             Self::AgentRecovery => "agent_recovery",
             Self::ConfigFile | Self::Granted => "config_file_service_registration",
-            Self::Dns => "dns",
+            Self::Dns | Self::RemoteDns => "dns",
             Self::Replication => "replication",
         }
     }
@@ -222,9 +236,20 @@ impl AgentTokens {
             TokenSetting::Agent => &mut self.agent,
             TokenSetting::AgentRecovery => &mut self.agent_recovery,
             TokenSetting::ConfigFile | TokenSetting::Granted => &mut self.config_file,
-            TokenSetting::Dns => &mut self.dns,
+            TokenSetting::Dns | TokenSetting::RemoteDns => &mut self.dns,
             TokenSetting::Replication => &mut self.replication,
         } = ApiCaller::with_token(token).token;
+    }
+
+    pub const fn get(&self, setting: TokenSetting) -> Option<&Secret> {
+        match setting {
+            TokenSetting::Default => self.default.as_ref(),
+            TokenSetting::Agent => self.agent.as_ref(),
+            TokenSetting::AgentRecovery => self.agent_recovery.as_ref(),
+            TokenSetting::ConfigFile | TokenSetting::Granted => self.config_file.as_ref(),
+            TokenSetting::Dns | TokenSetting::RemoteDns => self.dns.as_ref(),
+            TokenSetting::Replication => self.replication.as_ref(),
+        }
     }
 
     /// The caller's own token, or else that of its setting, or else the default token.
@@ -233,7 +258,8 @@ impl AgentTokens {
             TokenSetting::Agent => &self.agent,
             TokenSetting::Granted if self.config_file.is_none() => &self.issued,
             TokenSetting::ConfigFile | TokenSetting::Granted => &self.config_file,
-            TokenSetting::Dns => &self.dns,
+            TokenSetting::RemoteDns if self.dns == self.issued => &None,
+            TokenSetting::Dns | TokenSetting::RemoteDns => &self.dns,
             TokenSetting::Default | TokenSetting::AgentRecovery | TokenSetting::Replication => {
                 &None
             }

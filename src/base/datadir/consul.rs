@@ -12,7 +12,6 @@ const KEYRING: &str = "serf/local.keyring";
 impl DataDir {
     /// Fails if `dir` holds the raft data of a Consul server. Both programs keep snapshots in
     /// `raft/snapshots`, so a server must not start there.
-    #[doc(hidden)]
     pub fn check_not_consul(dir: &Path) -> Result<(), DataDirError> {
         let has = |name: &str| dir.join(RAFT).join(name).exists();
         // Both programs write `peers.info`, but this one writes its raft id first.
@@ -25,7 +24,6 @@ impl DataDir {
     }
 
     /// Reads Consul's gossip keys, the primary key first. `None` if Consul stored none.
-    #[doc(hidden)]
     pub fn consul_keyring<K>(
         &self,
         parse: impl Fn(&str) -> Option<K>,

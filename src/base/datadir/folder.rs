@@ -46,7 +46,6 @@ impl DataDir {
     }
 
     /// Reads a file at the top of the data directory, if this is a directory and has it.
-    #[doc(hidden)]
     pub fn file(&self, name: &str) -> Result<Option<Vec<u8>>, DataDirError> {
         self.location()
             .map_or(Ok(None), |dir| disk::read(&dir.join(name)))
@@ -81,7 +80,7 @@ impl DataDir {
             return Err(disk::failed("write", path.path().join(name))(error));
         }
         // A new folder is synced even if the file is not.
-        let _timer = (is_synced || !path.is_dir()).then(|| self.sync_times.start());
+        let _timer = (is_synced || !path.is_dir()).then(|| self.sync_times().start());
         disk::create(&path)?;
         if is_synced {
             disk::write(&path, name, bytes)
@@ -105,7 +104,7 @@ impl DataDir {
             .join(name)
             .status()
             .ok()
-            .map(|_| self.sync_times.start());
+            .map(|_| self.sync_times().start());
         disk::remove(&folder, name)
     }
 }

@@ -33,12 +33,12 @@ pub use error::DataDirError;
 use std::fs::File;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::host::{Location, Storage, Store, SyncTimes, Volume};
+use crate::host::{Location, SyncTimes, work_on};
 use crate::types::{NodeId, RaftId};
 use backend::Backend;
 
@@ -62,7 +62,6 @@ pub type PeerAddress = (NodeId, SocketAddr);
 #[derive(Debug, Clone)]
 pub struct DataDir {
     backend: Arc<Backend>,
-    sync_times: SyncTimes,
 }
 
 impl DataDir {
@@ -84,19 +83,13 @@ impl DataDir {
         Ok(())
     }
 
-    /// Creates the directory (mode 0700) if there is none, and locks it.
+    /// Creates the directory (mode 0700) if there is none, and locks it unless it is simulated.
     ///
     /// # Errors
     ///
     /// [`DataDirError::Locked`] if another process holds the lock; [`DataDirError::NotADirectory`]
     /// and [`DataDirError::Io`] if the directory cannot be created or written.
-    pub fn open(dir: &Path) -> Result<Self, DataDirError> {
-        Self::open_at(Location::real(dir))
-    }
-
-    /// Like [`DataDir::open`], in any file system. A simulated one is not locked.
-    #[doc(hidden)]
-    pub fn open_at(dir: Location) -> Result<Self, DataDirError> {
+    pub fn open(dir: Location) -> Result<Self, DataDirError> {
         disk::sync_name_if_empty(&dir);
         disk::create(&dir)?;
         let lock = dir.real_path().map(disk::lock).transpose()?;
@@ -119,33 +112,21 @@ impl DataDir {
         ))
     }
 
+    /// Opens a directory without locking or creating it, only to read records. That is safe while
+    /// an agent runs, because records are replaced atomically.
+    pub fn unlocked(dir: Location) -> Self {
+        Self::on_disk(dir, None)
+    }
+
     fn on_disk(dir: Location, lock: Option<File>) -> Self {
-        let sync_times = SyncTimes::default();
-        let backend = Backend::Disk {
-            dir,
-            _lock: lock,
-            writing: Mutex::default(),
-            sync_times: sync_times.clone(),
-        };
-        Self {
-            backend: Arc::new(backend),
-            sync_times,
-        }
+        let backend = Arc::new(Backend::on_disk(dir, lock));
+        Self { backend }
     }
 
     /// An in-memory data directory, for `-dev`.
     pub fn memory() -> Self {
         Self {
-            backend: Arc::new(Backend::Memory(Mutex::default())),
-            sync_times: SyncTimes::default(),
-        }
-    }
-
-    /// Creates a data directory that keeps its files in `store`, for example a simulated disk.
-    pub fn on(store: Arc<dyn Store>) -> Self {
-        Self {
-            backend: Arc::new(Backend::Store(store)),
-            sync_times: SyncTimes::default(),
+            backend: Arc::default(),
         }
     }
 
@@ -154,34 +135,14 @@ impl DataDir {
         self.location()?.real_path()
     }
 
-    /// The directory, real or simulated; `None` for a store and in memory.
-    #[doc(hidden)]
+    /// The directory, real or simulated; `None` in memory.
     pub fn location(&self) -> Option<&Location> {
-        match &*self.backend {
-            Backend::Disk { dir, .. } => Some(dir),
-            Backend::Store(_) | Backend::Memory(_) => None,
-        }
-    }
-
-    /// Returns the underlying storage, so that other modules can keep their own files in it.
-    pub fn storage(&self) -> Storage {
-        match &*self.backend {
-            Backend::Store(store) => Storage::Store(Arc::clone(store)),
-            Backend::Disk { .. } | Backend::Memory(_) => self.path().map(Path::to_owned).into(),
-        }
-    }
-
-    /// Like [`DataDir::storage`], but also for a simulated directory.
-    #[doc(hidden)]
-    pub fn volume(&self) -> Volume {
-        let dir = self.location().cloned();
-        dir.map_or_else(|| self.storage().into(), Volume::Directory)
+        self.backend.dir.as_ref()
     }
 
     /// How long the writes of records take.
-    #[doc(hidden)]
-    pub const fn sync_times(&self) -> &SyncTimes {
-        &self.sync_times
+    pub fn sync_times(&self) -> &SyncTimes {
+        &self.backend.sync_times
     }
 
     /// Runs the closure `work`, which may do blocking I/O on this directory, without stalling the
@@ -195,9 +156,9 @@ impl DataDir {
     ) -> T {
         let dir = self.clone();
         // A simulated disk is slow before the work. A real one is timed in each write.
-        let is_simulated = self.path().is_none() && !matches!(*self.backend, Backend::Memory(_));
-        let _timer = is_simulated.then(|| self.sync_times.start());
-        self.volume().work(move || work(&dir)).await
+        let simulated = self.location().and_then(Location::simulated);
+        let _timer = simulated.map(|_| self.sync_times().start());
+        work_on(self.location(), move || work(&dir)).await
     }
 
     /// Returns this agent's node id.
@@ -216,7 +177,6 @@ impl DataDir {
     }
 
     /// The stored node id. If there is none, `id` is stored and returned.
-    #[doc(hidden)]
     pub fn stored_node_id(&self, id: NodeId) -> Result<NodeId, DataDirError> {
         if let Some(bytes) = self.backend.read(NODE_ID)? {
             return parse_id(&self.backend.path_of(NODE_ID), &bytes);
@@ -227,7 +187,6 @@ impl DataDir {
     }
 
     /// Replaces the stored node id of a client.
-    #[doc(hidden)]
     pub fn store_node_id(&self, id: NodeId) -> Result<(), DataDirError> {
         self.backend.write(NODE_ID, id.to_string().as_bytes())
     }
@@ -274,13 +233,11 @@ impl DataDir {
     }
 
     /// Like [`DataDir::generation`], but stores nothing.
-    #[doc(hidden)]
     pub fn next_generation(&self, now_ms: u64) -> Result<u64, DataDirError> {
         let last: Option<u64> = self.load(GENERATION)?;
         Ok(last.map_or(now_ms, |last| now_ms.max(last.saturating_add(1))))
     }
 
-    #[doc(hidden)]
     pub fn store_generation(&self, generation: u64) -> Result<(), DataDirError> {
         self.store(GENERATION, &generation)
     }
@@ -330,7 +287,6 @@ impl DataDir {
     }
 
     /// Whether the agent left and has not rejoined since.
-    #[doc(hidden)]
     pub fn has_left(&self) -> Result<bool, DataDirError> {
         Ok(self.load(LEFT)?.unwrap_or(false))
     }

@@ -4,8 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::backend::Backend;
-use super::disk::{self, failed};
+use super::disk;
 use super::{DataDir, DataDirError, RAFT, RAFT_ID, envelope, record};
 use crate::types::{NodeId, RaftId};
 
@@ -78,13 +77,11 @@ impl Found {
 }
 
 impl DataDir {
-    #[doc(hidden)]
     pub fn raft_owner(&self, id: RaftId) -> Result<Option<Owner>, DataDirError> {
         let stored: Option<(RaftId, Owner)> = self.load(RECORD)?;
         Ok(stored.and_then(|(of, owner)| (of == id).then_some(owner)))
     }
 
-    #[doc(hidden)]
     pub fn store_raft_owner(&self, id: RaftId, owner: Owner) -> Result<(), DataDirError> {
         self.store(RECORD, &(id, owner))
     }
@@ -101,44 +98,33 @@ impl DataDir {
     }
 
     /// Fails if there is raft data, for a caller that found no raft id.
-    #[doc(hidden)]
     pub fn check_no_raft_data(&self) -> Result<(), DataDirError> {
-        let has_data = match self.location() {
-            Some(dir) => disk::has_entries(&dir.join(RAFT))?,
-            None => self.raft_log()? == Log::Used,
+        let Some(dir) = self.location() else {
+            return Ok(());
         };
-        if !has_data {
+        if !disk::has_entries(&dir.join(RAFT))? {
             return Ok(());
         }
         Err(DataDirError::OrphanLog {
-            log: self.backend.path_of(RAFT),
-            dir: self.backend.path_of(""),
+            log: dir.path().join(RAFT),
+            dir: dir.path().join(""),
         })
     }
 
     /// How much raft data there may be. Files are not read, so any file counts as [`Log::Used`].
-    #[doc(hidden)]
     pub fn raft_log(&self) -> Result<Log, DataDirError> {
-        Ok(match &*self.backend {
-            Backend::Disk { dir, .. } => {
-                let has = |folder| disk::has_entries(&dir.join(RAFT).join(folder));
-                if has(LOG)? || has(SNAPSHOTS)? {
-                    Log::Used
-                } else {
-                    Log::Missing
-                }
-            }
-            Backend::Store(store) => match store.journal().map_err(failed("read", RAFT))?[..] {
-                [] => Log::Empty,
-                _ => Log::Used,
-            },
-            Backend::Memory(_) => Log::Empty,
-        })
+        let Some(dir) = self.location() else {
+            return Ok(Log::Empty);
+        };
+        let has = |folder| disk::has_entries(&dir.join(RAFT).join(folder));
+        if has(LOG)? || has(SNAPSHOTS)? {
+            return Ok(Log::Used);
+        }
+        Ok(Log::Missing)
     }
 
     /// Takes the raft data of `id` out of use. In a directory, a used log moves to the folder
     /// that is returned, with copies of `records`. Moving that folder's content back undoes this.
-    #[doc(hidden)]
     pub fn retire_raft_id(
         &self,
         id: RaftId,
@@ -147,10 +133,9 @@ impl DataDir {
     ) -> Result<Option<String>, DataDirError> {
         // First, so that a start after a crash finishes the job.
         self.store_raft_owner(id, Owner::Former)?;
-        match (&*self.backend, log) {
-            (Backend::Store(store), _) => store.clear(RAFT).map_err(failed("remove", RAFT))?,
-            (Backend::Disk { dir, .. }, Log::Empty) => disk::remove_dir(&dir.join(RAFT), LOG)?,
-            (Backend::Disk { dir, .. }, Log::Used) => {
+        match (self.location(), log) {
+            (Some(dir), Log::Empty) => disk::remove_dir(&dir.join(RAFT), LOG)?,
+            (Some(dir), Log::Used) => {
                 let (folder, owner) = (format!("former-{id}"), record(RECORD));
                 let files = records.iter().map(|name| record(name));
                 for file in files.chain([RAFT_ID.to_owned()]) {
@@ -163,13 +148,12 @@ impl DataDir {
                 disk::move_into(dir, RAFT, &dir.join(&folder))?;
                 return Ok(Some(folder));
             }
-            (Backend::Disk { .. }, Log::Missing) | (Backend::Memory(_), _) => {}
+            (Some(_), Log::Missing) | (None, _) => {}
         }
         Ok(None)
     }
 
     /// Generates and stores a raft id, in place of any other.
-    #[doc(hidden)]
     pub fn new_raft_id(&self) -> Result<RaftId, DataDirError> {
         let id = RaftId::random(rand::random());
         self.backend.write(RAFT_ID, id.to_string().as_bytes())?;

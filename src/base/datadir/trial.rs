@@ -12,7 +12,6 @@ use crate::host::Location;
 impl DataDir {
     /// Like [`Self::check`], and also writes a file without a name, where the directory is or would
     /// be created.
-    #[doc(hidden)]
     pub fn try_writing(dir: &Path) -> Result<(), DataDirError> {
         Self::check(dir)?;
         let nearest = dir.ancestors().find(|path| path.exists());
@@ -29,14 +28,12 @@ impl DataDir {
         Ok(())
     }
 
-    /// Reads a record without taking the lock, which is safe because records are replaced atomically.
-    #[doc(hidden)]
+    /// Reads a record without taking the lock. One that cannot be read counts as missing.
     pub fn peek<T: serde::de::DeserializeOwned>(dir: &Path, name: &str) -> Option<T> {
-        Self::on_disk(Location::real(dir), None).load(name).ok()?
+        Self::unlocked(Location::real(dir)).load(name).ok()?
     }
 
     /// Whether an agent runs on the directory. If none does, this holds its lock for a moment.
-    #[doc(hidden)]
     pub fn is_in_use(dir: &Path) -> bool {
         matches!(disk::lock_existing(dir), Err(DataDirError::Locked { .. }))
     }

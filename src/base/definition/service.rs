@@ -39,7 +39,6 @@ impl ServiceDefinition {
     }
 
     /// Like [`Self::read`], for the API. There, `Weights` without `Warning` mean 0 for it.
-    #[doc(hidden)]
     pub fn read_request(from: Loose) -> Result<Self, DefinitionError> {
         Self::read_with(from, 0)
     }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::check::headers;
 use super::probe::{HttpProbe, ProbeTls};
 use super::{DefinitionError, reject_unknown_fields};
+use crate::acl::Secret;
 use crate::types::Loose;
 
 /// The default timeout of an HTTP handler.
@@ -151,7 +152,6 @@ impl Seen {
 
     /// How long to pause after a query that brought no news. `asked` is the index that it sent. A
     /// query that does not block would otherwise be repeated in a busy loop.
-    #[doc(hidden)]
     pub const fn pause(&self, asked: u64, took: Duration) -> Duration {
         if self.index > asked {
             return Duration::ZERO;
@@ -202,8 +202,8 @@ fn since(known: u64, events: Value) -> Value {
 /// Converts a user event's UUID to the `index` that identifies the event in a blocking query. The
 /// index is the XOR of the UUID's two halves.
 fn index_of(id: &str) -> Option<u64> {
-    let bits = u128::from_str_radix(&id.replace('-', ""), 16).ok()?;
-    u64::try_from((bits >> 64) ^ (bits & u128::from(u64::MAX))).ok()
+    let (high, low) = uuid::Uuid::try_parse(id).ok()?.as_u64_pair();
+    Some(high ^ low)
 }
 
 /// What is called when the response changes.
@@ -227,22 +227,17 @@ pub struct WatchDefinition {
     pub watched: Watched,
     /// The handler to call on a change.
     pub handler: Handler,
+    /// Empty for the agent's default token.
+    pub token: Secret,
 }
 
 impl WatchDefinition {
-    /// Parses one entry of the `watches` setting.
+    /// Parses one entry of the `watches` setting. `shell` runs a `handler` script.
     ///
     /// # Errors
     /// A field is missing or invalid. Messages match Consul's where it has an equivalent error.
-    pub fn read(from: Loose) -> Result<Self, DefinitionError> {
-        Self::read_with_shell(from, "/bin/sh")
-    }
-
-    /// Like [`Self::read`], with the shell that runs a `handler` script.
-    #[doc(hidden)]
-    pub fn read_with_shell(mut from: Loose, shell: &str) -> Result<Self, DefinitionError> {
-        // The agent reads the token itself, because this released type has no field for it.
-        drop(from.text("token")?);
+    pub fn read(mut from: Loose, shell: &str) -> Result<Self, DefinitionError> {
+        let token = from.text("token")?.as_str().into();
         let watched = Watched {
             kind: from.text("type")?,
             key: from.text("key")?,
@@ -259,7 +254,11 @@ impl WatchDefinition {
         watched.question().map_err(DefinitionError::Invalid)?;
         let handler = handler(&mut from, shell)?;
         reject_unknown_fields(&from)?;
-        Ok(Self { watched, handler })
+        Ok(Self {
+            watched,
+            handler,
+            token,
+        })
     }
 }
 
@@ -323,7 +322,7 @@ mod tests {
 
     fn read(block: Value) -> Result<WatchDefinition, String> {
         let read = Loose::new(block).map_err(DefinitionError::from);
-        read.and_then(WatchDefinition::read)
+        read.and_then(|block| WatchDefinition::read(block, "/bin/sh"))
             .map_err(|error| error.to_string())
     }
 
@@ -384,7 +383,7 @@ mod tests {
     #[test]
     fn key_watch_drops_a_leading_slash_and_delivers_go_s_json() {
         let block = json!({"type": "keyprefix", "prefix": "/", "handler": "true"});
-        let watch = WatchDefinition::read_with_shell(Loose::new(block).unwrap(), "bash").unwrap();
+        let watch = WatchDefinition::read(Loose::new(block).unwrap(), "bash").unwrap();
         let program = ["bash", "-c", "true"].map(str::to_owned);
         assert_eq!(watch.handler, Handler::Program(program.into()));
         assert_eq!(watch.watched.question().unwrap().rest, "");

@@ -5,8 +5,7 @@ use std::{fs, io};
 
 use if_addrs::get_if_addrs;
 
-/// The state code of a listening socket in `/proc/net/tcp`.
-const LISTENING: &str = "0A";
+use super::sockets::tcp_listeners;
 
 /// Adds a hint to a bind error. If the port is in use, the hint names the process that uses it. If
 /// the address is not local, the hint lists this machine's addresses.
@@ -34,13 +33,11 @@ fn local_addresses() -> String {
 /// Describes the process that listens on `port`. Returns `None` if the process cannot be found, for
 /// example because it belongs to another user.
 fn holder(port: u16) -> Option<String> {
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
-    let tables = tables.map(|path| fs::read_to_string(path).unwrap_or_default());
-    let links: Vec<String> = tables
+    let links: Vec<String> = tcp_listeners()
+        .ok()?
         .iter()
-        .flat_map(|table| table.lines())
-        .filter_map(|line| inode(line, port))
-        .map(|inode| format!("socket:[{inode}]"))
+        .filter(|socket| socket.local_address.port() == port)
+        .map(|socket| format!("socket:[{}]", socket.inode))
         .collect();
     let processes = fs::read_dir("/proc").ok()?.flatten();
     let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
@@ -53,18 +50,6 @@ fn holder(port: u16) -> Option<String> {
         let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
         is_holder.then(|| format!("used by {} (pid {pid})", name.trim()))
     })
-}
-
-/// Parses one line of `/proc/net/tcp`, and returns the socket's inode if the socket listens on
-/// `port`.
-///
-/// Column 2 holds the address and port in hexadecimal, column 4 the state, and column 10 the inode.
-fn inode(line: &str, port: u16) -> Option<&str> {
-    let columns: Vec<&str> = line.split_whitespace().collect();
-    let (_, digits) = columns.get(1)?.rsplit_once(':')?;
-    let is_match =
-        u16::from_str_radix(digits, 16) == Ok(port) && columns.get(3) == Some(&LISTENING);
-    columns.get(9).copied().filter(|_| is_match)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::{Datagrams, FileSystem, Host, Listener, Store, Stream};
+use super::{Datagrams, FileSystem, Host, Listener, Stream};
 
 /// Returns `host`, with connections that leave from `source` wherever they can.
 pub fn leaving_from(host: Arc<dyn Host>, source: IpAddr) -> Arc<dyn Host> {
@@ -68,10 +68,6 @@ impl Host for Bound {
 
     fn now_ms(&self) -> u64 {
         self.host.now_ms()
-    }
-
-    fn store(&self) -> Option<Arc<dyn Store>> {
-        self.host.store()
     }
 
     fn file_system(&self) -> Option<Arc<dyn FileSystem>> {

@@ -17,9 +17,6 @@ const FILE_MODE: u32 = 0o600;
 const DIR_MODE: u32 = 0o700;
 
 /// A file system. All methods block, and fail like their namesakes in [`std::fs`].
-///
-/// This is for Quorate's own simulation. It is not promised, and may change in any release.
-#[doc(hidden)]
 pub trait FileSystem: Debug + Send + Sync + 'static {
     /// Opens a file. A new one is private.
     fn open(&self, path: &Path, opening: Opening) -> io::Result<Box<dyn OpenFile>>;
@@ -52,8 +49,7 @@ pub trait FileSystem: Debug + Send + Sync + 'static {
     }
 }
 
-/// How a file is opened. Not promised, like [`FileSystem`].
-#[doc(hidden)]
+/// How a file is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Opening {
     /// An existing file, for reading.
@@ -66,8 +62,7 @@ pub enum Opening {
     Create,
 }
 
-/// An open file. Not promised, like [`FileSystem`].
-#[doc(hidden)]
+/// An open file.
 pub trait OpenFile: Read + Write + Seek + Debug + Send {
     /// Replaces the first bytes, and leaves the cursor where it is.
     fn overwrite(&mut self, bytes: &[u8]) -> io::Result<()>;

@@ -4,6 +4,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::Host;
 use super::file_system::{FileSystem, OpenFile, Opening, System};
 
 /// A file or a directory. The methods are those of [`FileSystem`], and block.
@@ -22,9 +23,14 @@ impl Location {
     }
 
     /// A path in a simulated file system.
-    pub(crate) fn on(files: Arc<dyn FileSystem>, path: impl Into<PathBuf>) -> Self {
+    pub fn on(files: Arc<dyn FileSystem>, path: impl Into<PathBuf>) -> Self {
         let (simulated, path) = (Some(files), path.into());
         Self { simulated, path }
+    }
+
+    /// The data directory of a simulated host; `None` on a real machine.
+    pub fn simulated_by(host: &dyn Host) -> Option<Self> {
+        Some(Self::on(host.file_system()?, "/data"))
     }
 
     /// The path, for names and messages. It may mean nothing to [`std::fs`].

@@ -23,7 +23,6 @@ mod proxy;
 mod real;
 mod regular;
 mod sockets;
-mod store;
 mod stream;
 mod sync_times;
 pub mod testing;
@@ -38,12 +37,11 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use bind_error::why_not_bound;
-pub use blocking::run_blocking;
+pub use blocking::{run_blocking, work_on};
 pub use bound::leaving_from;
 pub use clock::{CLOCK_TOLERANCE_MS, Clock};
 pub use closing::{WriteTimeout, drain};
 pub use descriptors::{Refused, connection_limit, descriptor_share, raise_descriptor_limit};
-#[doc(hidden)]
 pub use file_system::{FileSystem, OpenFile, Opening};
 pub use location::Location;
 pub use log_limit::{LogLimiter, Refusal};
@@ -55,7 +53,6 @@ pub use quorate_providers::Environment;
 pub use real::{Real, boot_id, host_name, interface_of, ipv6_loopback_for};
 pub use regular::open_regular;
 pub use sockets::listening_sockets;
-pub use store::{Storage, Store, Volume};
 pub use stream::{Counter, Hashed, chunked};
 pub use sync_times::SyncTimes;
 pub use timer::every;
@@ -76,7 +73,7 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Any I/O error.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>>;
 
-    /// Like [`Host::connect`], from the given local address, which is of the family of `to`. By
+    /// Connects from the given local address, which is of the family of `to`. By
     /// default that address is ignored, which suits a host with one address.
     ///
     /// # Errors
@@ -94,13 +91,7 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Wall-clock time in milliseconds since the Unix epoch. It may be wrong or jump backwards.
     fn now_ms(&self) -> u64;
 
-    /// Returns the store to use in place of the data directory, or `None` on a real machine.
-    fn store(&self) -> Option<Arc<dyn Store>>;
-
-    /// Returns a simulated file system, whose `/data` is the data directory.
-    ///
-    /// This is for Quorate's own simulation. It is not promised, and may change in any release.
-    #[doc(hidden)]
+    /// Returns a simulated file system, whose `/data` is the data directory, or `None` on a real machine.
     fn file_system(&self) -> Option<Arc<dyn FileSystem>> {
         None
     }
@@ -174,7 +165,7 @@ pub fn is_disk_full(error: &(dyn std::error::Error + 'static)) -> bool {
 
 /// Whether this error, or one of its causes, is an I/O error of one of these kinds.
 pub fn is_caused_by(error: &(dyn std::error::Error + 'static), kinds: &[io::ErrorKind]) -> bool {
-    std::iter::successors(Some(error), |error| error.source())
+    crate::types::sources(error)
         .filter_map(|error| error.downcast_ref().map(io::Error::kind))
         .any(|kind| kinds.contains(&kind))
 }

@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-use quorate_providers::{Environment, Route};
+use quorate_providers::Environment;
+use quorate_providers::internal::Route;
 use reqwest::Url;
 
 /// The proxy for `url`. As in Go, requests within the machine take none.

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
-use super::{Datagrams, Host, Listener, Store, Stream, Volume};
+use super::{Datagrams, Host, Listener, Stream};
 
 /// The listen backlog. Matches tokio's default.
 const BACKLOG: u32 = 1024;
@@ -80,10 +80,6 @@ impl Host for Real {
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
         u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
-    }
-
-    fn store(&self) -> Option<Arc<dyn Store>> {
-        None
     }
 }
 
@@ -193,7 +189,7 @@ impl Datagrams for RealDatagrams {
 
 /// A text that changes whenever the machine boots. Empty if the system has none, or is simulated.
 pub fn boot_id(host: &dyn Host) -> String {
-    let is_real = matches!(Volume::of(host), Volume::Nowhere);
+    let is_real = host.file_system().is_none();
     let id = is_real.then(|| std::fs::read_to_string("/proc/sys/kernel/random/boot_id"));
     id.and_then(Result::ok).unwrap_or_default()
 }

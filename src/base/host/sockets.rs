@@ -2,49 +2,55 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-/// The state of a listening TCP socket in Linux's tables.
-const LISTEN: &str = "0A";
+use procfs_core::net::{TcpNetEntries, TcpNetEntry, UdpNetEntries};
+use procfs_core::{ExplicitSystemInfo, FromReadSI as _, ProcError, ProcResult};
+
+/// The parsers of socket tables use only the byte order.
+const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
+    is_little_endian: cfg!(target_endian = "little"),
+    boot_time_secs: 0,
+    ticks_per_second: 0,
+    page_size: 0,
+};
 
 /// The addresses of listening TCP sockets and of all UDP sockets. Does blocking I/O.
 ///
 /// # Errors
 /// The system is not Linux, or hides its tables.
 pub fn listening_sockets() -> io::Result<Vec<SocketAddr>> {
-    let mut all = Vec::new();
-    for table in ["tcp", "udp", "tcp6", "udp6"] {
-        let file = match File::open(format!("/proc/net/{table}")) {
-            Err(_no_ipv6) if table.ends_with('6') => continue,
-            opened => opened?,
-        };
-        for line in BufReader::new(file).lines().skip(1) {
-            let line = line?;
-            let mut fields = line.split_whitespace();
-            let (local, state) = (fields.nth(1), fields.nth(1));
-            // Listening sockets come first, and a busy machine has very many others.
-            if table.starts_with("tcp") && state != Some(LISTEN) {
-                break;
-            }
-            all.extend(local.and_then(parse_address));
-        }
-    }
-    Ok(all)
+    let tcp = tcp_listeners().map_err(io::Error::other)?;
+    let udp = both_families("udp", |path| Ok(UdpNetEntries::from_file(path, &SYSTEM)?.0));
+    let udp = udp.map_err(io::Error::other)?;
+    let tcp = tcp.iter().map(|socket| socket.local_address);
+    Ok(tcp
+        .chain(udp.iter().map(|socket| socket.local_address))
+        .collect())
 }
 
-/// Reads an address such as `0100007F:1F90`, whose words of 32 bits have the machine's byte order.
-fn parse_address(text: &str) -> Option<SocketAddr> {
-    let (ip, port) = text.split_once(':')?;
-    let mut bytes = Vec::new();
-    for word in ip.as_bytes().chunks(8) {
-        let word = u32::from_str_radix(str::from_utf8(word).ok()?, 16).ok()?;
-        bytes.extend(word.to_ne_bytes());
+pub(super) fn tcp_listeners() -> ProcResult<Vec<TcpNetEntry>> {
+    both_families("tcp", |path| {
+        // Listening sockets, whose state is 0A, come first, and a busy machine has very many others.
+        let lines = BufReader::new(File::open(path)?)
+            .lines()
+            .map_while(Result::ok);
+        let is_wanted = |line: &String| line.contains("local_address") || line.contains(" 0A ");
+        let listeners = lines.take_while(is_wanted).collect::<Vec<_>>().join("\n");
+        Ok(TcpNetEntries::from_read(listeners.as_bytes(), &SYSTEM)?.0)
+    })
+}
+
+fn both_families<T>(
+    table: &str,
+    read: impl Fn(String) -> ProcResult<Vec<T>>,
+) -> ProcResult<Vec<T>> {
+    let mut sockets = read(format!("/proc/net/{table}"))?;
+    match read(format!("/proc/net/{table}6")) {
+        Err(ProcError::NotFound(_no_ipv6)) => {}
+        ipv6 => sockets.extend(ipv6?),
     }
-    let ip = match <[u8; 4]>::try_from(bytes) {
-        Ok(v4) => IpAddr::from(v4),
-        Err(longer) => IpAddr::from(<[u8; 16]>::try_from(longer).ok()?),
-    };
-    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
+    Ok(sockets)
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -1,12 +1,15 @@
-//! For tests: the real file system, but it reports the syncs of directories and may be full.
+//! For tests: the real file system, but it reports the syncs of directories and may be slow or full.
 
 use std::fmt;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
 
 use super::file_system::System;
-use super::{FileSystem, Location, OpenFile, Opening};
+use super::{FileSystem, Location, OpenFile, Opening, lock};
 
 type OnSync = Box<dyn Fn(&Path) + Send + Sync>;
 
@@ -14,13 +17,18 @@ pub struct Faulty {
     /// New files are created, but take no bytes.
     is_full: bool,
     on_sync: OnSync,
+    delay: Mutex<Duration>,
 }
 
 impl Faulty {
     /// Calls `on_sync` with each directory that is synced.
     pub fn new(on_sync: impl Fn(&Path) + Send + Sync + 'static) -> Arc<Self> {
         let (is_full, on_sync) = (false, Box::new(on_sync));
-        Arc::new(Self { is_full, on_sync })
+        Arc::new(Self {
+            is_full,
+            on_sync,
+            delay: Mutex::default(),
+        })
     }
 
     /// Also returns the directories that are synced.
@@ -36,7 +44,18 @@ impl Faulty {
         Arc::new(Self {
             is_full: true,
             on_sync: Box::new(|_| {}),
+            delay: Mutex::default(),
         })
+    }
+
+    /// A disk without faults, until [`Self::set_delay`] makes it slow.
+    pub fn healthy() -> Arc<Self> {
+        Self::new(|_| {})
+    }
+
+    /// Sets how long each later sync of the raft log takes, in tokio's time.
+    pub fn set_delay(&self, delay: Duration) {
+        *lock(&self.delay) = delay;
     }
 
     pub fn at(self: &Arc<Self>, path: &Path) -> Location {
@@ -90,6 +109,13 @@ impl FileSystem for Faulty {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         (self.on_sync)(dir);
         System.sync_dir(dir)
+    }
+
+    fn delay(&self) -> BoxFuture<'static, ()> {
+        match *lock(&self.delay) {
+            Duration::ZERO => Box::pin(std::future::ready(())),
+            delay => Box::pin(tokio::time::sleep(delay)),
+        }
     }
 }
 

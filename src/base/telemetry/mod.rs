@@ -91,34 +91,16 @@ impl Dial {
     }
 }
 
-/// Installs the global subscriber, which logs to standard output without colours.
+/// Installs the global subscriber, which logs to `outputs` without colours.
 ///
 /// # Errors
 ///
 /// [`LogError`] if a global subscriber is already installed.
-pub fn init(level: Level, format: Format) -> Result<Dial, LogError> {
-    init_to(level, format, Outputs::default())
-}
-
-/// Like [`init`], with additional outputs.
-///
-/// # Errors
-///
-/// [`LogError`] if a global subscriber is already installed.
-pub fn init_to(level: Level, format: Format, outputs: Outputs) -> Result<Dial, LogError> {
+pub fn init(level: Level, format: Format, outputs: Outputs) -> Result<Dial, LogError> {
     let (subscriber, dial) = reloadable(level, format, outputs);
     let subscriber = subscriber.with(monitor::layer());
     tracing::subscriber::set_global_default(subscriber).map_err(|source| LogError { source })?;
     Ok(dial)
-}
-
-/// Like [`init`], but writes to any writer and returns the subscriber without installing it. For
-/// tests, and for programs that embed an agent.
-pub fn subscriber<W>(level: Level, format: Format, writer: W) -> impl Subscriber + Send + Sync
-where
-    W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
-{
-    reloadable(level, format, writer).0
 }
 
 fn reloadable<W>(
@@ -185,7 +167,10 @@ mod tests {
     fn logged(level: Level, format: Format, what: impl FnOnce()) -> Captured {
         let log = Captured::default();
         let writer = log.clone();
-        tracing::subscriber::with_default(subscriber(level, format, move || writer.clone()), what);
+        tracing::subscriber::with_default(
+            reloadable(level, format, move || writer.clone()).0,
+            what,
+        );
         log
     }
 

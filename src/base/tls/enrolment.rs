@@ -12,18 +12,9 @@ use super::{Fault, Tls};
 use crate::host::Stream;
 
 /// The ALPN name that selects enrolment on the server port.
-pub(super) const PROTOCOL: &[u8] = b"quorate-enrol/1";
-/// The same with heartbeats, since version 0.5.
-const WITH_HEARTBEATS: &[u8] = b"quorate-enrol/2";
-
-/// The ALPN names that both ends offer, the preferred one first.
-pub(super) fn protocols() -> Vec<Vec<u8>> {
-    vec![WITH_HEARTBEATS.to_vec(), PROTOCOL.to_vec()]
-}
-
-pub(super) fn has_heartbeats<T>(session: &ConnectionCommon<T>) -> bool {
-    session.alpn_protocol() == Some(WITH_HEARTBEATS)
-}
+pub(super) const PROTOCOL: &[u8] = b"quorate-enrol/2";
+/// A server of 0.8 recognizes an enrolment by this name, and then selects [`PROTOCOL`].
+const MARK_FOR_0_8: &[u8] = b"quorate-enrol/1";
 
 /// An encrypted connection for one enrolment.
 #[derive(Debug)]
@@ -31,8 +22,6 @@ pub struct Channel {
     pub stream: Stream,
     /// A value that both ends derive from this connection, and that no other connection has.
     pub challenge: [u8; 32],
-    /// Whether the server sends heartbeats until it responds.
-    pub has_heartbeats: bool,
 }
 
 /// The channel binding of RFC 9266.
@@ -65,7 +54,6 @@ impl Tls {
     ///
     /// # Errors
     /// The server is not authenticated, or does not enrol nodes.
-    #[doc(hidden)]
     pub async fn dial_enrolment(
         &self,
         stream: Stream,
@@ -87,7 +75,6 @@ impl Tls {
 
     /// Like [`Self::dial_enrolment`], but accepts any server. Nothing secret may be sent on it, and no
     /// answer may be believed.
-    #[doc(hidden)]
     pub async fn dial_unverified(&self, stream: Stream) -> Result<Channel, Fault> {
         let verifier = Arc::new(Verifier::AnyCertificate);
         let builder = builder()?
@@ -103,7 +90,7 @@ impl Tls {
         stream: Stream,
     ) -> Result<Channel, Fault> {
         config.resumption = Resumption::disabled();
-        config.alpn_protocols = protocols();
+        config.alpn_protocols = vec![PROTOCOL.to_vec(), MARK_FOR_0_8.to_vec()];
         let name = self.material.load().server_name.clone();
         let name = name.ok_or_else(|| failed("the datacenter and domain make no host name"))?;
         let stream = TlsConnector::from(Arc::new(config))
@@ -111,7 +98,7 @@ impl Tls {
             .await;
         let stream = stream.map_err(|error| Fault::of_handshake(&error))?;
         let (_, session) = stream.get_ref();
-        if session.alpn_protocol().is_none() {
+        if session.alpn_protocol() != Some(PROTOCOL) {
             return Err(failed(
                 "it enrols no nodes; configure auto_encrypt, auto_config or secure_join on all \
                  servers",
@@ -119,14 +106,12 @@ impl Tls {
         }
         Ok(Channel {
             challenge: challenge(session)?,
-            has_heartbeats: has_heartbeats(session),
             stream: Box::new(stream),
         })
     }
 
     /// The operator's CA certificates that a joiner gets, in DER. The first one has signed this
     /// server's certificate.
-    #[doc(hidden)]
     pub fn server_cas(&self) -> Vec<Vec<u8>> {
         let material = self.material.load();
         material.server_cas.iter().map(|ca| ca.to_vec()).collect()

@@ -11,11 +11,20 @@ use rustls::{AlertDescription, CertificateError, Error};
 /// starts with this code.
 const CODE: &str = "tls-mismatch";
 
-/// The reasons for which a wrong clock rejects a certificate. [`Fault`] is released, and holds them as text.
-const EXPIRED: &str = "it has expired; renew it, or correct the clock";
-const NOT_YET_VALID: &str = "it is not valid yet; correct the clock";
-const OUT_OF_DATE_THERE: &str =
-    "it is expired or not yet valid by the other agent's clock; renew it, or correct the clock";
+/// Why a certificate was rejected. A wrong clock can cause all reasons but the last.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Rejection {
+    #[error("it has expired; renew it, or correct the clock")]
+    Expired,
+    #[error("it is not valid yet; correct the clock")]
+    NotYetValid,
+    #[error(
+        "it is expired or not yet valid by the other agent's clock; renew it, or correct the clock"
+    )]
+    OutOfDateThere,
+    #[error("{0}")]
+    Other(String),
+}
 
 /// Why a connection failed because of TLS.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,10 +56,10 @@ pub enum Fault {
     CallsWithTls,
     /// We rejected the other agent's certificate.
     #[error("its certificate was rejected: {0}")]
-    Theirs(String),
+    Theirs(Rejection),
     /// The other agent rejected our certificate.
     #[error("it rejected this agent's certificate: {0}")]
-    Ours(String),
+    Ours(Rejection),
     /// The peer acted as a Raft server without a certificate for `server.<datacenter>.consul`. The
     /// field holds the required name.
     #[error(
@@ -85,19 +94,15 @@ impl Fault {
     }
 
     /// Whether a certificate was rejected for its dates.
-    #[doc(hidden)]
     pub fn is_about_dates(&self) -> bool {
-        let (Self::Theirs(reason) | Self::Ours(reason)) = self else {
-            return false;
-        };
-        [EXPIRED, NOT_YET_VALID, OUT_OF_DATE_THERE].contains(&reason.as_str())
+        matches!(self, Self::Theirs(why) | Self::Ours(why) if !matches!(why, Rejection::Other(_)))
     }
 
     /// Parses the `reason` that a peer gave for rejecting an RPC. Returns `None` unless `reason` is
     /// a TLS failure formatted by [`Self::as_refusal`].
     pub fn of_refusal(reason: &str) -> Option<Self> {
         let message = reason.strip_prefix(CODE)?.trim_start_matches(": ");
-        Some(Self::Ours(message.to_owned()))
+        Some(Self::Ours(Rejection::Other(message.to_owned())))
     }
 
     /// Formats the fault as an RPC rejection message. The peer parses the message with
@@ -107,7 +112,6 @@ impl Fault {
     }
 
     /// The rejection of an RPC whose node certificate does not, or no longer, fit a record.
-    #[doc(hidden)]
     pub fn not_enrolled() -> String {
         format!(
             "{CODE}: the node is revoked, its certificate has expired, or it is not enrolled at this server with this name and key"
@@ -129,10 +133,10 @@ impl Fault {
             Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)
             | Error::AlertReceived(AlertDescription::AccessDenied) => Self::NotReady,
             Error::InvalidCertificate(why) => Self::Theirs(certificate(why)),
-            Error::NoCertificatesPresented => Self::Theirs(
+            Error::NoCertificatesPresented => Self::Theirs(Rejection::Other(
                 "none was presented; set cert_file and key_file in the other agent's tls block"
                     .to_owned(),
-            ),
+            )),
             Error::AlertReceived(alert) => of_alert(*alert),
             Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => Self::SpeaksPlain,
             Error::PeerIncompatible(why) => Self::Handshake(format!("{why:?}")),
@@ -152,7 +156,7 @@ fn of_alert(alert: AlertDescription) -> Fault {
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "it is signed by a CA that the other agent does not trust"
         }
-        AlertDescription::CertificateExpired => OUT_OF_DATE_THERE,
+        AlertDescription::CertificateExpired => return Fault::Ours(Rejection::OutOfDateThere),
         AlertDescription::BadCertificate => {
             "it has the wrong name or is damaged; a server's certificate must be for \
              server.<datacenter>.consul, so the two agents probably differ in `datacenter`"
@@ -163,11 +167,11 @@ fn of_alert(alert: AlertDescription) -> Fault {
         }
         other => return Fault::Handshake(format!("it sent the alert {other:?}")),
     };
-    Fault::Ours(message.to_owned())
+    Fault::Ours(Rejection::Other(message.to_owned()))
 }
 
-fn certificate(why: &CertificateError) -> String {
-    match why {
+fn certificate(why: &CertificateError) -> Rejection {
+    Rejection::Other(match why {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             // The CA may come from a secret file, a join token or a setting, so the advice names it.
             "it is not signed by a CA that this agent trusts".to_owned()
@@ -181,14 +185,16 @@ fn certificate(why: &CertificateError) -> String {
             expected.to_str(),
             names(presented)
         ),
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => EXPIRED.to_owned(),
-        CertificateError::NotValidYetContext { .. } => NOT_YET_VALID.to_owned(),
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            return Rejection::Expired;
+        }
+        CertificateError::NotValidYetContext { .. } => return Rejection::NotYetValid,
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "it was issued for another purpose: a client certificate cannot be used by a server"
                 .to_owned()
         }
         other => other.to_string(),
-    }
+    })
 }
 
 /// Formats a certificate's names for an error message. Shows only the first few, because an

@@ -24,6 +24,12 @@ const BACKDATED: Duration = Duration::from_mins(5);
 /// allows.
 const DAYS_MAX: u32 = 36_500;
 
+/// Converts a certificate from DER to PEM.
+pub fn certificate_pem(der: &[u8]) -> String {
+    let unix = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    pem::encode_config(&pem::Pem::new("CERTIFICATE", der), unix)
+}
+
 /// A certificate and its key, in PEM.
 pub struct Made {
     /// The certificate.

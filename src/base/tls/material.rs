@@ -279,7 +279,7 @@ impl Loader<'_> {
         chain.extend(ca.cloned());
         let anyone = WebPkiClientVerifier::no_client_auth();
         let mut config = self.server((chain, key), anyone, SINCE_13)?;
-        config.alpn_protocols = super::enrolment::protocols();
+        config.alpn_protocols = vec![super::enrolment::PROTOCOL.to_vec()];
         Ok(config)
     }
 

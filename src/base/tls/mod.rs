@@ -30,7 +30,7 @@ pub use enrolment::{Channel, sha256};
 pub use error::TlsError;
 pub use expiry::Expiry;
 pub use failures::ConnectionFailure;
-pub use fault::Fault;
+pub use fault::{Fault, Rejection};
 pub use material::Issued;
 pub use node::{
     CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca, may_sign_cas, sign_ca,
@@ -77,7 +77,6 @@ impl Tls {
     }
 
     /// Like [`Tls::load`]. With `awaits_certificate`, no connection is accepted until there is one.
-    #[doc(hidden)]
     pub fn load_awaiting(settings: &Settings, awaits_certificate: bool) -> Result<Self, TlsError> {
         let inputs = Inputs {
             files: Arc::new(Files::read(settings, awaits_certificate)?),
@@ -87,7 +86,6 @@ impl Tls {
     }
 
     /// Like [`Tls::load`], on a server that may have signed its own certificate.
-    #[doc(hidden)]
     pub fn load_signed(settings: &Settings, signed: Option<Issued>) -> Result<Self, TlsError> {
         let inputs = Inputs {
             files: Arc::new(Files::read(settings, false)?),
@@ -98,23 +96,19 @@ impl Tls {
     }
 
     /// The certificate that this server has signed itself.
-    #[doc(hidden)]
     pub fn signed(&self) -> Option<Issued> {
         lock(&self.inputs).signed.clone()
     }
 
-    #[doc(hidden)]
     pub fn set_signed(&self, signed: Issued) -> Result<(), TlsError> {
         self.update(|inputs| inputs.signed = Some(signed))
     }
 
     /// The secret file with which this server has started.
-    #[doc(hidden)]
     pub fn secret(&self) -> Option<Arc<ClusterSecret>> {
         lock(&self.inputs).secret.clone()
     }
 
-    #[doc(hidden)]
     pub fn set_secret(&self, secret: Option<ClusterSecret>) -> Result<(), TlsError> {
         self.update(|inputs| inputs.secret = secret.map(Arc::new))
     }
@@ -130,19 +124,16 @@ impl Tls {
     }
 
     /// Uses a certificate that the cluster has issued, also after a reload.
-    #[doc(hidden)]
     pub fn set_issued(&self, issued: Issued) -> Result<(), TlsError> {
         self.update(|inputs| inputs.issued = Some(issued))
     }
 
     /// Shows these certificates after the issued one.
-    #[doc(hidden)]
     pub fn set_ca_links(&self, links: Vec<Vec<u8>>) -> Result<(), TlsError> {
         self.update(|inputs| inputs.ca_links = links)
     }
 
     /// Also trusts these CAs for servers, so that a client follows a change of the operator's CA.
-    #[doc(hidden)]
     pub fn learn_cas(&self, cas: Vec<Vec<u8>>) -> Result<(), TlsError> {
         self.update(|inputs| inputs.learnt_cas = cas)
     }
@@ -151,7 +142,6 @@ impl Tls {
     ///
     /// The refusal of a node certificate does not: a client that no server accepts enrols again,
     /// and the leader's response tells what is wrong, if anything.
-    #[doc(hidden)]
     pub fn is_mismatch(&self, fault: &Fault) -> bool {
         match fault {
             Fault::UnknownNode | Fault::Interrupted | Fault::NotReady => false,
@@ -161,13 +151,11 @@ impl Tls {
     }
 
     /// Accepts enrolments and node certificates, also after a reload.
-    #[doc(hidden)]
     pub fn admit_nodes(&self, registry: Arc<dyn Registry>) -> Result<(), TlsError> {
         self.update(|inputs| inputs.registry = Some(registry))
     }
 
     /// The CAs of the servers, as the secret file or the last enrolment gave them, in DER.
-    #[doc(hidden)]
     pub fn cluster_cas(&self) -> Vec<Vec<u8>> {
         let inputs = lock(&self.inputs);
         let own = inputs.issued.as_ref().or(inputs.signed.as_ref());
@@ -175,25 +163,21 @@ impl Tls {
     }
 
     /// The certificate of the last enrolment, in DER.
-    #[doc(hidden)]
     pub fn issued_certificate(&self) -> Option<Vec<u8>> {
         Some(lock(&self.inputs).issued.as_ref()?.certificate.clone())
     }
 
     /// Whether this agent has no CA to verify servers with.
-    #[doc(hidden)]
     pub fn has_no_ca(&self) -> bool {
         self.material.load().roots.is_none()
     }
 
     /// When this agent's certificate expires, if it has one.
-    #[doc(hidden)]
     pub fn expiry(&self) -> Option<Expiry> {
         self.material.load().expiry.clone()
     }
 
     /// When the first CA in `ca_file` expires.
-    #[doc(hidden)]
     pub fn ca_expiry(&self) -> Option<Expiry> {
         self.material.load().ca_expiry.clone()
     }

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use data_encoding::{BASE64, HEXLOWER};
+use quorate_providers::internal::decode_text;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
@@ -261,13 +262,13 @@ impl ClusterSecret {
         if u64::try_from(bytes.len()).is_ok_and(|len| len > SECRET_BYTES_MAX) {
             return Err("is larger than 64 KiB; check that it is the right file".to_owned());
         }
-        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        let parsed = serde_json::from_slice::<Self>(bytes).ok();
+        let text = decode_text(bytes).map_err(|error| error.to_string())?;
+        let parsed = serde_json::from_str::<Self>(&text).ok();
         let secret = parsed.filter(|it| it.version == VERSION).ok_or_else(|| {
             format!(
                 "{}; use the cluster's file as `quorate secure-join` wrote it (`init` is only for \
                  a new cluster)",
-                why_unreadable(bytes)
+                why_unreadable(&text)
             )
         })?;
         secret.generations().try_for_each(Generation::check)?;
@@ -420,13 +421,11 @@ impl ClusterSecret {
 }
 
 /// Says what was found in place of a secret file. The parser's own error could quote the secret.
-fn why_unreadable(bytes: &[u8]) -> &'static str {
-    let text = String::from_utf8_lossy(bytes);
+fn why_unreadable(text: &str) -> &'static str {
     let packed: String = text.split_whitespace().collect();
     let decoded = BASE64.decode(packed.as_bytes());
-    match serde_json::from_slice::<serde_json::Value>(bytes) {
+    match serde_json::from_str::<serde_json::Value>(text) {
         _ if packed.is_empty() => "is empty",
-        _ if bytes.contains(&0) => "is in UTF-16 or binary, not in UTF-8",
         _ if decoded.is_ok_and(|it| it.starts_with(b"{")) => "is in base64",
         Err(error) if error.is_eof() => "is cut short",
         Err(_) if text.contains("\"ca_key\"") => "has other text before, in or after the secret",
@@ -603,10 +602,11 @@ mod tests {
         let file = secret.reveal();
         let marked = format!("\u{feff}{file}");
         assert_eq!(ClusterSecret::parse(marked.as_bytes()).unwrap(), secret);
-        let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(ClusterSecret::parse(&utf16).unwrap(), secret);
         for (bytes, wanted) in [
             (b" \n".to_vec(), "is empty"),
-            (utf16, "UTF-16"),
+            (b"\xe9".to_vec(), "is not UTF-8"),
             (BASE64.encode(file.as_bytes()).into(), "is in base64"),
             (file.as_bytes()[..file.len() / 2].into(), "is cut short"),
             (format!("{file}done\n").into(), "has other text"),

@@ -49,7 +49,6 @@ pub struct Settings {
 
 impl Settings {
     /// The error of each file that is missing or has the wrong content.
-    #[doc(hidden)]
     pub fn unusable_files(&self) -> Vec<String> {
         let certificate = |path| files::certificates("cert_file", path).err();
         let errors = [

@@ -67,7 +67,6 @@ impl Tls {
 
     /// Like [`Self::dial`], to a server of another datacenter. Without a name, its certificate may
     /// be any that the CA has signed.
-    #[doc(hidden)]
     pub async fn dial_datacenter(
         &self,
         stream: Stream,
@@ -105,7 +104,6 @@ impl Tls {
     }
 
     /// Like [`Self::accept`], on a server that may admit nodes.
-    #[doc(hidden)]
     pub async fn accept_any(&self, stream: Stream) -> Result<Incoming, Fault> {
         let material = self.material.load_full();
         let Some(config) = &material.server else {
@@ -126,7 +124,6 @@ impl Tls {
         match encrypted.into_fallible().await {
             Ok(encrypted) if enrolment.is_some() => Ok(Incoming::Enrolment(Channel {
                 challenge: enrolment::challenge(encrypted.get_ref().1)?,
-                has_heartbeats: enrolment::has_heartbeats(encrypted.get_ref().1),
                 stream: Box::new(encrypted),
             })),
             Ok(encrypted) => {
@@ -169,7 +166,6 @@ impl Tls {
 
     /// Whether a caller's certificate proves it a server of that datacenter. None does unless this
     /// agent verifies the names of its callers.
-    #[doc(hidden)]
     pub fn certifies(&self, leaf: &CertificateDer<'_>, datacenter: &Datacenter) -> bool {
         let name = ServerName::try_from(self.server_name_in(Some(datacenter)));
         !self.lets_plain_be_server() && name.is_ok_and(|name| has_name(leaf, &name))

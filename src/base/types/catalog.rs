@@ -137,7 +137,6 @@ const OTHER_STATES: [(&str, &str); 2] = [
 
 impl Check {
     /// The status as the API shows it.
-    #[doc(hidden)]
     pub fn status_name(&self) -> &'static str {
         let is_it = |start| self.status == Health::Warning && self.definition.starts_with(start);
         let other = OTHER_STATES.iter().find(|(_, start)| is_it(*start));
@@ -145,7 +144,6 @@ impl Check {
     }
 
     /// Sets the status of a new check, after its definition.
-    #[doc(hidden)]
     pub fn set_status(&mut self, name: &str) -> Result<(), HealthError> {
         self.status = Health::stored_for(name)?;
         if let Some((_, start)) = OTHER_STATES.iter().find(|(other, _)| *other == name) {
@@ -174,7 +172,6 @@ pub enum Health {
 
 impl Health {
     /// What is stored for a state that [`Check::status_name`] returns.
-    #[doc(hidden)]
     pub fn stored_for(name: &str) -> Result<Self, HealthError> {
         if OTHER_STATES.iter().any(|(other, _)| *other == name) {
             return Ok(Self::Warning);

@@ -34,7 +34,6 @@ pub struct Coordinate {
 
 impl Coordinate {
     /// The initial coordinate of a node, before any measurement. Matches Consul's.
-    #[doc(hidden)]
     pub fn initial() -> Self {
         Self {
             vec: vec![Real(0.0); 8],
@@ -47,7 +46,6 @@ impl Coordinate {
     /// Measures how far a node moves when its coordinate changes from `self` to `other`. The
     /// result, in seconds, is an upper bound on the change in any estimated round-trip time to that
     /// node.
-    #[doc(hidden)]
     pub fn shift(&self, other: &Self) -> f64 {
         let offset = |it: &Self| it.height.0 + it.adjustment.0;
         self.euclidean_distance(other) + (offset(self) - offset(other)).abs()

@@ -4,6 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use uuid::fmt::Hyphenated;
+use uuid::{Builder, Uuid};
 
 /// A string that is not an id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -11,32 +13,6 @@ use serde::{Deserialize, Serialize};
 pub struct IdError {
     /// The rejected input.
     pub text: String,
-}
-
-/// Writes 128 bits in the 8-4-4-4-12 form of RFC 9562, section 4.
-fn write_uuid(bits: u128, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    write!(
-        f,
-        "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
-        bits >> 96,
-        (bits >> 80) & 0xffff,
-        (bits >> 64) & 0xffff,
-        (bits >> 48) & 0xffff,
-        bits & 0xffff_ffff_ffff
-    )
-}
-
-/// Parses a UUID in the 8-4-4-4-12 form, in upper or lower case.
-fn parse_uuid(text: &str) -> Result<u128, IdError> {
-    let groups: Vec<&str> = text.split('-').collect();
-    let shape: Vec<usize> = groups.iter().map(|group| group.len()).collect();
-    let hex = text.chars().all(|c| c == '-' || c.is_ascii_hexdigit());
-    match u128::from_str_radix(&groups.concat(), 16) {
-        Ok(bits) if hex && shape == [8, 4, 4, 4, 12] => Ok(bits),
-        _ => Err(IdError {
-            text: text.to_owned(),
-        }),
-    }
 }
 
 macro_rules! id {
@@ -56,8 +32,7 @@ macro_rules! id {
             /// Builds a version 4 UUID from 128 random bits by setting the version and variant (RFC
             /// 9562, section 5.4).
             pub const fn random(bits: u128) -> Self {
-                let versioned = (bits & !(0xf << 76)) | (0x4 << 76);
-                Self((versioned & !(0x3 << 62)) | (0x2 << 62))
+                Self(Builder::from_random_bytes(bits.to_be_bytes()).into_uuid().as_u128())
             }
 
             /// The 128 bits.
@@ -68,13 +43,13 @@ macro_rules! id {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write_uuid(self.0, f)
+                fmt::Display::fmt(&Uuid::from_u128(self.0), f)
             }
         }
 
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write_uuid(self.0, f)
+                fmt::Display::fmt(self, f)
             }
         }
 
@@ -82,7 +57,11 @@ macro_rules! id {
             type Err = IdError;
 
             fn from_str(text: &str) -> Result<Self, IdError> {
-                parse_uuid(text).map(Self)
+                // Consul accepts only the form with hyphens.
+                match text.parse::<Hyphenated>() {
+                    Ok(uuid) => Ok(Self(uuid.into_uuid().as_u128())),
+                    Err(_) => Err(IdError { text: text.to_owned() }),
+                }
             }
         }
     };
@@ -135,6 +114,7 @@ mod tests {
             "0123",
             "0123456789ab4def8123456789abcdef",
             "01234567-89ab-4def-8123-456789abcdeg",
+            "{01234567-89ab-4def-8123-456789abcdef}",
             "+1234567-89ab-4def-8123-456789abcdef",
         ] {
             assert!(text.parse::<NodeId>().is_err(), "{text}");

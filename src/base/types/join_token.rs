@@ -45,8 +45,9 @@ impl FromStr for JoinTokenText {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let decode = |part: &str| BASE64.decode(part).ok()?.try_into().ok();
         let parse = || {
-            let text = text.trim_start_matches('\u{feff}').trim();
-            let (secret, pin) = text.strip_prefix(PREFIX)?.split_once('.')?;
+            // A variable or a setting may have been filled from a file, with its byte order mark.
+            let text = quorate_providers::internal::decode_text(text.as_bytes()).ok()?;
+            let (secret, pin) = text.trim().strip_prefix(PREFIX)?.split_once('.')?;
             Some(Self {
                 secret: decode(secret)?,
                 pin: decode(pin)?,

@@ -93,14 +93,12 @@ impl Loose {
     }
 
     /// The fields that have not been read yet, with their values.
-    #[doc(hidden)]
     pub fn remaining(&self) -> impl Iterator<Item = (&str, &Value)> {
         let fields = self.fields.iter();
         fields.map(|(name, value)| (name.as_str(), value))
     }
 
     /// Whether `name` is one typing mistake away from a field that was looked for but not found.
-    #[doc(hidden)]
     pub fn is_misspelt(&self, name: &str) -> bool {
         let plain = |name| letters(name).map(char::from).collect::<String>();
         let name = plain(name);
@@ -239,7 +237,6 @@ impl Loose {
     }
 
     /// Removes the field `name` and parses it as objects under names that the user chose.
-    #[doc(hidden)]
     pub fn named_objects(&mut self, name: &str) -> Parsed<Vec<(String, Self)>> {
         let Self { fields, within, .. } = self.object(name)?.unwrap_or_default();
         let given = fields.into_iter().filter(|(_, value)| !value.is_null());

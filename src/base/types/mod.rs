@@ -15,7 +15,6 @@ mod catalog;
 mod coordinate;
 pub mod decode;
 pub mod duration;
-mod error_chain;
 mod error_kind;
 mod fleet;
 mod id;
@@ -31,6 +30,8 @@ mod session;
 mod size;
 mod switch;
 pub mod testing;
+mod warning;
+mod warning_code;
 
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
@@ -41,7 +42,6 @@ pub use catalog::{
     NODE_MAINTENANCE, NOT_A_MEMBER, SERVICE_MAINTENANCE, STANDBY, Service, ServiceAddress, Weights,
 };
 pub use coordinate::{Coordinate, Real};
-pub use error_chain::chain;
 pub use error_kind::ErrorKind;
 pub use fleet::FleetInterval;
 pub use id::{ClusterId, EventId, IdError, NodeId, RaftId, SessionId};
@@ -50,9 +50,12 @@ pub use list::{join_with, short_list};
 pub use loose::{Loose, LooseError, is_blank, is_same as is_same_field};
 pub use member::{Announcement, Member, MemberStatus, Role, ServerRole};
 pub use name::{Datacenter, NameError, NodeName};
+pub use quorate_providers::internal::{chain, root_cause, sources};
 pub use reason::{Reason, ReasonError, Stage};
 pub use remedy::remedy;
 pub use secrets::{hide_secrets, holds_cluster_secret, is_secret};
 pub use session::{SESSION_TTL_MAX, Session, SessionBehavior};
 pub use size::{encode_exact, encoded_len};
 pub use switch::parse_switch;
+pub use warning::{ListedWarning, Warning};
+pub use warning_code::WarningCode;

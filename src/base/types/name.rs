@@ -62,14 +62,12 @@ pub struct Datacenter(String);
 
 impl NodeName {
     /// The name of a node in the catalog. Unlike that of an agent, it may have spaces and slashes.
-    #[doc(hidden)]
     pub fn in_catalog(text: &str) -> Result<Self, NameError> {
         check(text, |c| !c.is_control(), "use printable characters")?;
         Ok(Self(text.to_owned()))
     }
 
     /// Decodes a name that [`Self::in_catalog`] accepts.
-    #[doc(hidden)]
     pub fn decode_in_catalog<'de, D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         Self::in_catalog(&String::deserialize(from)?).map_err(serde::de::Error::custom)
     }

@@ -151,6 +151,11 @@ reasons! {
          them; copying their key would merge the clusters. If they belong to this cluster, set the \
          same `encrypt` key as theirs and restart this agent. A client that uses secure join \
          fetches the key itself, so check that it reaches the servers' port 8300.";
+    NotAllowed, Refused, "address-not-allowed",
+        "this agent's address, or that of the others, is not admitted",
+        "If those agents belong to another cluster, correct `retry_join`. Otherwise run `quorate join` \
+         with this agent's address on one of their servers. If `serf_lan_allowed_cidrs` is set, it has \
+         to list all of the cluster's networks, on every agent. Across the internet, use a secret file.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
         "If that server belongs to another cluster, change `retry_join` so that it no longer finds \

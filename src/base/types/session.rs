@@ -38,7 +38,6 @@ pub struct Session {
 
 impl Session {
     /// Checks the TTL against its limits. `min` is the setting `session_ttl_min`.
-    #[doc(hidden)]
     pub fn check_ttl(&self, min: Duration) -> Result<(), String> {
         match self.ttl {
             Some(ttl) if ttl < min || ttl > SESSION_TTL_MAX => Err(format!(

@@ -40,7 +40,6 @@ pub fn server(number: u8, name: &str, status: MemberStatus) -> Member {
 }
 
 // openraft's test suite constructs its own ids.
-#[doc(hidden)]
 impl From<u64> for RaftId {
     fn from(number: u64) -> Self {
         Self::new(u128::from(number))

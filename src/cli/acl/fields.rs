@@ -30,9 +30,9 @@ pub(in crate::cli) trait Fields: clap::Args {
 
 /// Reads an argument that is text, `@FILE`, or `-` for standard input.
 pub(super) fn read_text(argument: &str, world: &mut World) -> Result<String, Failure> {
-    let text = String::from_utf8(read_data(argument, TEXT_BYTES_MAX, world)?);
-    let text = text.map_err(|_not_utf8| Failure::new("Error! The input is not UTF-8 text"))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let text =
+        quorate_providers::internal::decode_text(&read_data(argument, TEXT_BYTES_MAX, world)?);
+    text.map_err(|error| Failure::new(format!("Error! The input {error}")))
 }
 
 fn set(object: &mut Object, name: &str, value: Option<impl Into<Value>>) {

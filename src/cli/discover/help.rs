@@ -1,6 +1,7 @@
 //! Help for each provider, generated from the same tables that validate `provider=...` strings.
 
-use quorate_providers::{Key, Need, Provider, Query, providers};
+use quorate_providers::internal::{Need, providers};
+use quorate_providers::{Key, Provider, Query};
 
 use super::{Failure, World};
 use crate::cli::table::columns;

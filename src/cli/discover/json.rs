@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_base::types::chain;
-use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Host, Instance, redact};
+use quorate_providers::internal::redact;
+use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Host, Instance};
 use serde_json::{Value, json};
 
 use super::lookups::{Finished, Lookups, Outcome};

@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use quorate_providers::{
-    Answer, Contact, Gap, Io, Limits, Notes, Query, QueryError, ResolveError, lookup,
-    resolve_within,
-};
+use quorate_providers::internal::{lookup, resolve_within};
+use quorate_providers::{Answer, Contact, Gap, Io, Limits, Notes, Query, QueryError, ResolveError};
 
 use super::{Count, World, chain, explain, query_error};
 

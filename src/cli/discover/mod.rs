@@ -269,14 +269,12 @@ fn query_error(text: &str, error: &QueryError) -> String {
 }
 
 /// Formats `error` with the prefix `what`, followed by one line for each underlying cause.
-fn chain(what: &str, error: &dyn Error) -> String {
-    let mut lines = vec![format!("{what}: {error}")];
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        lines.push(format!("  because: {error}"));
-        cause = error.source();
-    }
-    lines.join("\n")
+fn chain(what: &str, error: &(dyn Error + 'static)) -> String {
+    let all = quorate_base::types::sources(error);
+    format!(
+        "{what}: {}",
+        quorate_base::types::join_with(all, "\n  because: ")
+    )
 }
 
 /// Replaces each `provider=...` string by the addresses that it finds, and prints its problems.

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use quorate_providers::{Io, Limits, Query, plugins};
+use quorate_providers::internal::plugins;
+use quorate_providers::{Io, Limits, Query};
 
 use super::{DONE, Discover, FAILED, Failure, World, chain, query_error, strings};
 

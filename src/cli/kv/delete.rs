@@ -12,7 +12,7 @@ use crate::cli::{Failure, World};
     after_help = "Examples:\n  quorate kv delete app/mode\n  quorate kv delete -recurse app/"
 )]
 pub(in crate::cli) struct Delete {
-    /// The key, or a prefix with -recurse
+    /// The key, or a prefix with -recurse; / stands for all keys
     #[arg(value_name = "KEY_OR_PREFIX")]
     args: Vec<String>,
 
@@ -71,7 +71,10 @@ impl Delete {
         if key.is_empty() && !self.recurse {
             return Err(missing_key());
         }
-        let text = if self.cas && self.modify_index == 0 {
+        // An unset variable in a script looks like that.
+        let text = if self.args.iter().all(String::is_empty) {
+            "Error! The prefix is empty. To delete all keys, run `quorate kv delete -recurse /`."
+        } else if self.cas && self.modify_index == 0 {
             "Cannot delete a key that does not exist. Provide a -modify-index greater than than 0."
         } else if self.modify_index != 0 && !self.cas {
             "Cannot specify -modify-index without -cas!"

@@ -2,6 +2,7 @@
 
 use quorate_base::types::{Loose, decode};
 use quorate_http::LockedKvJson;
+use quorate_http::Seen;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -96,6 +97,11 @@ impl Export {
         let written = entries.serialize(&mut serializer);
         written.map_err(Failure::context("Error exporting KV data"))?;
         world.out.raw_line(text);
+        if Seen::so_far().may_hide() {
+            return Err(Failure::new(
+                "Error! The export may be incomplete, because ACLs can hide keys from this caller.",
+            ));
+        }
         Ok(())
     }
 }
@@ -153,5 +159,5 @@ fn text_of(bytes: &[u8]) -> Result<String, String> {
     if u64::try_from(bytes.len()) == Ok(IMPORT_BYTES_MAX) {
         return Err("The data is 1 GiB or larger; import it in parts".to_owned());
     }
-    quorate_providers::decode_text(bytes).map_err(|error| format!("The data {error}"))
+    quorate_providers::internal::decode_text(bytes).map_err(|error| format!("The data {error}"))
 }

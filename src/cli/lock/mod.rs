@@ -18,7 +18,7 @@ use super::connect::{AgentOptions, ServerOptions};
 use super::process::{Interrupt, program_command};
 use super::{DONE, Failure, World};
 
-/// The exit code of `lock` if `-child-exit-code` is set and the child program failed.
+/// The exit code of `lock` if the child program failed.
 const CHILD_FAILED: u8 = 2;
 
 /// Run a program while holding a lock
@@ -35,7 +35,8 @@ pub(super) struct Lock {
     args: Vec<String>,
 
     /// Exit with code 2 if the program fails
-    #[arg(long)]
+    #[arg(long, default_value_t = true, action = clap::ArgAction::Set, num_args = 0..=1,
+        default_missing_value = "true", require_equals = true)]
     child_exit_code: bool,
 
     /// Maximum number of concurrent lock holders; all holders must use the same value

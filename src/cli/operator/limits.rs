@@ -119,19 +119,6 @@ async fn fetch(client: &Client, params: &[(&str, &str)]) -> Option<Report> {
     client.get(LIMITS, "", params).await.ok()?.json().ok()
 }
 
-/// Warns if the servers refuse writes. Says nothing about a refused token, which a restore may have
-/// deleted.
-pub(in crate::cli) async fn warn_if_full(
-    client: &Client,
-    params: &[(&str, &str)],
-    world: &mut World,
-) {
-    let (report, _unreported) = quorate_http::noting_acls(Box::pin(fetch(client, params))).await;
-    if let Some(report) = report {
-        warn(&report, world);
-    }
-}
-
 fn warn(report: &Report, world: &mut World) {
     if let Some(warning) = quota_warning(report.bytes, report.quota) {
         world.out.problem(warning);

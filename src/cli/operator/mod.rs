@@ -9,8 +9,6 @@ mod recover;
 mod replace;
 mod usage;
 
-pub(super) use limits::warn_if_full;
-
 use super::{Failure, World};
 
 #[derive(Debug, clap::Subcommand)]

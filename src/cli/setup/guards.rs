@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use quorate_agent::is_member;
 use quorate_base::host::why_not_bound;
 use quorate_base::tls::{ClusterSecret, Stage};
-use quorate_config::{AgentConfig, ApiPlace, Mode};
+use quorate_config::{ApiPlace, Config, Mode};
 
 use super::change::{File, Kind};
 use super::plan::read_secret;
@@ -28,7 +28,7 @@ pub(super) fn no_consul(unit: &Unit) -> Result<(), String> {
 }
 
 /// Without its disk, the agent would start with an empty directory, and might create a new cluster.
-pub(super) fn mounted(next: &AgentConfig, root: &Path) -> Result<(), String> {
+pub(super) fn mounted(next: &Config, root: &Path) -> Result<(), String> {
     let mount_points = |table: &str| -> Vec<PathBuf> {
         let table = fs::read_to_string(root.join(table)).unwrap_or_default();
         let entries = table
@@ -62,7 +62,7 @@ pub(super) fn mounted(next: &AgentConfig, root: &Path) -> Result<(), String> {
 }
 
 /// Beside a running agent, `preflight` takes every busy port for one of that agent.
-pub(super) fn free_ports(current: &AgentConfig, next: &AgentConfig) -> Result<(), String> {
+pub(super) fn free_ports(current: &Config, next: &Config) -> Result<(), String> {
     let held: Vec<u16> = listeners(current).iter().map(SocketAddr::port).collect();
     for addr in listeners(next)
         .into_iter()
@@ -81,7 +81,7 @@ pub(super) fn free_ports(current: &AgentConfig, next: &AgentConfig) -> Result<()
     Ok(())
 }
 
-fn listeners(config: &AgentConfig) -> Vec<SocketAddr> {
+fn listeners(config: &Config) -> Vec<SocketAddr> {
     let mut addrs = vec![config.gossip_bind()];
     addrs.extend((config.mode == Mode::Server).then(|| config.server_bind()));
     addrs.extend(
@@ -101,8 +101,8 @@ fn listeners(config: &AgentConfig) -> Vec<SocketAddr> {
 
 /// Refuses settings that would take the machine out of its cluster. `files` are about to be installed.
 pub(super) fn same_cluster(
-    current: Option<&AgentConfig>,
-    next: &AgentConfig,
+    current: Option<&Config>,
+    next: &Config,
     files: &[File],
 ) -> Result<(), String> {
     let secret = files.iter().find(|file| file.kind == Kind::Secret);
@@ -114,7 +114,7 @@ pub(super) fn same_cluster(
         return Ok(());
     };
     let is_secured =
-        |config: &AgentConfig| config.secret.is_set() || config.enrolment.proof_kind().is_some();
+        |config: &Config| config.secret.is_set() || config.enrolment.proof_kind().is_some();
     let rules = [
         (
             current.mode == Mode::Server && next.mode != Mode::Server,
@@ -144,8 +144,8 @@ pub(super) fn same_cluster(
 /// Only the next step of a rotation may replace a secret file. An earlier one would bring back
 /// credentials that were dropped, perhaps because they were stolen.
 fn same_secret(
-    current: Option<&AgentConfig>,
-    next: &AgentConfig,
+    current: Option<&Config>,
+    next: &Config,
     given: Option<&File>,
 ) -> Result<(), String> {
     let new = match given {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_base::host::open_regular;
 use quorate_base::tls::ClusterSecret;
-use quorate_config::{AgentConfig, CommandLine, Setting, Unchecked};
+use quorate_config::{CommandLine, Config, Setting, Unchecked};
 use quorate_server::enrol::Rules;
 use serde_json::json;
 
@@ -32,9 +32,9 @@ const PACKAGE_UNIT: &str = include_str!("../../../config/debian/quorate.service"
 
 pub(super) struct Plan {
     /// The settings in the folder now, if they are valid.
-    pub(super) current: Option<AgentConfig>,
+    pub(super) current: Option<Config>,
     /// The settings after the changes.
-    pub(super) next: AgentConfig,
+    pub(super) next: Config,
     /// The program that the service runs.
     pub(super) program: PathBuf,
     /// Those that are needed, in the order in which they have to be made.
@@ -144,7 +144,7 @@ impl Plan {
         let Some(current) = self.current.as_ref().filter(|_| !is_first) else {
             return Vec::new();
         };
-        let [before, after] = [current, &self.next].map(AgentConfig::describe);
+        let [before, after] = [current, &self.next].map(Config::describe);
         let line = |setting: &Setting| {
             let pointer = format!("/{}", setting.key.replace('.', "/"));
             let values = before.pointer(&pointer).zip(after.pointer(&pointer));
@@ -220,7 +220,7 @@ fn mount_dependency(data_dir: &Path, root: &Path) -> File {
 
 /// Loads settings with this machine's name and addresses. If an interface is missing, a made-up one
 /// stands for it, and `preflight` reports that.
-fn load(given: &CommandLine) -> Result<AgentConfig, String> {
+fn load(given: &CommandLine) -> Result<Config, String> {
     let anywhere = given.clone().check_anywhere(check_query);
     let (config, _warnings) = anywhere.map_err(|errors| errors.to_string())?;
     let here = Unchecked::read(given.clone()).and_then(|read| read.check(check_query));
@@ -284,11 +284,7 @@ fn by_name(given: &CommandLine) -> Result<Vec<Named>, String> {
 
 /// Completes the flags, and returns the settings that the agent will have with the files that are
 /// `kept` in its folder and those that are `named` on the command line.
-fn settings(
-    given: &mut CommandLine,
-    kept: &[Named],
-    named: &[Named],
-) -> Result<AgentConfig, String> {
+fn settings(given: &mut CommandLine, kept: &[Named], named: &[Named]) -> Result<Config, String> {
     // The service does not run in the caller's folder.
     for key in ["data_dir", "log_file", "pid_file"] {
         if let Some(path) = given

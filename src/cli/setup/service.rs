@@ -144,7 +144,8 @@ pub(super) async fn apply(
 
 /// Returns whether the reload has applied everything.
 async fn reload(plan: &Plan) -> Result<bool, String> {
-    systemctl(&["reload", NAME]).await?;
+    // It also fails if a change needs a restart, which the agent's record tells apart.
+    let _judged_below = systemctl(&["reload", NAME]).await;
     let began = Instant::now();
     while began.elapsed() < PATIENCE {
         let loaded = plan.next.data_dir.as_deref().and_then(loaded_files);

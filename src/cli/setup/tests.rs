@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use quorate_base::datadir::DataDir;
+use quorate_base::host::Location;
 use quorate_base::tls::{ClusterSecret, Rotation};
 use quorate_base::types::ClusterId;
 use quorate_config::CommandLine;
@@ -67,7 +68,7 @@ impl Machine {
     }
 
     fn join_a_cluster(&self) {
-        let dir = DataDir::open(&self.path("data")).unwrap();
+        let dir = DataDir::open(Location::real(self.path("data"))).unwrap();
         dir.store("cluster", &ClusterId::new(7)).unwrap();
     }
 }
@@ -223,8 +224,8 @@ fn member_keeps_its_role_data_and_protection() {
             "another -data-dir",
         ),
         (format!("{SERVER} --datacenter=dc2"), "another -datacenter"),
-        ("--server".to_owned(), "lacks its -secret-file"),
     ];
+    machine.refuses("--server", "name it with -secret-file");
     assert!(slips.iter().all(|(flags, _)| machine.plan(flags).is_ok()));
     machine.join_a_cluster();
     for (flags, words) in &slips {

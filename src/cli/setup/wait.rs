@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use quorate_base::types::Reason;
-use quorate_config::{AgentConfig, ApiPlace, Mode};
-use quorate_http::{Access, Client, Token, WarnedWhyJson};
+use quorate_config::{ApiPlace, Config, Mode};
+use quorate_http::{Access, Client, Token, WhyJson};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::service::{NAME, Unit};
@@ -29,7 +29,7 @@ const LACKS_PEERS: [Reason; 5] = [
 
 /// Returns the exit code. `replaced` is the invocation whose status is outdated.
 pub(super) async fn until_settled(
-    config: &AgentConfig,
+    config: &Config,
     replaced: Option<&str>,
     waits: bool,
     world: &mut World,
@@ -96,15 +96,15 @@ pub(super) async fn until_settled(
 }
 
 /// Prints the reason, and with an API that answers, also the advice and the warnings.
-async fn explain(config: &AgentConfig, unit: &Unit, world: &mut World) {
+async fn explain(config: &Config, unit: &Unit, world: &mut World) {
     let report = timeout(PATIENCE, ask(config)).await.ok().flatten();
-    match report.filter(|report| !report.why.line.is_empty()) {
+    match report.filter(|report| !report.line.is_empty()) {
         Some(report) => world.out.lines(why::advice(&report)),
         None => world.out.line(&unit.status),
     }
 }
 
-async fn ask(config: &AgentConfig) -> Option<WarnedWhyJson> {
+async fn ask(config: &Config) -> Option<WhyJson> {
     let port = config.api_ports().into_iter().find(|port| !port.is_tls)?;
     let address = match port.place {
         ApiPlace::Tcp(addr) if addr.ip().is_unspecified() => format!("localhost:{}", addr.port()),

@@ -101,9 +101,6 @@ impl Restore {
         world.out.line("Restored snapshot");
         if let Some(warning) = answer.warning() {
             world.out.problem(warning);
-        } else {
-            // An agent before 0.7 puts no warning into its answer.
-            super::operator::warn_if_full(&client, &self.server.params(), world).await;
         }
         Ok(())
     }

@@ -59,7 +59,8 @@ impl KeyOptions {
                 let mut bytes = Vec::new();
                 let read = file.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes);
                 read.map_err(|error| format!("cannot be read: {error}"))?;
-                let text = quorate_providers::decode_text(&bytes).map_err(|it| it.to_string());
+                let text =
+                    quorate_providers::internal::decode_text(&bytes).map_err(|it| it.to_string());
                 let key = GossipKey::parse(&text?);
                 key.map_err(|_for_gossip| {
                     "holds no `backup.key`; for a secret file, give -secret-file".into()

@@ -118,6 +118,8 @@ async fn lock_runs_program_and_deletes_key() {
         done(""),
         "the key is gone"
     );
-    let ran = run(&agent, &["lock", "-child-exit-code", "job", "exit 7"]).await;
+    let ran = run(&agent, &["lock", "job", "exit 7"]).await;
     assert_eq!(ran.code, 2, "{ran:?}");
+    let ran = run(&agent, &["lock", "-child-exit-code=false", "job", "exit 7"]).await;
+    assert_eq!(ran.code, 0, "{ran:?}");
 }

@@ -84,7 +84,7 @@ async fn get_options_reach_agent() {
         run(&served, &[&["kv", "get"], args].concat()).await;
         let read = served.node.reads.lock().unwrap().pop().unwrap();
         assert_eq!(
-            (read.query, read.consistency),
+            (read.selection.query(), read.consistency),
             (query, consistency),
             "{args:?}"
         );
@@ -195,11 +195,13 @@ async fn deletion_reaches_the_agent() {
         agent.set(key, b"").await;
     }
     let index = format!("-modify-index={}", agent.set("b", b"").await);
+    let unset = run(&agent, &["kv", "delete", "-recurse", ""]).await;
+    assert_eq!((unset.code, agent.keys().await.len()), (1, 5), "{unset:?}");
     for (args, what, left) in [
         (&["/a"][..], "key: a", 4),
         (&["-cas", &index, "b"], "key: b", 3),
         (&["-recurse", "c/"], "keys with prefix: c/", 1),
-        (&["-recurse"], "keys with prefix: ", 0),
+        (&["-recurse", "/"], "keys with prefix: ", 0),
     ] {
         let args = [&["kv", "delete"], args].concat();
         let stdout = format!("Success! Deleted {what}\n");

@@ -267,25 +267,6 @@ async fn flags_take_one_or_two_dashes_and_end_at_first_argument() {
     }
 }
 
-#[tokio::test]
-async fn restore_warns_of_the_quota_if_the_answer_does_not() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let agent = format!("-http-addr={}", listener.local_addr().unwrap());
-    let report = quorate_api::limits::Report {
-        quota: 1 << 20,
-        bytes: 2 << 20,
-        ..Default::default()
-    };
-    let report = serde_json::to_string(&report).unwrap();
-    let router = Router::new().fallback(move |_body: String| std::future::ready(report.clone()));
-    tokio::spawn(async move { axum::serve(listener, router).await });
-    let mut file = NamedTempFile::new().unwrap();
-    writeln!(file, "snapshot").unwrap();
-    let path = file.path().to_str().unwrap();
-    let ran = run_alone(&["snapshot", "restore", &agent, path]).await;
-    assert!(ran.stderr.contains("Warning: the state takes"), "{ran:?}");
-}
-
 /// An agent that answers every request with 500 and the token of the request.
 async fn serve_token_echo() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

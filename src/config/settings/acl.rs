@@ -7,10 +7,11 @@ use super::reader::Reader;
 use crate::{ConfigError, DownPolicy, Mode, ProofKind};
 
 settings! {
-    /// Enforce access control lists. Set it on the servers first, then on the clients.
+    /// Enforce access control lists. Clients follow their servers.
     "acl.enabled" => acl.enabled;
 
-    /// What a token may do where it has no rule: allow or deny.
+    /// What a token may do where it has no rule: allow or deny. A server with acl.enabled must state
+    /// it, unless it has a secret file.
     "acl.default_policy" => acl.default = |it| it.parse(default_policy), default("allow"),
         was(&["acl_default_policy"]), never_empty;
 
@@ -37,9 +38,9 @@ settings! {
     "acl.enable_key_list_policy" => acl.guards_key_lists, default("false"),
         was(&["acl_enable_key_list_policy"]), needs(&[ACLS]);
 
-    /// Store the agent's tokens in the data directory when they are set through the API, so that
-    /// they survive a restart. Stored tokens override those in acl.tokens.
-    "acl.enable_token_persistence" => acl.persists_tokens, default("false"), needs(&[ACLS]);
+    /// Tokens that are set through the API are stored, and override those in acl.tokens until these
+    /// are edited. With true they also outlast such an edit, and with false they are not stored.
+    "acl.enable_token_persistence" => acl.persists_tokens;
 
     /// The datacenter that holds the ACL policies, roles and global tokens for all linked
     /// datacenters. By default each datacenter has its own ACLs.
@@ -54,7 +55,8 @@ settings! {
     /// Former name of acl.tokens.initial_management.
     "acl.tokens.master" => acl.initial_management, secret, weaker_if_empty, needs(&[ACLS]);
 
-    /// A management token that the leader creates if it is missing.
+    /// A management token that the leader creates if it is missing. While it is set, that token
+    /// cannot be deleted.
     "acl.tokens.initial_management" => acl.initial_management, secret, was(&["acl_master_token"]),
         weaker_if_empty, needs(&[ACLS]);
 
@@ -112,13 +114,15 @@ pub(super) fn check(it: &mut Reader<'_>) {
     } else {
         is_given("acl.enabled") || is_given("acl.default_policy")
     };
-    let tls = it.config.tls_of_rpc();
-    let is_exposed = it.config.mode == Mode::Server && !it.config.dev;
-    if it.config.acl.enabled && is_exposed && !(tls.verify_incoming && tls.verify_server_hostname) {
-        it.report.warn(
-            "whoever can reach the server port can bypass ACLs by posing as a server; set \
-             verify_incoming and verify_server_hostname in tls.internal_rpc",
-        );
+    let config = &it.config;
+    let is_server = config.mode == Mode::Server && !config.dev;
+    if is_server && config.acl.enabled && !config.acl.is_stated && !config.secret.is_set() {
+        it.report.error(ConfigError::Conflict {
+            text: "a server with acl.enabled must state acl.default_policy".to_owned(),
+            from: "write \"deny\" to protect the cluster, or \
+                   \"allow\" to let callers without a token read and write everything"
+                .to_owned(),
+        });
     }
 }
 

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::field::Plain as _;
 use super::needs::{HTTPS_CERTIFICATE, HTTPS_PORT};
 use super::reader::Reader;
+use super::setting::ANY_PORT;
 use crate::http::UNIX;
 use crate::{ApiAddress, ConfigError};
 
@@ -54,25 +55,25 @@ settings! {
     "serf_lan" => serf_lan_addr = |it| it.template(parse_ip),
         flag("serf-lan-bind"), show(|c| json!(c.gossip_bind().ip()));
 
-    /// Port for RPC and raft traffic between agents. 0 picks a free port.
-    "ports.server" => ports.server, flag("server-port"), default("8300");
+    /// Port for RPC and raft traffic between agents. "auto" picks a free port.
+    "ports.server" => ports.server = port, flag("server-port"), default("8300");
 
-    /// Port for gossip, over TCP and UDP. 0 picks a free port.
-    "ports.serf_lan" => ports.serf_lan, flag("serf-lan-port"), default("8301");
+    /// Port for gossip, over TCP and UDP. "auto" picks a free port.
+    "ports.serf_lan" => ports.serf_lan = port, flag("serf-lan-port"), default("8301");
 
-    /// Port for the HTTP API. -1 disables it. 0 picks a free port.
+    /// Port for the HTTP API. -1 or 0 disables it. "auto" picks a free port.
     "ports.http" => ports.http = optional_port,
-        flag("http-port"), default("8500"), show(|c| json!(c.ports.http.map_or(-1, i32::from)));
+        flag("http-port"), default("8500"), show(|c| shown(c.ports.http));
 
-    /// Port for the HTTP API over TLS. -1 disables it. Needs cert_file and key_file in tls.https or
-    /// tls.defaults.
+    /// Port for the HTTP API over TLS. -1 or 0 disables it. Needs cert_file and key_file in tls.https
+    /// or tls.defaults.
     "ports.https" => https_port = https_port,
-        flag("https-port"), default("-1"), show(|c| json!(c.https_port.map_or(-1, i32::from))),
+        flag("https-port"), default("-1"), show(|c| shown(c.https_port)),
         needs(&[HTTPS_CERTIFICATE]);
 
-    /// Port for DNS, over UDP and TCP. -1 disables it. 0 picks a free port.
+    /// Port for DNS, over UDP and TCP. -1 or 0 disables it. "auto" picks a free port.
     "ports.dns" => dns.port = optional_port,
-        flag("dns-port"), default("8600"), show(|c| json!(c.dns.port.map_or(-1, i32::from)));
+        flag("dns-port"), default("8600"), show(|c| shown(c.dns.port));
 
     /// IP addresses that the HTTP API listens on, and unix sockets such as unix:///run/consul.sock,
     /// separated by spaces. Defaults to client_addr.
@@ -172,17 +173,42 @@ fn dns_addrs(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
         .or_else(|| Some(it.config.client_addrs.clone()))
 }
 
-/// Reads a port. A negative number disables the listener and yields `None`.
+/// Reads a port. The operating system takes 0 for any free one.
+fn port(it: &mut Reader<'_>) -> Option<u16> {
+    if it.text() == Some(ANY_PORT) {
+        Some(0)
+    } else {
+        u16::read(it)
+    }
+}
+
+/// Reads a port that can be closed, which yields `None`.
 fn optional_port(it: &mut Reader<'_>) -> Option<u16> {
-    (it.value()?.to_i128()? >= 0).then(|| u16::read(it).unwrap_or_default())
+    let (key, number) = (it.setting.key, it.value()?.to_i128());
+    if number == Some(0) && key != "ports.https" {
+        it.report.warn(format!(
+            "{key} = 0 closes the port; write -1 to say so, or \"{ANY_PORT}\" for any free port"
+        ));
+    }
+    number
+        .is_none_or(|number| number > 0)
+        .then(|| port(it).unwrap_or_default())
+}
+
+fn shown(port: Option<u16>) -> Value {
+    match port {
+        None => json!(-1),
+        Some(0) => json!(ANY_PORT),
+        Some(port) => json!(port),
+    }
 }
 
 /// Reads `ports.https`. Without a certificate, the port stays closed. A missing certificate is an
 /// error if plain HTTP is also disabled, and a warning otherwise.
 fn https_port(it: &mut Reader<'_>) -> Option<u16> {
     const NO_CERTIFICATE: &str = "needs a certificate; set cert_file and key_file in tls.https";
-    let port = optional_port(it).filter(|port| *port > 0)?;
-    let tls = it.config.tls.of_https(&it.config.tls_extras);
+    let port = optional_port(it)?;
+    let tls = it.config.tls.of_https();
     // Only an enrolment that can work brings a certificate.
     super::enrolment::ignore_unusable(it);
     let has_certificate = tls.cert_file.is_some() || it.config.awaits_https_certificate();

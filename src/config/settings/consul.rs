@@ -1,4 +1,4 @@
-//! Consul settings that have no effect in Quorate. This file covers addresses, limits, the log,
+//! Consul settings that have no effect in Quorate. This file covers limits, the log,
 //! metrics and other datacenters.
 //!
 //! Each row gives a reason, which is appended to "KEY has no effect: ". If the setting is refused,
@@ -20,17 +20,10 @@ const OWN_RATES: &str = "requests between agents have fixed limits";
 
 /// Consul settings that Quorate does not implement. They are recognized in files and flags, but not
 /// stored in the configuration.
+#[rustfmt::skip]
 pub(super) const ROWS: &[Setting] = &[
-    // Addresses.
-    row(
-        "serf_lan_allowed_cidrs",
-        List,
-        Refused("is not enforced: agents from any address could join; set encrypt, or protect the port ports.serf_lan with a firewall"),
-    )
-    .flag("serf-lan-allowed-cidrs"),
     // Other datacenters.
     row("serf_wan", Text, Idle(NO_WAN)).flag("serf-wan-bind"),
-    row("serf_wan_allowed_cidrs", List, Missing("protect the server port with mutual TLS or a firewall")).flag("serf-wan-allowed-cidrs"),
     row("retry_max_wan", Integer, Idle("a server never exits because of another datacenter")).flag("retry-max-wan"),
     any("gossip_wan", Idle(NO_WAN)),
     // Identity.

@@ -22,6 +22,10 @@ settings! {
     /// other names are refused.
     "recursors" => dns.recursors = recursors, flag("recursor"), reloaded;
 
+    /// Networks besides loopback whose queries a server answers with the token from its secret file,
+    /// such as 10.0.0.0/8. Whoever is in them can look up all names.
+    "dns_config.trusted_cidrs" => dns.trusted = |it| it.list(super::http::network), reloaded;
+
     /// Allow any server to answer DNS queries, not only the leader.
     "dns_config.allow_stale" => dns.allow_stale, default("true"), reloaded;
 
@@ -30,10 +34,10 @@ settings! {
 
     /// Answer DNS queries from the agent's cache, which keeps working while no server can be
     /// reached.
-    "dns_config.use_cache" => dns_cache.enabled, default("false"), reloaded;
+    "dns_config.use_cache" => dns.use_cache, default("false"), reloaded;
 
     /// Maximum age of a cached result. An older one is read from a server again. 0 means no limit.
-    "dns_config.cache_max_age" => dns_cache.max_age, default("0s"), reloaded, needs(&[DNS_CACHE]);
+    "dns_config.cache_max_age" => dns.cache_max_age, default("0s"), reloaded, needs(&[DNS_CACHE]);
 
     /// TTL of a node's records: how long clients may cache them.
     "dns_config.node_ttl" => dns.node_ttl, default("0s"), reloaded;
@@ -47,11 +51,11 @@ settings! {
 
     /// Answer a service lookup only with the instances in this agent's zone, if at least
     /// prefer_zone_min nodes there have a passing instance. Needs cloud.enabled or locality.zone.
-    "dns_config.prefer_zone" => cloud.prefers_zone, default("false"), needs(&[ZONE]);
+    "dns_config.prefer_zone" => dns.prefer_zone, default("false"), needs(&[ZONE]);
 
     /// With prefer_zone: how many nodes in this agent's zone must have a passing instance of the
     /// service. With fewer, the answer has instances from all zones.
-    "dns_config.prefer_zone_min" => cloud.preferred_min, default("2"), needs(&[PREFER_ZONE]);
+    "dns_config.prefer_zone_min" => dns.prefer_zone_min, default("2"), needs(&[PREFER_ZONE]);
 
     /// Maximum number of records in a UDP response to a client without EDNS.
     "dns_config.udp_answer_limit" => dns.udp_answer_limit, default("3"), reloaded;

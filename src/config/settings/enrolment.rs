@@ -259,12 +259,6 @@ pub(super) fn check(it: &mut Reader<'_>) {
         it.report.warn_without_effect(format!("{text}: {instead}"));
     }
     let denies = it.config.acl.default_policy() == Some(quorate_base::acl::DefaultPolicy::Deny);
-    if settings.auto_encrypt.allow_tls && !denies {
-        it.report.warn(
-            "auto_encrypt.allow_tls gives a certificate to everyone who reaches the server port; \
-             set acl.default_policy to deny",
-        );
-    }
     let admits = settings.secure_join.admits_nodes();
     let has_two_methods = settings.auto_config.enabled && kind != Some(ProofKind::IntroToken);
     let conflicts = [
@@ -278,6 +272,12 @@ pub(super) fn check(it: &mut Reader<'_>) {
             kind.is_some_and(|it| it != ProofKind::JoinToken) && !has_ca,
             "this agent cannot authenticate the servers before it enrols",
             "set secure_join.ca_digest, or ca_file in tls.defaults, or use a join token",
+        ),
+        (
+            settings.auto_encrypt.allow_tls && !denies,
+            "auto_encrypt.allow_tls gives a certificate to everyone who reaches the server port, so \
+             only ACLs can protect the data",
+            "set acl.enabled and acl.default_policy = \"deny\", or use secure_join.secret_file instead",
         ),
         (
             has_two_methods,

@@ -39,6 +39,10 @@ settings! {
     "http_config.allow_write_http_from" => http.allow_write_from = |it| it.list(network),
         flag("allow-write-http-from"), weaker_if_empty;
 
+    /// Host names under which a browser may use an API that needs no token, through a proxy on this
+    /// machine. Other names are refused, because a web page can point its own name at 127.0.0.1.
+    "http_config.allowed_hosts" => http.allowed_hosts;
+
     /// Answer requests with ?cached from the agent's cache.
     "http_config.use_cache" => http.use_cache, default("true");
 
@@ -121,7 +125,7 @@ fn path_prefix(text: &str) -> Result<String, &'static str> {
 }
 
 /// Parses a network or a single address.
-fn network(text: &str) -> Result<IpNet, &'static str> {
+pub(super) fn network(text: &str) -> Result<IpNet, &'static str> {
     text.parse()
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
         .or(Err(

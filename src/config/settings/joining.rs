@@ -58,6 +58,11 @@ settings! {
     /// key.
     "encrypt_verify_outgoing" => encrypt_verify_outgoing, default("true");
 
+    /// The only networks whose agents may join, such as 10.0.0.0/8. By default, an agent without
+    /// credentials admits private networks, the members, and the machines that it is told to join.
+    "serf_lan_allowed_cidrs" => gossip_lan.allowed = |it| it.list(super::http::network),
+        flag("serf-lan-allowed-cidrs"), weaker_if_empty;
+
     /// Neither read nor write the keyring in the data directory. A restart then undoes the changes
     /// made with `quorate keyring`.
     "disable_keyring_file" => disable_keyring_file, flag("disable-keyring-file"), default("false");

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::needs::{LOG_FILE, SYSLOG};
 use super::reader::{COUNT_MAX, Reader};
-use crate::{AgentConfig, LogLevel};
+use crate::{Config, LogLevel};
 
 /// Upper bound for the `log_rotate_bytes` setting: 16 TiB. No disk for logs will hold that much.
 const ROTATE_BYTES_MAX: i64 = 1 << 44;
@@ -56,7 +56,7 @@ fn kept_files(it: &mut Reader<'_>) -> Option<usize> {
     (kept != 0).then(|| usize::try_from(kept).unwrap_or_default())
 }
 
-fn show_kept_files(config: &AgentConfig) -> Value {
+fn show_kept_files(config: &Config) -> Value {
     match config.log_rotation.kept {
         None => json!(0),
         Some(0) => json!(-1),

@@ -75,55 +75,38 @@ mod unsupported;
 mod wan;
 mod without_effect;
 
-pub(crate) use setting::{Empty, Verdict};
-pub use setting::{Group, Kind, Setting};
+pub(crate) use setting::{ANY_PORT, Empty, Verdict};
+pub use setting::{Kind, Setting};
 pub(super) use without_effect::unmet_need;
 
 use super::machine::Machine;
 use super::merged::Merged;
 use super::report::Report;
-use super::{AgentConfig, Config, QueryCheck};
+use super::{Config, QueryCheck};
 use reader::Reader;
 
-/// One section of the settings table, as `(settings, group, heading)`. The `Group` is the broad
-/// subject of the settings, and several sections can share one. `--help` lists the settings under
-/// `heading`, or under the group's heading if `heading` is `None`.
-type Part = (&'static [Setting], Group, Option<&'static str>);
-
-/// The sections of the settings table, in the order in which `--help` lists them.
-const PARTS: &[Part] = &[
-    (identity::ROWS, Group::Identity, None),
-    (bootstrap::ROWS, Group::Founding, None),
-    (
-        cloud::ROWS,
-        Group::Joining,
-        Some("The cloud and its providers"),
-    ),
-    (joining::ROWS, Group::Joining, None),
-    (gossip::ROWS, Group::Joining, Some("Timing of gossip")),
-    (wan::ROWS, Group::Joining, Some("Other datacenters")),
-    (tls::ROWS, Group::Trust, None),
-    (acl::ROWS, Group::Trust, Some("Access control")),
-    (secret::ROWS, Group::Trust, Some("Secure join")),
-    (enrolment::ROWS, Group::Trust, Some("Secure join")),
-    (addresses::ROWS, Group::Addresses, None),
-    (http::ROWS, Group::Addresses, Some("HTTP API and web page")),
-    (dns::ROWS, Group::Addresses, Some("DNS")),
-    (
-        services::ROWS,
-        Group::Identity,
-        Some("Services, checks and sessions"),
-    ),
-    (consensus::ROWS, Group::Consensus, None),
-    (backup::ROWS, Group::Consensus, Some("Backups")),
-    (leaving::ROWS, Group::Leaving, None),
-    (logging::ROWS, Group::Logging, Some("Logging")),
-    (
-        limits::ROWS,
-        Group::Logging,
-        Some("Rate limits and the audit log"),
-    ),
-    (telemetry::ROWS, Group::Logging, Some("Metrics")),
+/// The sections of the settings table with their headings, in the order in which `--help` lists them.
+const PARTS: &[(&[Setting], &str)] = &[
+    (identity::ROWS, "Identity and data"),
+    (bootstrap::ROWS, "Creating a cluster"),
+    (cloud::ROWS, "The cloud and its providers"),
+    (joining::ROWS, "Joining a cluster"),
+    (gossip::ROWS, "Timing of gossip"),
+    (wan::ROWS, "Other datacenters"),
+    (tls::ROWS, "TLS between agents"),
+    (acl::ROWS, "Access control"),
+    (secret::ROWS, "Secure join"),
+    (enrolment::ROWS, "Secure join"),
+    (addresses::ROWS, "Addresses and ports"),
+    (http::ROWS, "HTTP API and web page"),
+    (dns::ROWS, "DNS"),
+    (services::ROWS, "Services, checks and sessions"),
+    (consensus::ROWS, "Consensus"),
+    (backup::ROWS, "Backups"),
+    (leaving::ROWS, "Leaving"),
+    (logging::ROWS, "Logging"),
+    (limits::ROWS, "Rate limits and the audit log"),
+    (telemetry::ROWS, "Metrics"),
 ];
 
 static TABLE: [Setting; count()] = joined();
@@ -145,17 +128,9 @@ const fn joined() -> [Setting; count()] {
     let mut table = [identity::ROWS[0]; count()];
     let (mut parts, mut at) = (PARTS, 0);
     while let [part, rest @ ..] = parts {
-        let (mut rows, group, heading) = *part;
-        let heading = match heading {
-            Some(heading) => heading,
-            None => group.heading(),
-        };
+        let (mut rows, heading) = *part;
         while let [row, rest @ ..] = rows {
-            table[at] = Setting {
-                group,
-                heading,
-                ..*row
-            };
+            table[at] = Setting { heading, ..*row };
             (rows, at) = (rest, at + 1);
         }
         parts = rest;
@@ -180,10 +155,10 @@ pub(super) fn read(
     check_query: QueryCheck,
     dev: bool,
     report: &mut Report,
-) -> Option<AgentConfig> {
+) -> Option<Config> {
     let mut reader = Reader {
         setting: SETTINGS.first()?,
-        config: Config::unset()?.into(),
+        config: Config::unset()?,
         merged,
         machine,
         check_query,
@@ -199,8 +174,8 @@ pub(super) fn read(
     tls::check(&mut reader);
     secret::check(&mut reader);
     backup::check(&mut reader);
-    enrolment::check(&mut reader);
     acl::check(&mut reader);
+    enrolment::check(&mut reader);
     acl::check_empty_secrets(&mut reader);
     addresses::check(&mut reader);
     without_effect::check(&mut reader);

@@ -5,14 +5,14 @@
 
 use quorate_autojoin::cloud::{META_REGION, META_ZONE};
 
-use crate::{AgentConfig, ApiPlace, Mode, ProofKind, RateMode};
+use crate::{ApiPlace, Config, Mode, ProofKind, RateMode};
 
 /// A condition on the rest of the configuration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Need {
     /// Completes the sentence "KEY has no effect ...".
     pub(crate) when: &'static str,
-    pub(super) is_met: fn(&AgentConfig) -> bool,
+    pub(super) is_met: fn(&Config) -> bool,
     /// A setting with which the operator can say that the feature is off on purpose. Templates for
     /// Consul write all settings of a feature beside such a switch, and that is no mistake.
     pub(super) switch: Option<&'static str>,
@@ -21,7 +21,7 @@ pub(crate) struct Need {
 }
 
 impl Need {
-    const fn new(when: &'static str, is_met: fn(&AgentConfig) -> bool) -> Self {
+    const fn new(when: &'static str, is_met: fn(&Config) -> bool) -> Self {
         Self {
             when,
             is_met,
@@ -152,12 +152,12 @@ pub(super) const RECURSORS: Need = Need::new("without recursors", |config| {
 .unless_stated("recursors");
 
 pub(super) const DNS_CACHE: Need = Need::new("without dns_config.use_cache", |config| {
-    config.dns_cache.enabled
+    config.dns.use_cache
 })
 .unless_stated("dns_config.use_cache");
 
 pub(super) const PREFER_ZONE: Need = Need::new("without dns_config.prefer_zone", |config| {
-    config.cloud.prefers_zone
+    config.dns.prefer_zone
 });
 
 pub(super) const BACKUPS: Need = Need::new("without backup.url", |config| {

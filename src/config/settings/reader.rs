@@ -15,7 +15,7 @@ use super::Setting;
 use crate::machine::Machine;
 use crate::merged::{Merged, plain_text};
 use crate::report::Report;
-use crate::{AgentConfig, ConfigError, QueryCheck, mask, parse_duration};
+use crate::{Config, ConfigError, QueryCheck, mask, parse_duration};
 
 /// Upper bound for numeric settings such as `raft_trailing_logs`. It keeps their values within 32
 /// bits.
@@ -27,7 +27,7 @@ pub(super) struct Reader<'a> {
     pub(super) setting: &'static Setting,
     /// The configuration being built. Settings are read in the order of `SETTINGS`, so only those
     /// before the current setting have their final values.
-    pub(super) config: AgentConfig,
+    pub(super) config: Config,
     pub(super) merged: &'a Merged,
     /// The machine on which the configuration will be used.
     pub(super) machine: &'a Machine,

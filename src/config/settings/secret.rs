@@ -55,7 +55,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
             .find(key)
             .is_some_and(|it| merged.place(it) != "default")
     };
-    let rpc = &mut config.base.tls.internal_rpc;
+    let rpc = &mut config.tls.internal_rpc;
     let switches = [
         &mut rpc.verify_incoming,
         &mut rpc.verify_outgoing,
@@ -72,7 +72,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
         config.acl.replicates_tokens = true;
     }
     if !is_given("secure_join.allow_tokens") {
-        config.enrolment.secure_join.allow_tokens = config.base.mode == Mode::Server;
+        config.enrolment.secure_join.allow_tokens = config.mode == Mode::Server;
     }
     let conflicts = [
         (

@@ -75,7 +75,7 @@ fn check(block: Loose) -> Parsed {
 }
 
 fn watch(block: Loose) -> Parsed {
-    WatchDefinition::read(block).map(|_watch| (Vec::new(), false))
+    WatchDefinition::read(block, "/bin/sh").map(|_watch| (Vec::new(), false))
 }
 
 /// Validates the blocks of a setting with `parse`, and returns them as JSON.

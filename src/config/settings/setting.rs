@@ -5,7 +5,10 @@ use serde_json::Value;
 use super::field::Field;
 use super::needs::Need;
 use super::reader::Reader;
-use crate::AgentConfig;
+use crate::Config;
+
+/// The value of a port setting that stands for any free port.
+pub(crate) const ANY_PORT: &str = "auto";
 
 /// The type of a setting. A value of the wrong type is converted if possible. For example, `"8500"`
 /// is accepted as a number.
@@ -68,44 +71,7 @@ pub(crate) enum Empty {
     Refused,
 }
 
-/// The broad subject of a setting. [`Setting::heading`] divides some groups further.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Group {
-    /// The node: its name, ids, data directory, services and checks.
-    Identity,
-    /// The bootstrap.
-    Founding,
-    /// Join sources and gossip keys.
-    Joining,
-    /// TLS.
-    Trust,
-    /// Listeners: addresses, ports, the HTTP API and DNS.
-    Addresses,
-    /// Raft and autopilot.
-    Consensus,
-    /// Leaving and stopping.
-    Leaving,
-    /// The log.
-    Logging,
-}
-
-impl Group {
-    /// The heading.
-    pub const fn heading(self) -> &'static str {
-        match self {
-            Self::Identity => "Identity and data",
-            Self::Founding => "Creating a cluster",
-            Self::Joining => "Joining a cluster",
-            Self::Trust => "TLS between agents",
-            Self::Addresses => "Addresses and ports",
-            Self::Consensus => "Consensus",
-            Self::Leaving => "Leaving",
-            Self::Logging => "Logging and metrics",
-        }
-    }
-}
-
-type Show = fn(&AgentConfig) -> Value;
+type Show = fn(&Config) -> Value;
 
 /// A setting: its names, type and meaning.
 #[derive(Debug, Clone, Copy)]
@@ -120,8 +86,6 @@ pub struct Setting {
     /// The default value, as it would be written in a file. `None` if the setting has no fixed
     /// default. A default that depends on other settings is described in `doc` instead.
     pub default: Option<&'static str>,
-    /// Its group.
-    pub group: Group,
     /// Whether its value is never shown.
     pub is_secret: bool,
     /// Whether a change to this setting takes effect on reload. If false, the agent must be
@@ -159,7 +123,7 @@ pub struct Setting {
     pub(crate) show: Option<Show>,
     /// Returns whether the setting differs between two configurations. Comparing the displayed
     /// values is not enough, because secrets are masked for display.
-    pub(crate) differs: fn(&AgentConfig, &AgentConfig) -> bool,
+    pub(crate) differs: fn(&Config, &Config) -> bool,
     /// Parses and checks the value, and stores it in the configuration.
     pub(super) store: fn(&mut Reader<'_>),
 }
@@ -171,7 +135,6 @@ pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Sett
         flag: None,
         kind,
         default: None,
-        group: Group::Identity,
         is_secret: false,
         is_reloaded: false,
         doc: "",
@@ -198,7 +161,7 @@ pub(super) const fn any(key: &'static str, verdict: Verdict) -> Setting {
 
 impl Setting {
     /// Declares a supported setting, and infers its `Kind` from the type of its `Config` field.
-    pub(super) const fn typed<T: Field>(key: &'static str, _field: fn(&AgentConfig) -> &T) -> Self {
+    pub(super) const fn typed<T: Field>(key: &'static str, _field: fn(&Config) -> &T) -> Self {
         row(key, T::KIND, Verdict::Works)
     }
 

@@ -11,7 +11,7 @@ settings! {
     "tls.defaults.ca_file" => tls.defaults.ca_file, was(&["ca_file"]), reloaded, weaker_if_empty;
 
     /// Directory of CA certificate files, used if ca_file is not set.
-    "tls.defaults.ca_path" => tls_extras.defaults_ca_path, was(&["ca_path"]), reloaded,
+    "tls.defaults.ca_path" => tls.defaults.ca_path, was(&["ca_path"]), reloaded,
         weaker_if_empty;
 
     /// PEM file with this agent's certificate, followed by intermediate certificates if there are
@@ -47,7 +47,7 @@ settings! {
     "tls.internal_rpc.ca_file" => tls.internal_rpc.ca_file, reloaded, never_empty;
 
     /// Overrides tls.defaults.ca_path for the server port.
-    "tls.internal_rpc.ca_path" => tls_extras.internal_rpc_ca_path, reloaded, never_empty;
+    "tls.internal_rpc.ca_path" => tls.internal_rpc.ca_path, reloaded, never_empty;
 
     /// Overrides tls.defaults.cert_file for the server port.
     "tls.internal_rpc.cert_file" => tls.internal_rpc.cert_file, reloaded;
@@ -72,25 +72,25 @@ settings! {
 
     /// Overrides tls.defaults.ca_file for the HTTPS API: the CA certificates that clients'
     /// certificates must be signed by.
-    "tls.https.ca_file" => tls_extras.https.ca_file, reloaded, never_empty, needs(&[HTTPS_PORT]);
+    "tls.https.ca_file" => tls.https.ca_file, reloaded, never_empty, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.ca_path for the HTTPS API.
-    "tls.https.ca_path" => tls_extras.https_ca_path, reloaded, never_empty, needs(&[HTTPS_PORT]);
+    "tls.https.ca_path" => tls.https.ca_path, reloaded, never_empty, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.cert_file for the HTTPS API. If neither is set, ports.https stays
     /// closed.
-    "tls.https.cert_file" => tls_extras.https.cert_file, reloaded, needs(&[HTTPS_PORT]);
+    "tls.https.cert_file" => tls.https.cert_file, reloaded, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.key_file for the HTTPS API.
-    "tls.https.key_file" => tls_extras.https.key_file, reloaded, needs(&[HTTPS_PORT]);
+    "tls.https.key_file" => tls.https.key_file, reloaded, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.tls_min_version for the HTTPS API.
-    "tls.https.tls_min_version" => tls_extras.https.min_version = |it| it.parse(min_version),
+    "tls.https.tls_min_version" => tls.https.min_version = |it| it.parse(min_version),
         reloaded, weaker_if_empty, needs(&[HTTPS_PORT]);
 
     /// Accept only API clients with a certificate signed by the CA. Defaults to
     /// tls.defaults.verify_incoming.
-    "tls.https.verify_incoming" => tls_extras.https.verify_incoming,
+    "tls.https.verify_incoming" => tls.https.verify_incoming,
         was(&["verify_incoming_https"]), reloaded, needs(&[HTTPS_PORT]);
 }
 

@@ -16,9 +16,9 @@ const RECONNECT_MIN: Duration = Duration::from_hours(8);
 
 settings! {
     /// Quorate does not listen on this port, which Consul uses for WAN gossip. If a WAN join
-    /// address has this port or no port, Quorate connects to ports.server instead. Set -1 to close
+    /// address has this port or no port, Quorate connects to ports.server instead. Set -1 or 0 to close
     /// this server to other datacenters.
-    "ports.serf_wan" => wan.port = |it| Some(u16::try_from(it.value()?.to_i128()?).ok()),
+    "ports.serf_wan" => wan.port = |it| Some(u16::try_from(it.value()?.to_i128()?).ok().filter(|port| *port > 0)),
         flag("serf-wan-port"), default("8302"),
         show(|c| json!(c.wan.port.map_or(-1, i32::from)));
 
@@ -37,6 +37,10 @@ settings! {
     /// How long a datacenter stays listed while none of its servers answers. At least 8h.
     "reconnect_timeout_wan" => wan.reconnect_timeout = |it| Some(positive(it)?.max(RECONNECT_MIN)),
         default("72h");
+
+    /// Like serf_lan_allowed_cidrs, for the servers of other datacenters.
+    "serf_wan_allowed_cidrs" => wan.allowed = |it| it.list(super::http::network),
+        flag("serf-wan-allowed-cidrs"), weaker_if_empty;
 
     /// In HTTP and DNS, show the wan addresses of nodes and services in other datacenters.
     "translate_wan_addrs" => wan.translates, default("false");

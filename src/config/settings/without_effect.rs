@@ -8,7 +8,7 @@ use super::needs::Need;
 use super::reader::Reader;
 use super::{Kind, SETTINGS, Setting};
 use crate::merged::{Merged, plain_text};
-use crate::{AgentConfig, parse_duration};
+use crate::{Config, parse_duration};
 
 /// Reports the settings without effect. Those that lack the same thing share a warning.
 pub(super) fn check(reader: &mut Reader<'_>) {
@@ -36,7 +36,7 @@ pub(super) fn check(reader: &mut Reader<'_>) {
 /// The first need of `setting` that is not met, if the operator has asked for the setting.
 pub(crate) fn unmet_need(
     setting: &Setting,
-    config: &AgentConfig,
+    config: &Config,
     merged: &Merged,
 ) -> Option<&'static Need> {
     let need = setting.needs.iter().find(|need| !(need.is_met)(config))?;

@@ -6,6 +6,8 @@ use super::{Position, SyntaxError};
 
 /// A position in a document.
 pub(super) struct Cursor<'a> {
+    /// The length of the whole document in bytes.
+    len: usize,
     rest: Chars<'a>,
     pos: Position,
 }
@@ -13,6 +15,7 @@ pub(super) struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Self {
+            len: text.len(),
             rest: text.chars(),
             pos: Position::START,
         }
@@ -43,6 +46,12 @@ impl<'a> Cursor<'a> {
             self.pos.column += 1;
         }
         Some(character)
+    }
+
+    /// Reads up to a byte offset in the document, and returns its position.
+    pub(super) fn advance_to(&mut self, offset: usize) -> Position {
+        while self.len - self.rest().len() < offset && self.next().is_some() {}
+        self.pos
     }
 
     /// If the remaining input starts with `text`, consumes `text` and returns true.

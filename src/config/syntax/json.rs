@@ -1,142 +1,89 @@
-//! A strict parser for JSON (RFC 8259): no comments, no trailing commas, one object and nothing
-//! after it.
-//!
-//! `serde_json` is not used here, because it does not report the line number of each value. Error
-//! messages need those numbers. Tests check that this parser agrees with `serde_json`.
+//! Parses JSON (RFC 8259) with `jsonc-parser`, which reports the position of every value.
+
+use jsonc_parser::ast::{Object, Value};
+use jsonc_parser::common::Ranged as _;
+use jsonc_parser::errors::{ParseError, ParseErrorKind};
+use jsonc_parser::{CollectOptions, ParseOptions, ParseStringErrorKind, parse_to_ast};
 
 use super::cursor::{Cursor, bare_word, fail_at};
-use super::{Entry, Format, Position, SyntaxError, Tree, check_depth, number, quoted};
+use super::{Entry, Format, SyntaxError, Tree, check_depth, number};
 
-/// Parses a JSON document. A file that is read as HCL may be written in JSON too. In that case
-/// `format` is `Hcl`, and trailing commas are allowed, as in Consul.
+/// Parses a document, which has to be one object. A file that is read as HCL may be written in JSON
+/// too. In that case `format` is `Hcl`, and trailing commas are allowed, as in Consul.
 pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxError> {
+    let options = ParseOptions {
+        allow_trailing_commas: format == Format::Hcl,
+        allow_bare_decimal_point_numbers: false,
+        allow_comments: false,
+        allow_extended_string_escapes: false,
+        allow_hexadecimal_numbers: false,
+        allow_loose_object_property_names: false,
+        allow_missing_commas: false,
+        allow_non_finite_numbers: false,
+        allow_single_quoted_strings: false,
+        allow_unary_plus_numbers: false,
+    };
+    let document = parse_to_ast(text, &CollectOptions::default(), &options);
     let mut cursor = Cursor::new(text);
-    skip_whitespace(&mut cursor);
-    let opened = cursor.pos();
-    if !cursor.eat("{") {
-        return cursor.unexpected("`{`");
-    }
-    let entries = object(&mut cursor, 1, opened, format)?;
-    skip_whitespace(&mut cursor);
-    match cursor.peek() {
-        None => Ok(entries),
-        Some(_) => cursor.fail("unexpected content after the closing brace"),
+    match document.map_err(|error| explain(text, &error))?.value {
+        Some(Value::Object(object)) => entries(object, 1, &mut cursor),
+        other => {
+            cursor.advance_to(other.map_or(0, |value| value.start()));
+            cursor.unexpected("`{`")
+        }
     }
 }
 
-fn skip_whitespace(cursor: &mut Cursor<'_>) {
-    cursor.take_while(|c| matches!(c, ' ' | '\t' | '\r' | '\n'));
+fn explain(text: &str, error: &ParseError) -> SyntaxError {
+    let mut cursor = Cursor::new(text);
+    let pos = cursor.advance_to(error.range().start);
+    let why = match error.kind() {
+        ParseErrorKind::UnexpectedWord => {
+            bare_word(cursor.take_while(char::is_alphanumeric)).to_owned()
+        }
+        // The library's message quotes the escape, which may be part of a secret.
+        ParseErrorKind::String(ParseStringErrorKind::InvalidUnicodeEscapeSequence(_)) => {
+            "the escape is not a Unicode character".to_owned()
+        }
+        kind => kind.to_string().to_lowercase().replace("json", "JSON"),
+    };
+    SyntaxError { pos, why }
 }
 
-/// Parses entries until the closing brace. The opening brace was read already.
-fn object(
-    cursor: &mut Cursor<'_>,
+fn entries(
+    object: Object<'_>,
     depth: usize,
-    opened: Position,
-    format: Format,
+    cursor: &mut Cursor<'_>,
 ) -> Result<Vec<Entry>, SyntaxError> {
-    check_depth(depth, opened)?;
+    check_depth(depth, cursor.advance_to(object.start()))?;
     let mut entries = Vec::new();
-    skip_whitespace(cursor);
-    if cursor.eat("}") {
-        return Ok(entries);
+    for property in object.properties {
+        entries.push(Entry {
+            pos: cursor.advance_to(property.start()),
+            key: property.name.into_string(),
+            value: tree(property.value, depth, cursor)?,
+        });
     }
-    loop {
-        skip_whitespace(cursor);
-        let pos = cursor.pos();
-        if cursor.peek() != Some('"') {
-            return cursor.unexpected("a key in quotes");
-        }
-        let key = quoted::parse_json(cursor)?;
-        skip_whitespace(cursor);
-        if !cursor.eat(":") {
-            return cursor.unexpected("`:`");
-        }
-        skip_whitespace(cursor);
-        let value = value(cursor, depth, format)?;
-        entries.push(Entry { key, pos, value });
-        if is_last(cursor, "}", opened, format)? {
-            return Ok(entries);
-        }
-    }
+    Ok(entries)
 }
 
-fn list(
-    cursor: &mut Cursor<'_>,
-    depth: usize,
-    opened: Position,
-    format: Format,
-) -> Result<Tree, SyntaxError> {
-    check_depth(depth, opened)?;
-    let mut items = Vec::new();
-    skip_whitespace(cursor);
-    if cursor.eat("]") {
-        return Ok(Tree::List(items));
-    }
-    loop {
-        skip_whitespace(cursor);
-        let pos = cursor.pos();
-        items.push((pos, value(cursor, depth, format)?));
-        if is_last(cursor, "]", opened, format)? {
-            return Ok(Tree::List(items));
-        }
-    }
-}
-
-/// Consumes the comma or closing bracket after an item. Returns true if the list or object ended.
-fn is_last(
-    cursor: &mut Cursor<'_>,
-    closing: &str,
-    opened: Position,
-    format: Format,
-) -> Result<bool, SyntaxError> {
-    skip_whitespace(cursor);
-    let comma = cursor.pos();
-    if cursor.eat(",") {
-        skip_whitespace(cursor);
-        let is_trailing = cursor.eat(closing);
-        if is_trailing && !matches!(format, Format::Hcl) {
-            return fail_at(comma, "JSON allows no comma after the last item; remove it");
-        }
-        return Ok(is_trailing);
-    }
-    if cursor.eat(closing) {
-        return Ok(true);
-    }
-    match cursor.peek() {
-        Some(_) => cursor.unexpected(&format!("`,` or `{closing}`")),
-        None => fail_at(
-            opened,
-            format!("`{closing}` is missing for the bracket opened here"),
-        ),
-    }
-}
-
-fn value(cursor: &mut Cursor<'_>, depth: usize, format: Format) -> Result<Tree, SyntaxError> {
-    let pos = cursor.pos();
-    match cursor.peek() {
-        Some('"') => quoted::parse_json(cursor).map(Tree::Text),
-        Some('{') => {
-            cursor.next();
-            object(cursor, depth + 1, pos, format).map(Tree::Block)
-        }
-        Some('[') => {
-            cursor.next();
-            list(cursor, depth + 1, pos, format)
-        }
-        Some('-' | '0'..='9') => {
-            let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '+' | '-');
-            match number::parse_json(cursor.take_while(is_valid)) {
-                Some(number) => Ok(number),
-                None => fail_at(pos, "this is not a number"),
+fn tree(value: Value<'_>, depth: usize, cursor: &mut Cursor<'_>) -> Result<Tree, SyntaxError> {
+    let pos = cursor.advance_to(value.start());
+    match value {
+        Value::NullKeyword(_) => Ok(Tree::Null),
+        Value::BooleanLit(boolean) => Ok(Tree::Bool(boolean.value)),
+        Value::StringLit(string) => Ok(Tree::Text(string.value.into_owned())),
+        Value::NumberLit(literal) => number::parse_json(literal.value)
+            .map_or_else(|| fail_at(pos, "this number is too large"), Ok),
+        Value::Object(object) => entries(object, depth + 1, cursor).map(Tree::Block),
+        Value::Array(array) => {
+            check_depth(depth + 1, pos)?;
+            let mut items = Vec::new();
+            for item in array.elements {
+                let pos = cursor.advance_to(item.start());
+                items.push((pos, tree(item, depth + 1, cursor)?));
             }
+            Ok(Tree::List(items))
         }
-        Some(c) if c.is_ascii_alphabetic() => match cursor.take_while(char::is_alphanumeric) {
-            "true" => Ok(Tree::Bool(true)),
-            "false" => Ok(Tree::Bool(false)),
-            "null" => Ok(Tree::Null),
-            word => fail_at(pos, bare_word(word)),
-        },
-        _ => cursor.unexpected("a value"),
     }
 }

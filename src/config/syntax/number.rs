@@ -24,14 +24,8 @@ pub(super) fn parse_hcl(text: &str) -> Option<Tree> {
     parse_float(text)
 }
 
-/// Parses a JSON number (RFC 8259, section 6). Numbers that do not fit into 64 bits become floats.
+/// Converts a valid JSON number. Numbers that do not fit into 64 bits become floats.
 pub(super) fn parse_json(text: &str) -> Option<Tree> {
-    let digits = text.strip_prefix('-').unwrap_or(text);
-    let whole = digits.split(['.', 'e', 'E']).next()?;
-    let is_good_whole = is_digits(whole) && (whole.len() == 1 || !whole.starts_with('0'));
-    if !is_good_whole {
-        return None;
-    }
     match text.parse() {
         Ok(number) => Some(Tree::Integer(number)),
         Err(_too_big_or_fraction) => parse_float(text),

@@ -1,4 +1,4 @@
-//! Quoted strings of HCL 1 and JSON, and HCL's heredocs.
+//! Quoted strings and heredocs of HCL 1.
 
 use super::cursor::{Cursor, fail_at};
 use super::{Position, SyntaxError};
@@ -59,16 +59,6 @@ fn hcl_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxErro
         Some('x') => return hex_escape(cursor, pos, 2),
         Some('U') => return hex_escape(cursor, pos, 8),
         Some('0'..='7') => return octal_escape(cursor, pos),
-        Some('/') | None => return fail_at(pos, "unknown escape in a string"),
-        Some(_) => return shared_escape(cursor, pos),
-    };
-    cursor.next();
-    Ok(character)
-}
-
-/// The escapes that HCL 1 and JSON have in common.
-fn shared_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
-    let character = match cursor.peek() {
         Some('"') => '"',
         Some('\\') => '\\',
         Some('b') => '\u{8}',
@@ -110,50 +100,6 @@ fn take_code(cursor: &mut Cursor<'_>, len: usize, radix: u32) -> Option<u32> {
         cursor.next();
         code.checked_mul(radix)?.checked_add(digit)
     })
-}
-
-/// Parses a JSON string (RFC 8259, section 7). The cursor is at the opening quote.
-pub(super) fn parse_json(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> {
-    let opened = cursor.pos();
-    cursor.next();
-    let mut text = String::new();
-    loop {
-        let pos = cursor.pos();
-        match cursor.next() {
-            None | Some('\n') => return fail_at(opened, NOT_CLOSED),
-            Some('"') => return Ok(text),
-            Some('\\') => text.push(json_escape(cursor, pos)?),
-            Some(c) if c < ' ' => {
-                return fail_at(pos, "a control character in a string has to be escaped");
-            }
-            Some(c) => text.push(c),
-        }
-    }
-}
-
-/// Parses a JSON escape sequence. Characters outside Unicode's basic plane take two `\u` escapes.
-fn json_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
-    const NO_PAIR: &str = "the escape is half of a surrogate pair";
-    if cursor.eat("/") {
-        return Ok('/');
-    }
-    if !cursor.eat("u") {
-        return shared_escape(cursor, pos);
-    }
-    let Some(high) = take_code(cursor, 4, 16) else {
-        return fail_at(pos, "the escape `\\u` takes four hexadecimal digits");
-    };
-    if let Some(found) = char::from_u32(high) {
-        return Ok(found);
-    }
-    let low = cursor.eat("\\u").then(|| take_code(cursor, 4, 16));
-    match (high, low.flatten()) {
-        (0xd800..=0xdbff, Some(low @ 0xdc00..=0xdfff)) => {
-            let code = 0x1_0000 + ((high - 0xd800) << 10) + (low - 0xdc00);
-            char::from_u32(code).map_or_else(|| fail_at(pos, NO_PAIR), Ok)
-        }
-        _ => fail_at(pos, NO_PAIR),
-    }
 }
 
 /// Parses a heredoc of HCL 1, `<<MARK` or `<<-MARK`. The cursor is at the first `<`.

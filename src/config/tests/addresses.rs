@@ -83,7 +83,7 @@ fn two_listeners_on_one_address_are_refused() {
             DATA,
             "--server-port=0",
             "--serf-lan-port=0",
-            "--http-port=0"
+            "--http-port=auto"
         ])
         .is_ok()
     );

@@ -32,10 +32,10 @@ fn deny_policy_never_yields_open_api() {
             denies,
             "{text}"
         );
-        // The public `Config` has no room for ACLs.
         let matches =
             command().get_matches_from([&["agent", "--bind=127.0.0.1"], &flags[..]].concat());
-        assert_eq!(crate::load(&matches, |_| Ok(())).is_err(), denies, "{text}");
+        let embedded = crate::load(&matches, |_| Ok(())).unwrap().config;
+        assert_eq!(embedded.acl.default_policy(), policy, "{text}");
     }
 }
 
@@ -69,13 +69,8 @@ fn wan_settings_that_earlier_versions_ignored_still_let_the_agent_start() {
 
 #[test]
 fn unsupported_security_setting_is_rejected() {
-    for text in [
-        "serf_lan_allowed_cidrs = [\"10.0.0.0/8\"]",
-        "auto_config { enabled = true }",
-    ] {
-        let told = mistakes(&[DATA, &format!("--hcl={text}")]);
-        assert_eq!(told.len(), 1, "{told:?}");
-    }
+    let told = mistakes(&[DATA, "--hcl=auto_config { enabled = true }"]);
+    assert_eq!(told.len(), 1, "{told:?}");
 }
 
 #[test]

@@ -1,13 +1,16 @@
 //! An empty value, as a template writes for an unset variable, never gives more access.
 
 use super::{config, load};
-use crate::{Group, Kind, SETTINGS, Setting};
+use crate::{Kind, SETTINGS, Setting};
 
 const SERVER: [&str; 2] = ["--data-dir=/data", "--server"];
 const KEY: &str = "--hcl=encrypt = \"MDEyMzQ1Njc4OWFiY2RlZg==\"";
 const EMPTY: [&str; 5] = ["\"\"", "\" \"", "[]", "[\"\"]", "[\" \"]"];
 
-/// The settings that protect something, outside [`Group::Trust`].
+/// The sections whose settings all protect something.
+const GUARDING_SECTIONS: [&str; 3] = ["TLS between agents", "Access control", "Secure join"];
+
+/// The settings in other sections that protect something.
 const OTHER_GUARDS: [&str; 5] = [
     "encrypt",
     "unix_sockets.",
@@ -42,7 +45,10 @@ const HARMLESS: [&str; 21] = [
 ];
 
 fn is_guard(setting: &Setting) -> bool {
-    setting.group == Group::Trust || OTHER_GUARDS.iter().any(|it| setting.key.starts_with(it))
+    GUARDING_SECTIONS.contains(&setting.heading)
+        || OTHER_GUARDS
+            .iter()
+            .any(|prefix| setting.key.starts_with(prefix))
 }
 
 /// `a.b` and `1` become `a { b = 1 }`.

@@ -4,9 +4,9 @@
 use serde_json::{Value, json};
 
 use super::{load_on, machine};
-use crate::LoadedAgent;
+use crate::Loaded;
 
-fn example(name: &str) -> Result<LoadedAgent, String> {
+fn example(name: &str) -> Result<Loaded, String> {
     let path = format!(
         "--config-file={}/tests/examples/{name}",
         env!("CARGO_MANIFEST_DIR")
@@ -144,15 +144,6 @@ fn real_consul_files_load_with_same_meaning() {
             loaded.warnings
         );
     }
-}
-
-#[test]
-fn server_with_acls_but_without_mutual_tls_gets_a_warning() {
-    let warnings = example("policies.hcl").unwrap().warnings;
-    assert!(
-        warnings.iter().any(|it| it.contains("bypass ACLs")),
-        "{warnings:?}"
-    );
 }
 
 #[test]

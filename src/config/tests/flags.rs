@@ -47,6 +47,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("encrypt_accept", "[\"AAAAAAAAAAAAAAAAAAAAAA==\"]", ""),
     ("encrypt_verify_incoming", "false", ""),
     ("encrypt_verify_outgoing", "false", ""),
+    ("serf_lan_allowed_cidrs", "[\"10.0.0.0/8\"]", "10.0.0.0/8"),
     ("disable_keyring_file", "true", "true"),
     ("disable_coordinates", "true", ""),
     ("gossip_lan.probe_interval", "\"2s\"", ""),
@@ -60,6 +61,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("start_join_wan", "[\"192.0.2.1\"]", "192.0.2.1"),
     ("retry_interval_wan", "\"5s\"", "5s"),
     ("reconnect_timeout_wan", "\"9h\"", ""),
+    ("serf_wan_allowed_cidrs", "[\"10.0.0.0/8\"]", "10.0.0.0/8"),
     ("translate_wan_addrs", "true", ""),
     ("tls.defaults.ca_file", "\"/etc/quorate/ca.pem\"", ""),
     ("tls.defaults.ca_path", "\"/etc/quorate/ca\"", ""),
@@ -185,6 +187,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
         "[\"127.0.0.0/8\"]",
         "127.0.0.0/8",
     ),
+    ("http_config.allowed_hosts", "[\"consul.example.org\"]", ""),
     ("http_config.use_cache", "false", ""),
     ("limits.http_max_conns_per_client", "100", ""),
     ("limits.https_handshake_timeout", "\"10s\"", ""),
@@ -200,6 +203,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("domain", "\"example.org\"", "Example.org."),
     ("alt_domain", "\"corp\"", "corp."),
     ("recursors", "[\"10.0.0.2\"]", "10.0.0.2:53"),
+    ("dns_config.trusted_cidrs", "[\"10.0.0.0/8\"]", ""),
     ("dns_config.allow_stale", "false", ""),
     ("dns_config.max_stale", "\"1m\"", ""),
     ("dns_config.use_cache", "true", ""),
@@ -335,6 +339,7 @@ pub(super) fn company(key: &str) -> &'static [&'static str] {
             "--server",
             "--hcl=tls { defaults { ca_file = \"a\" cert_file = \"b\" key_file = \"c\" } }",
             "--hcl=tls { defaults { verify_incoming = true } }",
+            "--hcl=acl { enabled = true default_policy = \"deny\" }",
         ],
         _ if key.starts_with("tls.") => {
             &["--hcl=tls { defaults { ca_file = \"a\"\n cert_file = \"b\"\n key_file = \"c\" } }"]
@@ -351,7 +356,7 @@ fn every_setting_has_effect_and_matches_its_flag() {
     assert_eq!(sampled, table);
     for (setting, (key, in_file, in_flag)) in used().zip(SAMPLES) {
         // A warning must not count as the setting's effect.
-        let loaded = |words: &[&str]| crate::AgentConfig {
+        let loaded = |words: &[&str]| crate::Config {
             without_effect: Vec::new(),
             ..config(words)
         };

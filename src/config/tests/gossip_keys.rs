@@ -19,11 +19,7 @@ fn encrypt_accept_is_limited_and_requires_encrypt() {
             &format!("--hcl=encrypt = {own:?}\nencrypt_accept = {accepted:?}"),
         ])
     };
-    let kept = with(Some(0), &[1, 0, 2, 1])
-        .unwrap()
-        .config
-        .base
-        .encrypt_accept;
+    let kept = with(Some(0), &[1, 0, 2, 1]).unwrap().config.encrypt_accept;
     let kept: Vec<&[u8]> = kept.iter().map(GossipKey::as_bytes).collect();
     assert_eq!(kept, [[1; 32], [2; 32]]);
     assert!(with(Some(0), &[1, 2, 3, 4, 5, 6, 7, 8, 0, 1]).is_ok());

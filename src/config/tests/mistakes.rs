@@ -120,6 +120,7 @@ fn invalid_value_is_rejected_by_every_validated_setting() {
                 | "log_file"
                 | "ui_config.label"
                 | "recursors"
+                | "http_config.allowed_hosts"
                 | "telemetry.prefix_filter"
                 | "telemetry.dogstatsd_tags"
         ) || matches!(key, "unix_sockets.user" | "unix_sockets.group")
@@ -211,11 +212,8 @@ fn secrets_are_hidden_in_errors_and_description() {
         "{shown}"
     );
     assert!(shown.contains("secret_access_key=hidden"), "{shown}");
-    assert_eq!(config.base.encrypt.unwrap().as_bytes(), b"hunter2hunter2hu");
-    assert_eq!(
-        config.base.encrypt_accept[0].as_bytes(),
-        b"hunter3hunter3hu"
-    );
+    assert_eq!(config.encrypt.unwrap().as_bytes(), b"hunter2hunter2hu");
+    assert_eq!(config.encrypt_accept[0].as_bytes(), b"hunter3hunter3hu");
 }
 
 #[test]
@@ -374,7 +372,7 @@ fn unreadable_file_does_not_stop_validation() {
         "file odd has unknown extension; must be .hcl, .json or .toml, or config format must be set",
         "config: Open failed on gone.hcl. ",
         "big.hcl is larger than 1048576 bytes, the limit for a configuration file",
-        "failed to parse latin.hcl:2: the file is not UTF-8",
+        "failed to parse latin.hcl: the file is not UTF-8",
         "-bind: bind_addr = \"x\" must be an ip address",
     ];
     assert_eq!(told.len(), wanted.len(), "{told:?}");

@@ -12,6 +12,7 @@ mod misplaced;
 mod mistakes;
 mod needs;
 mod pages;
+mod protections;
 mod rule_fields;
 mod services;
 mod shipped;
@@ -26,7 +27,7 @@ use tempfile::TempDir;
 use super::command::CommandLine;
 use super::machine::Machine;
 use super::template::{Flags, Interface};
-use super::{AgentConfig, ConfigErrors, LoadedAgent, command, load_given};
+use super::{Config, ConfigErrors, Loaded, command, load_given};
 
 /// Accepts strings of one provider with one key.
 fn check_query(text: &str) -> Result<(), String> {
@@ -57,7 +58,7 @@ fn machine_with(addrs: &[&str]) -> Machine {
     }
 }
 
-fn load_on(machine: &Machine, words: &[&str]) -> Result<LoadedAgent, ConfigErrors> {
+fn load_on(machine: &Machine, words: &[&str]) -> Result<Loaded, ConfigErrors> {
     let words = ["agent"].iter().chain(words);
     let matches = command().try_get_matches_from(words).unwrap();
     let given = CommandLine::from_matches(&matches);
@@ -65,12 +66,12 @@ fn load_on(machine: &Machine, words: &[&str]) -> Result<LoadedAgent, ConfigError
     super::for_embedding(loaded, machine)
 }
 
-fn load(words: &[&str]) -> Result<LoadedAgent, ConfigErrors> {
+fn load(words: &[&str]) -> Result<Loaded, ConfigErrors> {
     load_on(&machine(), words)
 }
 
 /// The configuration for a valid command line, to which a data directory is added.
-fn config(words: &[&str]) -> AgentConfig {
+fn config(words: &[&str]) -> Config {
     let words: Vec<&str> = ["--data-dir=/data"].iter().chain(words).copied().collect();
     load(&words)
         .map_err(|errors| errors.to_string())

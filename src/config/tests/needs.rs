@@ -20,7 +20,7 @@ const ON_SERVERS: &[(&str, &str)] = &[
     ("retry_max = 3", r#"retry_join = ["a"]"#),
     (
         r#"acl.tokens.initial_management = "hush""#,
-        "acl.enabled = true",
+        r#"acl.enabled = true acl.default_policy = "deny""#,
     ),
     (r#"ui_config.label = "a""#, "ui_config.enabled = true"),
     (

@@ -19,7 +19,7 @@ fn singular_and_plural_definitions_merge() {
                 "watches": [{"type": "nodes", "args": "a"}]}"#,
         ),
     ]);
-    let found = config(&[&files.flag("")]).base.definitions;
+    let found = config(&[&files.flag("")]).definitions;
     let services = json!([
         { "name": "a", "check": { "ttl": "1s" } }, { "name": "b" }, { "name": "c" },
         { "name": "d", "port": 80 },
@@ -104,8 +104,6 @@ fn invalid_definition_is_explained() {
         assert!(told.to_string().contains(why), "{text}: {told}");
     }
     let script = "--hcl=check { name = \"a\" args = [\"true\"] interval = \"5s\" }";
-    let found = config(&["--enable-local-script-checks", script])
-        .base
-        .definitions;
+    let found = config(&["--enable-local-script-checks", script]).definitions;
     assert_eq!(found.checks.len(), 1);
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Files, config, load};
-use crate::{ConfigErrors, load_files};
+use crate::{ConfigErrors, check_files};
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "a table of expected values")]
@@ -16,6 +16,7 @@ fn empty_command_line_gives_defaults() {
         "retry_join": [], "retry_interval": "30s", "retry_max": 0, "start_join": [],
         "rejoin_after_leave": false, "reconnect_timeout": "72h", "encrypt": null, "encrypt_accept": [],
         "encrypt_verify_incoming": true, "encrypt_verify_outgoing": true,
+        "serf_lan_allowed_cidrs": [], "serf_wan_allowed_cidrs": [],
         "disable_keyring_file": false, "disable_coordinates": false,
         "retry_join_wan": [], "start_join_wan": [], "retry_interval_wan": "30s",
         "reconnect_timeout_wan": "72h", "translate_wan_addrs": false,
@@ -57,7 +58,7 @@ fn empty_command_line_gives_defaults() {
         "acl": {
             "enabled": false, "default_policy": "allow", "down_policy": "extend-cache",
             "token_ttl": "30s", "policy_ttl": "30s", "role_ttl": "0s",
-            "enable_key_list_policy": false, "enable_token_persistence": false,
+            "enable_key_list_policy": false, "enable_token_persistence": null,
             "enable_token_replication": false,
             "tokens": {
                 "master": null, "initial_management": null, "default": null, "agent": null, "dns": null,
@@ -74,7 +75,8 @@ fn empty_command_line_gives_defaults() {
         "addresses": { "http": "127.0.0.1", "https": "127.0.0.1", "dns": "127.0.0.1" },
         "ui_config": { "enabled": false, "content_path": "/ui/", "label": null },
         "http_config": {
-            "response_headers": {}, "block_endpoints": [], "allow_write_http_from": [], "use_cache": true
+            "response_headers": {}, "block_endpoints": [], "allow_write_http_from": [], "use_cache": true,
+            "allowed_hosts": []
         },
         "backup": {
             "url": null, "interval": "1h", "retain": 30, "key": null, "old_keys": [],
@@ -91,7 +93,7 @@ fn empty_command_line_gives_defaults() {
         "unix_sockets": { "user": null, "group": null, "mode": null },
         "domain": "consul.", "alt_domain": null, "recursors": [],
         "dns_config": {
-            "allow_stale": true, "max_stale": "87600h", "node_ttl": "0s", "service_ttl": {},
+            "trusted_cidrs": [], "allow_stale": true, "max_stale": "87600h", "node_ttl": "0s", "service_ttl": {},
             "prefer_zone": false, "prefer_zone_min": 2, "use_cache": false, "cache_max_age": "0s",
             "only_passing": false, "udp_answer_limit": 3, "a_record_limit": 0,
             "enable_truncate": false, "disable_compression": false, "recursor_timeout": "2s",
@@ -124,18 +126,13 @@ fn empty_command_line_gives_defaults() {
 }
 
 #[test]
-fn public_load_warns_about_settings_outside_config() {
-    let warnings = |text: &str| {
-        let words = ["agent", "--dev", &format!("--hcl={text}")];
-        let matches = crate::command().get_matches_from(words);
-        crate::load(&matches, |_| Ok(())).unwrap().warnings
-    };
-    assert_eq!(warnings("dns_config.use_cache = false"), [""; 0]);
+fn public_load_keeps_default_deny() {
+    let acl = r#"--hcl=acl { enabled = true default_policy = "deny" }"#;
+    let matches = crate::command().get_matches_from(["agent", "--dev", acl]);
+    let config = crate::load(&matches, |_| Ok(())).unwrap().config;
     assert_eq!(
-        warnings("dns_config.use_cache = true"),
-        [
-            "dns_config.use_cache has no effect: only `quorate agent` and `AgentConfig::load` support it"
-        ]
+        config.acl.default_policy(),
+        Some(quorate_base::acl::DefaultPolicy::Deny)
     );
 }
 
@@ -390,12 +387,12 @@ fn validation_is_machine_independent_and_needs_path() {
         ),
         ("bad.hcl", "data_dir = \"/data\" bootstrap = true"),
     ]);
-    let check = |name: &str| load_files(&[files.path(name)], None, super::check_query);
-    assert_eq!(check("good.hcl").unwrap().len(), 1);
+    let check = |name: &str| check_files(&[files.path(name)], None, super::check_query);
+    assert_eq!(check("good.hcl").unwrap().1.len(), 1);
     assert!(check("bad.hcl").is_err());
     let text = |errors: ConfigErrors| errors.to_string();
     assert_eq!(
-        load_files(&[], None, super::check_query).map_err(text),
+        check_files(&[], None, super::check_query).map_err(text),
         Err("Must specify at least one config file or directory".to_owned())
     );
 }

@@ -98,7 +98,7 @@ fn deprecated_names_warn() {
 #[test]
 fn current_name_overrides_deprecated_name() {
     let both = "tls { defaults { ca_file = \"new\" } }\nca_file = \"old\"";
-    let config = |words: &[&str]| config(words).base.tls.defaults.ca_file;
+    let config = |words: &[&str]| config(words).tls.defaults.ca_file;
     assert_eq!(config(&[&format!("--hcl={both}")]), Some("new".into()));
     let later = [&format!("--hcl={both}"), "--hcl=ca_file = \"later\""];
     assert_eq!(config(&later), Some("later".into()));

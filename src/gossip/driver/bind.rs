@@ -59,7 +59,7 @@ mod tests {
     use std::net::TcpListener;
 
     use futures_util::future::BoxFuture;
-    use quorate_base::host::{Real, Store, Stream};
+    use quorate_base::host::{Real, Stream};
 
     use super::*;
 
@@ -87,10 +87,6 @@ mod tests {
 
         fn now_ms(&self) -> u64 {
             Real.now_ms()
-        }
-
-        fn store(&self) -> Option<Arc<dyn Store>> {
-            None
         }
     }
 

@@ -46,6 +46,7 @@ pub(crate) async fn run_datagrams(
                     Ok((len, from)) if buffer.get(..len) == Some(KNOCK.as_slice()) => {
                         let _may_be_lost = socket.send(from, &ANSWER);
                     }
+                    Ok((_, from)) if !driver.admits(from.ip()) => {}
                     Ok((len, from)) => {
                         let datagram = buffer.get(..len).unwrap_or_default();
                         driver.step(|machine, now| machine.receive(now, from, datagram));

@@ -25,6 +25,11 @@ use crate::wire::{
 /// `addr`, directly or through a setting such as `retry_join`, so the address is assumed to belong
 /// to the right cluster.
 pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
+    if driver.trust.forbids(addr.ip()) {
+        return Err(GossipError::NotAllowed { addr });
+    }
+    // Even if nothing answers yet, that machine may join this one later.
+    driver.trust.name(addr.ip());
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
     finish(driver, addr, |machine, now| {
         machine.push_pull(now, |it| it.handle_response(addr, answer?))

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use futures_util::{FutureExt as _, StreamExt, stream};
-use quorate_base::host::{Volume, lock};
+use quorate_base::host::{Location, lock, work_on};
 use quorate_base::log::{debug, info};
 use quorate_base::types::{Announcement, MemberStatus};
 
@@ -177,9 +177,6 @@ async fn ask(
     if member.node_id == driver.step(|machine, _| machine.own().node_id) {
         return answer(driver, asked).await;
     }
-    if member.build.starts_with("0.1.") {
-        return Err("version 0.1 has no keyring; upgrade it, or use `encrypt_accept`".to_owned());
-    }
     let (addr, message) = (member.gossip_addr, Message::Keyring(member.node_id, asked));
     let error = match request(driver, addr, DEADLINE, |_| Some(message)).await {
         Ok(Message::Keys(answer)) => return answer,
@@ -193,7 +190,7 @@ async fn ask(
 /// Reads or changes this agent's own keyring, as requested. A change is written to disk before it
 /// takes effect or is acknowledged.
 pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> KeyringResponse {
-    let storage = Volume::of(&*driver.host);
+    let storage = Location::simulated_by(&*driver.host);
     let driver = Arc::clone(driver);
     let work = move || {
         let mut keyring = lock(&driver.keyring);
@@ -213,7 +210,7 @@ pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> Key
         }
         Ok((current(&driver)?, (generation, keyring.revision())))
     };
-    storage.work(work).await
+    work_on(storage.as_ref(), work).await
 }
 
 /// Applies the keys of a reloaded configuration. May block on the disk.
@@ -229,14 +226,14 @@ pub(crate) fn configure(driver: &Driver, keys: Keys) -> Result<(), String> {
 
 /// Writes the keys that are in use to the keyring file.
 pub(crate) async fn store_current(driver: &Arc<Driver>) {
-    let (storage, driver) = (Volume::of(&*driver.host), Arc::clone(driver));
+    let (storage, driver) = (Location::simulated_by(&*driver.host), Arc::clone(driver));
     let work = move || {
         let mut keyring = lock(&driver.keyring);
         let stored = keyring.adopt(current(&driver).ok().as_ref());
         lock(&driver.removed_keys).extend(keyring.removed.iter().flatten());
         stored
     };
-    if let Err(error) = storage.work(work).await {
+    if let Err(error) = work_on(storage.as_ref(), work).await {
         quorate_base::log::warn!(target: "agent", error, "cannot update the keyring file");
     }
 }

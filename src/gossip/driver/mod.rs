@@ -13,6 +13,7 @@ mod serve;
 mod streams;
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use quorate_base::log::debug;
@@ -26,6 +27,7 @@ use super::key::Fingerprint;
 use super::keyring::Keyring;
 use super::machine::{Effects, Machine};
 use super::table::Table;
+use super::trust::Trust;
 pub(crate) use bind::{Sockets, bind};
 pub(crate) use datagrams::run_datagrams;
 pub(crate) use exchange::{exchange, join, lineage, ping};
@@ -50,6 +52,7 @@ pub(crate) struct Driver {
     /// [`Keyring::removed`]. A hung disk cannot hold this lock.
     removed_keys: Mutex<BTreeSet<Fingerprint>>,
     pub(super) tuning: Tuning,
+    pub(super) trust: Trust,
     host: Arc<dyn Host>,
     socket: Arc<dyn Datagrams>,
     pub(super) published: Published,
@@ -65,7 +68,7 @@ pub(crate) struct Driver {
 impl Driver {
     /// Connects the state machine to the network.
     pub(crate) fn new(
-        (mut machine, keyring): (Machine, Keyring),
+        (mut machine, keyring, trust): (Machine, Keyring, Trust),
         tuning: Tuning,
         host: Arc<dyn Host>,
         socket: Arc<dyn Datagrams>,
@@ -79,6 +82,7 @@ impl Driver {
             removed_keys: Mutex::new(keyring.removed.iter().flatten().copied().collect()),
             keyring: Mutex::new(keyring),
             tuning,
+            trust,
             host,
             socket,
             published,
@@ -107,6 +111,28 @@ impl Driver {
     /// Reads or modifies the member table in one atomic step.
     pub(crate) fn with_table<T>(&self, work: impl FnOnce(&mut Table) -> T) -> T {
         self.step(|machine, now| machine.with_table(now, work))
+    }
+
+    /// Whether a caller may gossip. If messages must be encrypted, the key decides instead of the address.
+    fn admits(&self, ip: IpAddr) -> bool {
+        let needs_key = || {
+            let machine = lock(&self.machine);
+            machine.encryption().keys().is_some() && machine.encryption().verify_incoming
+        };
+        self.trust
+            .admits(ip, || needs_key() || self.has_member_at(ip))
+    }
+
+    /// Whether a listed member has this address. The search is slow, so a hit is remembered.
+    pub(super) fn has_member_at(&self, ip: IpAddr) -> bool {
+        let roster = self.published.roster.borrow().clone();
+        let is_member = roster
+            .iter()
+            .any(|it| it.says.gossip_addr.ip() == ip.to_canonical());
+        if is_member {
+            self.trust.name(ip);
+        }
+        is_member
     }
 
     /// Subscribes to the list of recent conflicts.

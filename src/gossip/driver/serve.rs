@@ -117,6 +117,7 @@ async fn answer(
 ) -> Result<(), StreamError> {
     let (encryption, own) = driver.step(|it, _| (it.encryption().clone(), it.own().node_id));
     let answer = match read(driver, stream, addr, header, &encryption, Side::Caller).await? {
+        _ if !driver.admits(addr.ip()) => Message::NotAllowed(addr.ip().to_canonical()),
         (Message::ListFor(id, _) | Message::Keyring(id, _), _) if id != own => Message::WrongNode,
         (Message::Keyring(_, request), _) => Message::Keys(keyring::answer(driver, request).await),
         (Message::AskPredecessors, _) => Message::Predecessors(driver.with_table(lineage)),

@@ -285,7 +285,7 @@ impl Machine {
     }
 
     /// Like [`Self::answer`], for a list that was addressed to this agent. A [`Self::ping`] gets an
-    /// equally short response. Versions up to 0.3 respond with their whole list, which serves too.
+    /// equally short response.
     pub(crate) fn answer_addressed(&mut self, now: Instant, theirs: MemberList) -> Message {
         // The whole list of an agent that knows only this one is as short, but accuses nobody.
         let is_ping = matches!(&*theirs.others, [it]

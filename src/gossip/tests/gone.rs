@@ -103,7 +103,7 @@ async fn force_leave_reaches_all_members() {
     for agent in &agents[..2] {
         until_status(agent, "s3", MemberStatus::Failed).await;
     }
-    agents[0].force_leave("S3", false).unwrap();
+    agents[0].force_leave("S3", false).await.unwrap();
     for agent in &agents[..2] {
         until_status(agent, "s3", MemberStatus::Left).await;
     }
@@ -116,7 +116,7 @@ async fn pruned_member_is_forgotten_by_everybody_and_may_return() {
     for agent in &agents[..2] {
         until_status(agent, "s3", MemberStatus::Failed).await;
     }
-    agents[0].force_leave("s3", true).unwrap();
+    agents[0].force_leave("s3", true).await.unwrap();
     for agent in &agents[..2] {
         until(agent, |members| members.len() == 2).await;
     }
@@ -136,12 +136,12 @@ async fn force_leave_needs_no_earlier_verdict_and_spares_a_running_member() {
     let agents = pool(3).await;
     agents[2].stop().await;
     for name in ["s1", "s2", "s3"] {
-        agents[0].force_leave_now(name, true).await.unwrap();
+        agents[0].force_leave(name, true).await.unwrap();
     }
     assert_eq!(alive(&agents[0].members()), ["s1", "s2"]);
     until(&agents[1], |members| members.len() == 2).await;
     assert_eq!(alive(&agents[1].members()), ["s1", "s2"]);
-    let error = agents[0].force_leave("s9", false).unwrap_err();
+    let error = agents[0].force_leave("s9", false).await.unwrap_err();
     assert_eq!(error.to_string(), "No node found with name 's9'");
 }
 

@@ -53,6 +53,6 @@ async fn missing_primary_key_is_reported_on_both_sides() {
 async fn renewed_keys_apply_to_next_stream() {
     let (from, to, error) = meet(keys(1, &[]), keys(2, &[])).await;
     assert!(error.unwrap().contains("gossip key mismatch"));
-    to.renew_keys(keys(1, &[]));
+    to.configure_keys(keys(1, &[])).unwrap();
     join(&from, &to).await;
 }

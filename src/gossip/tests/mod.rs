@@ -11,7 +11,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::host::Real;
 use quorate_base::types::{Announcement, ClusterId, Member, MemberStatus, NodeId};
 use tokio::time::timeout;
 
@@ -45,13 +44,8 @@ fn any_port() -> SocketAddr {
 
 fn config(announcement: Announcement) -> GossipConfig {
     GossipConfig {
-        host: Arc::new(Real),
-        bind: any_port(),
-        announcement,
-        keys: None,
-        homes: Vec::new(),
-        is_reserved: false,
         tuning: brisk(),
+        ..crate::testing::config(any_port(), announcement)
     }
 }
 

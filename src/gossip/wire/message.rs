@@ -1,6 +1,6 @@
 //! The requests and responses of TCP exchanges.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::types::{ClusterId, NodeId};
@@ -12,8 +12,7 @@ use crate::conflict::Conflict;
 use crate::error::GossipError;
 use crate::keys::{KeyChange, Keys};
 
-/// Maximum number of records in a member list that is sent; versions up to 0.3 refuse more. A list
-/// that is received may have this many live members, and of the others this many are read.
+/// Maximum number of records in a member list, beside that of its sender.
 pub(crate) const RECORDS_MAX: usize = 20_000;
 
 /// Maximum size in bytes of a response that lists a member's gossip encryption keys. This is enough
@@ -34,6 +33,7 @@ const KIND_KEYRING: u8 = 8;
 const KIND_KEYS: u8 = 9;
 const KIND_ASK_PREDECESSORS: u8 = 10;
 const KIND_PREDECESSORS: u8 = 11;
+const KIND_NOT_ALLOWED: u8 = 12;
 
 /// Identifies a version of a member's keyring, as (process start time, number of key changes since
 /// the start). A request to change the keyring must include the current version. This stops an
@@ -89,15 +89,16 @@ pub(crate) enum Message {
     /// Response: the responder has not merged the received member list yet. It will handle the list
     /// after it has tried its own join addresses.
     Deferred,
-    /// A request to read or change the keyring of the member with this node id. Added in Quorate
-    /// 0.2.
+    /// A request to read or change the keyring of the member with this node id.
     Keyring(NodeId, KeyringRequest),
     /// The response to `Keyring`.
     Keys(KeyringResponse),
-    /// Asks which clusters the receiver's cluster replaces. Added in Quorate 0.3.
+    /// Asks which clusters the receiver's cluster replaces.
     AskPredecessors,
     /// The response to `AskPredecessors`.
     Predecessors(Lineage),
+    /// Response: the caller's address, which is this one, is not admitted.
+    NotAllowed(IpAddr),
 }
 
 impl Message {
@@ -130,6 +131,7 @@ impl Message {
             Self::Leaving => GossipError::LeavingThere { addr },
             Self::Deferred => GossipError::Early { addr },
             Self::WrongNode => GossipError::Elsewhere { addr },
+            Self::NotAllowed(own) => GossipError::NotAllowedThere { addr, own },
             _ => GossipError::Malformed { addr, what },
         }
     }
@@ -154,6 +156,7 @@ impl Message {
             Self::Keys(answer) => put(&mut out, KIND_KEYS, answer),
             Self::AskPredecessors => out.push(KIND_ASK_PREDECESSORS),
             Self::Predecessors(lineage) => put(&mut out, KIND_PREDECESSORS, lineage),
+            Self::NotAllowed(caller) => put(&mut out, KIND_NOT_ALLOWED, caller),
             Self::Leaving => out.push(KIND_LEAVING),
             Self::Deferred => out.push(KIND_DEFERRED),
         }
@@ -175,6 +178,7 @@ impl Message {
             (KIND_OWN, true) => Ok(Self::Own),
             (KIND_LEAVING, true) => Ok(Self::Leaving),
             (KIND_DEFERRED, true) => Ok(Self::Deferred),
+            (KIND_NOT_ALLOWED, _) => whole(body).map(Self::NotAllowed),
             (KIND_REFUSED, _) => whole(body).map(Self::Refused),
             (KIND_KEYRING, _) => whole(body).map(|(id, request)| Self::Keyring(id, request)),
             (KIND_KEYS, _) if body.len() <= KEYS_BYTES_MAX => whole(body).map(Self::Keys),
@@ -209,21 +213,14 @@ fn encode_list(list: &MemberList, out: &mut Vec<u8>) {
 fn parse_list(bytes: &[u8]) -> Result<MemberList, Malformed> {
     let mut rest = bytes;
     let from = take_record(&mut rest)?;
-    let (mut others, mut down) = (Vec::new(), 0);
+    let mut others = Vec::new();
     while !rest.is_empty() {
-        let record = take_record(&mut rest)?;
-        if record.state == State::Down {
-            // Versions up to 0.3 send every member that failed in the last three days.
-            if down >= RECORDS_MAX {
-                continue;
-            }
-            down += 1;
-        } else if others.len() - down >= RECORDS_MAX {
+        if others.len() >= RECORDS_MAX {
             return Err(Malformed {
                 what: "member list (too many members)",
             });
         }
-        others.push(record);
+        others.push(take_record(&mut rest)?);
     }
     Ok(MemberList { from, others })
 }
@@ -290,19 +287,6 @@ mod tests {
         assert!(Message::parse(&bytes).is_ok());
         encode_record(&one, &mut bytes);
         assert!(Message::parse(&bytes).is_err());
-    }
-
-    #[test]
-    fn failed_members_do_not_make_a_list_too_long() {
-        let (mut bytes, mut failed) = (list(0).encode(), record("s1", 1));
-        failed.state = State::Down;
-        for _ in 0..RECORDS_MAX + 100 {
-            encode_record(&failed, &mut bytes);
-        }
-        encode_record(&record("live", 2), &mut bytes);
-        let parsed = Message::parse(&bytes).unwrap();
-        let others = &parsed.list().unwrap().others;
-        assert_eq!(others[RECORDS_MAX..], [record("live", 2)]);
     }
 
     proptest! {

@@ -82,6 +82,12 @@ fn probe_bytes_are_pinned() {
 }
 
 #[test]
+fn bytes_of_every_swim_message_and_state_are_pinned() {
+    quorate_formats::pin::<swim::Header>("swim-header");
+    quorate_formats::pin::<swim::Member>("swim-member");
+}
+
+#[test]
 fn message_bytes_are_pinned() {
     let from = Record::alive(says("c", 1), 3);
     let others = vec![Record {

@@ -1,8 +1,7 @@
 //! The wire format of a network coordinate. Coordinates are piggybacked on probe acks.
 //!
 //! A coordinate is framed like a [`Broadcast`](super::Broadcast), but starts with a byte that no
-//! `Broadcast` starts with. Quorate 0.1 does not understand coordinates, and skips them because of that
-//! byte.
+//! `Broadcast` starts with.
 
 use serde::{Deserialize, Serialize};
 

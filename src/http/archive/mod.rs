@@ -70,12 +70,13 @@ fn decode(content: &mut dyn Read) -> io::Result<Result<Loaded, DecodeError>> {
 #[cfg(test)]
 mod tests {
     use flate2::Compression;
+    use quorate_state::testing::{after, set};
 
     use super::*;
 
     fn packed() -> Vec<u8> {
         let mut packed = Vec::new();
-        Archive::pack(&State::default(), 2, 7, &mut packed).unwrap();
+        Archive::pack(&after(&[set("k", "v", None)]), 2, 7, &mut packed).unwrap();
         packed
     }
 
@@ -93,7 +94,7 @@ mod tests {
     #[test]
     fn truncated_archive_is_rejected_but_is_valid_prefix() {
         let packed = packed();
-        assert_eq!(load(&packed[..]).unwrap().meta.id, "2-1-7");
+        assert_eq!(load(&packed[..]).unwrap().meta.id, "2-11-7");
         for len in 0..packed.len() {
             assert!(load(&packed[..len]).is_err(), "{len}");
             check_start(&packed[..len]).unwrap();
@@ -102,7 +103,7 @@ mod tests {
 
     #[test]
     fn modified_and_recompressed_state_is_rejected() {
-        for offset in [8, 9] {
+        for offset in [12, 13] {
             let error = load(&changed(offset)[..]).err().unwrap();
             assert_eq!(error.to_string(), "the checksum of state.bin is wrong");
         }

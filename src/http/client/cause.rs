@@ -91,10 +91,7 @@ pub enum ClientError {
 /// Describes the root cause of `error`. Connection failures use Go's wording, so that users can
 /// search for the message. `socket` is the path of the agent's Unix socket, or `None` for TCP.
 pub(super) fn innermost(error: &reqwest::Error, socket: Option<&Path>) -> String {
-    let mut cause: &dyn Error = error;
-    while let Some(inner) = cause.source() {
-        cause = inner;
-    }
+    let cause = quorate_base::types::root_cause(error);
     let addr = error.url().map(host_and_port).unwrap_or_default();
     let io = cause.downcast_ref::<io::Error>();
     if let Some(tls) = tls_in(error) {

@@ -297,7 +297,6 @@ impl Client {
     }
 
     /// Sends a request with any method and a body. Every status except 200 is an error.
-    #[doc(hidden)]
     pub async fn request(
         &self,
         method: Method,

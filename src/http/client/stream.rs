@@ -60,7 +60,6 @@ impl hyper::body::Body for Upload {
 impl Client {
     /// Sends a request without a timeout, and streams the response. Uses PUT if there is a file to
     /// upload, and GET otherwise.
-    #[doc(hidden)]
     pub async fn stream(
         &self,
         endpoint: &str,

@@ -3,14 +3,14 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use quorate_autojoin::why::{
-    BootstrapProgress, Details, Finding, Gap, ListedWarning, Listing, Problem, Refused, Report,
-    ServerWord, Source, WarningCode,
+    BootstrapProgress, Finding, Gap, Listing, Problem, Refused, Report, ServerWord, Source,
 };
 use quorate_base::telemetry::rfc3339;
+use quorate_base::types::{ListedWarning, WarningCode};
 use serde::{Deserialize, Serialize};
 
 /// Whether the agent is ready to serve, and if not, why.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct WhyJson {
     /// The reason code: a short identifier for why the agent is or is not ready.
@@ -36,66 +36,20 @@ pub struct WhyJson {
     pub formed: bool,
     /// The state of each join source.
     pub sources: Vec<SourceJson>,
-}
-
-/// The full response of `/v1/agent/why`: the fields of [`WhyJson`] plus the [`Details`]. This is a
-/// separate type because adding fields to the public [`WhyJson`] would be a breaking change.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DetailedWhyJson {
-    code: String,
-    line: String,
-    meaning: String,
-    advice: String,
-    missing: Vec<String>,
-    since: String,
-    since_seconds: f64,
-    live: bool,
-    pub ready: bool,
-    formed: bool,
-    sources: Vec<DetailedSourceJson>,
     /// The progress of the cluster bootstrap that this server is waiting for. Null on a client
     /// agent. Also null once the cluster exists.
-    #[serde(default)]
     founding: Option<BootstrapProgressJson>,
     /// The code of the observed cause, from which `advice` then follows; empty if none is known.
-    #[serde(default)]
-    cause: String,
-    #[serde(default)]
+    pub cause: String,
     warnings: Vec<ListedWarning>,
     /// All that is wrong, in order: the reason, the other checks that have not passed, the warnings.
-    #[serde(default)]
     findings: Vec<FindingJson>,
     /// The addresses beyond loopback at which the API serves every caller.
-    #[serde(default, rename = "OpenAPI", skip_serializing_if = "Vec::is_empty")]
-    open_api: Vec<String>,
-}
-
-/// The parts of `/v1/agent/why` that `status` and `info -why` print.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct WarnedWhyJson {
-    #[serde(flatten)]
-    pub why: WhyJson,
-    #[serde(default)]
-    pub cause: String,
-    #[serde(default)]
-    warnings: Vec<ListedWarning>,
-    /// An agent of an earlier version sends only the warnings.
-    findings: Option<Vec<FindingJson>>,
     #[serde(default, rename = "OpenAPI")]
     pub open_api: Vec<String>,
-}
-
-impl WarnedWhyJson {
-    /// The findings after the reason.
-    pub fn other_findings(&self) -> Vec<FindingJson> {
-        let reasons = usize::from(!self.why.ready);
-        match &self.findings {
-            Some(findings) => findings.iter().skip(reasons).cloned().collect(),
-            None => self.warnings.iter().map(FindingJson::of_warning).collect(),
-        }
-    }
+    /// What keeps strangers out of the cluster, in one line.
+    #[serde(default)]
+    pub protection: String,
 }
 
 /// A check that has not passed, or a warning.
@@ -115,7 +69,7 @@ pub struct FindingJson {
 }
 
 impl FindingJson {
-    fn of_check(finding: &Finding, advice: String) -> Self {
+    fn of_check(finding: &Finding) -> Self {
         let Problem { said, cause, .. } = &finding.problem;
         let result = if finding.is_unknown {
             "unknown"
@@ -128,7 +82,7 @@ impl FindingJson {
             code: said.reason.code().to_owned(),
             cause: cause.map_or("", WarningCode::as_str).to_owned(),
             line: said.line.clone(),
-            advice,
+            advice: String::new(),
         }
     }
 
@@ -144,22 +98,10 @@ impl FindingJson {
     }
 }
 
-/// The status of one `retry_join` entry, including the addresses that it resolved to.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct DetailedSourceJson {
-    #[serde(flatten)]
-    status: SourceJson,
-    /// The result of the last successful address lookup for this `retry_join` entry; null if no
-    /// lookup has succeeded.
-    #[serde(default)]
-    found: Option<FoundJson>,
-}
-
 /// The progress of bootstrapping, as seen by a server that has no cluster yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct BootstrapProgressJson {
+pub(crate) struct BootstrapProgressJson {
     /// The number of servers that the bootstrap needs; null if `bootstrap_expect` is not set.
     pub expect: Option<u32>,
     /// Names of the servers that are ready to bootstrap, including this one.
@@ -198,6 +140,8 @@ pub struct SourceJson {
     pub failed_seconds_ago: Option<f64>,
     /// Seconds until the agent tries this `retry_join` entry again; null if no retry is scheduled.
     pub next_attempt_seconds: Option<f64>,
+    /// The result of the last successful lookup; null if none has succeeded.
+    pub found: Option<FoundJson>,
 }
 
 /// The result of the last successful address lookup for a `retry_join` entry. The format matches
@@ -247,7 +191,7 @@ pub struct RefusedJson {
 /// What one server reports about itself, in the response of `/v1/operator/why`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct ServerWhyJson {
+pub(crate) struct ServerWhyJson {
     /// Its name.
     pub node: String,
     /// Its node id.
@@ -268,34 +212,29 @@ pub struct ServerWhyJson {
     pub error: String,
 }
 
-impl DetailedWhyJson {
-    pub(crate) fn new(report: Report, mut details: Details) -> Self {
-        // The reason may have changed between the two reads, or the checks may not have run yet.
-        let first = details.findings.first();
-        if first.is_none_or(|first| first.problem.said.reason != report.said.reason) {
-            let reason = (!report.is_ready()).then(|| Finding {
+impl WhyJson {
+    pub(crate) fn new(mut report: Report) -> Self {
+        let (reason, ready) = (report.said.reason, report.is_ready());
+        // The findings are published apart from the reason, and only once the checks have run.
+        let first = report.findings.first();
+        if first.is_none_or(|first| first.problem.said.reason != reason) {
+            let running = (!ready).then(|| Finding {
                 check: "running",
                 is_unknown: true,
                 problem: Problem::new(report.said.clone()),
             });
-            details.findings = reason.into_iter().collect();
+            report.findings = running.into_iter().collect();
         }
-        let cause = details.cause();
-        let mut why = WhyJson::from(report);
-        let mut findings = Vec::new();
-        let mut repeated = None;
-        if let Some((first, others)) = details.findings.split_first() {
-            why.advice = first.problem.advice();
-            repeated = first.problem.repeats;
-            findings.push(FindingJson::of_check(first, why.advice.clone()));
-            findings.extend(
-                others
-                    .iter()
-                    .map(|other| FindingJson::of_check(other, String::new())),
-            );
+        let cause = report.cause();
+        let first = report.findings.first().map(|first| &first.problem);
+        let advice = first.map_or_else(|| reason.advice().to_owned(), Problem::advice);
+        let repeated = first.and_then(|first| first.repeats);
+        let mut findings: Vec<_> = report.findings.iter().map(FindingJson::of_check).collect();
+        if let Some(first) = findings.first_mut() {
+            first.advice.clone_from(&advice);
         }
         let mut warnings = Vec::new();
-        for (code, warning) in details.warnings {
+        for (code, warning) in report.warnings {
             let warning = ListedWarning::new(code, warning);
             if Some(code) != repeated {
                 findings.push(FindingJson::of_warning(&warning));
@@ -304,29 +243,30 @@ impl DetailedWhyJson {
                 warnings.push(warning);
             }
         }
-        let mut listings = details.listings.into_iter();
-        let sources = why.sources.into_iter().map(|status| DetailedSourceJson {
-            status,
-            found: listings.next().flatten().map(FoundJson::from),
-        });
         Self {
+            code: reason.code().to_owned(),
+            line: report.said.line,
+            meaning: reason.prose().to_owned(),
+            advice,
+            missing: report.said.missing,
+            since: rfc3339(report.since_ms),
+            since_seconds: rounded(report.held.as_secs_f64()),
+            live: report.is_live,
+            ready,
+            formed: report.is_formed,
+            sources: report.sources.into_iter().map(SourceJson::from).collect(),
+            founding: report.founding.map(BootstrapProgressJson::from),
             cause: cause.map_or("", WarningCode::as_str).to_owned(),
             warnings,
             findings,
-            open_api: details.open_api,
-            code: why.code,
-            line: why.line,
-            meaning: why.meaning,
-            advice: why.advice,
-            missing: why.missing,
-            since: why.since,
-            since_seconds: why.since_seconds,
-            live: why.live,
-            ready: why.ready,
-            formed: why.formed,
-            sources: sources.collect(),
-            founding: details.founding.map(BootstrapProgressJson::from),
+            open_api: report.open_api,
+            protection: report.protection,
         }
+    }
+
+    /// The findings after the reason.
+    pub fn other_findings(&self) -> impl Iterator<Item = &FindingJson> {
+        self.findings.iter().skip(usize::from(!self.ready))
     }
 
     /// Removes whatever names a machine, for a caller that may not read this agent.
@@ -338,6 +278,7 @@ impl DetailedWhyJson {
         self.missing.clear();
         self.sources.clear();
         self.open_api.clear();
+        self.protection.clear();
         self.founding = None;
         if !self.ready {
             ADVICE.clone_into(&mut self.advice);
@@ -383,9 +324,9 @@ impl DetailedWhyJson {
         let mut ageless = self.clone();
         ageless.since_seconds = 0.0;
         for source in &mut ageless.sources {
-            source.status.busy_seconds = None;
-            source.status.failed_seconds_ago = None;
-            source.status.next_attempt_seconds = None;
+            source.busy_seconds = None;
+            source.failed_seconds_ago = None;
+            source.next_attempt_seconds = None;
             if let Some(found) = &mut source.found {
                 found.seconds_ago = 0.0;
             }
@@ -418,25 +359,6 @@ impl From<ServerWord> for ServerWhyJson {
     }
 }
 
-impl From<Report> for WhyJson {
-    fn from(report: Report) -> Self {
-        let reason = report.said.reason;
-        Self {
-            code: reason.code().to_owned(),
-            meaning: reason.prose().to_owned(),
-            advice: reason.advice().to_owned(),
-            since: rfc3339(report.since_ms),
-            since_seconds: rounded(report.held.as_secs_f64()),
-            live: report.is_live,
-            ready: report.is_ready(),
-            formed: report.is_formed,
-            sources: report.sources.into_iter().map(SourceJson::from).collect(),
-            line: report.said.line,
-            missing: report.said.missing,
-        }
-    }
-}
-
 impl From<Source> for SourceJson {
     fn from(source: Source) -> Self {
         let code = source.failure.map(|reason| reason.code().to_owned());
@@ -450,6 +372,7 @@ impl From<Source> for SourceJson {
             refused: source.refused.into_iter().map(RefusedJson::from).collect(),
             failed_seconds_ago: source.failed_ago.map(|ago| rounded(ago.as_secs_f64())),
             next_attempt_seconds: source.next_in.map(|next| rounded(next.as_secs_f64())),
+            found: source.listing.map(FoundJson::from),
         }
     }
 }

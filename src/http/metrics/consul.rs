@@ -1,6 +1,8 @@
 //! Gauges that keep existing Consul dashboards and alerts working. The names here are Consul's,
 //! minus the `consul.` prefix.
 
+use procfs_core::FromRead as _;
+use procfs_core::process::Status;
 use quorate_api::node::{Node, Own};
 use quorate_base::types::{CONSUL_VERSION, MemberStatus};
 
@@ -59,18 +61,21 @@ pub(super) fn gauges(node: &dyn Node, own: &Own) -> Vec<Gauge> {
         let count = of_role.fold(0.0, |count, _| count + 1.0);
         all.push(Gauge::new(name, count, "Members that are alive").with("datacenter", datacenter));
     }
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    for (name, key, help) in [
-        (
+    if let Ok(status) = Status::from_file("/proc/self/status") {
+        let gauge = |name, kib: Option<u64>, help| {
+            let kib = u32::try_from(kib?).ok()?;
+            Some(Gauge::new(name, f64::from(kib) * 1_024.0, help))
+        };
+        all.extend(gauge(
             "runtime.alloc_bytes",
-            "RssAnon:",
+            status.rssanon,
             "Resident heap and stacks",
-        ),
-        ("runtime.sys_bytes", "VmRSS:", "All resident memory"),
-    ] {
-        let text = status.lines().find_map(|line| line.strip_prefix(key));
-        let kib = text.and_then(|text| text.split_whitespace().next()?.parse::<f64>().ok());
-        all.extend(kib.map(|kib| Gauge::new(name, kib * 1_024.0, help)));
+        ));
+        all.extend(gauge(
+            "runtime.sys_bytes",
+            status.vmrss,
+            "All resident memory",
+        ));
     }
     let version = Gauge::new("version", 1.0, "The version of Consul whose API is served");
     all.push(version.with("version", CONSUL_VERSION));

@@ -8,9 +8,9 @@ mod formats;
 use std::collections::BTreeMap;
 
 use quorate_api::node::{Node, Stats};
-use quorate_autojoin::why::{Details, Report, WarningCode};
+use quorate_autojoin::why::Report;
 use quorate_base::telemetry::series::{self, Series, Values};
-use quorate_base::types::Reason;
+use quorate_base::types::{Reason, WarningCode};
 
 /// The numeric values in these sections of the `quorate info` output are exported as gauges.
 const GROUPS: [&str; 4] = ["autopilot", "backup", "raft", "serf_lan"];
@@ -45,8 +45,9 @@ impl Metrics {
     pub fn of(node: &dyn Node) -> Self {
         let (config, own) = (node.telemetry(), node.own());
         let host = quorate_base::host::host_name().filter(|_| !config.disable_hostname);
-        let mut gauges = own_gauges(&node.why(), &own.stats);
-        gauges.extend(warning_gauges(&node.why_details()));
+        let report = node.why();
+        let mut gauges = own_gauges(&report, &own.stats);
+        gauges.extend(warning_gauges(&report));
         gauges.extend(fleet_gauges(&own.stats));
         gauges.extend(consul::gauges(node, &own).into_iter().map(|gauge| {
             let with_host = |host: &str| config.name(&format!("{}.{}", host.trim(), gauge.name));
@@ -125,11 +126,11 @@ fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
 }
 
 /// Builds `quorate.warning`, with one series per code like `quorate.why`.
-fn warning_gauges(details: &Details) -> impl Iterator<Item = Gauge> {
+fn warning_gauges(report: &Report) -> impl Iterator<Item = Gauge> {
     let codes = WarningCode::ALL.iter().filter(|code| !code.is_note());
     codes.map(|code| {
-        let is_cause = details.cause() == Some(*code);
-        let value = u8::from(is_cause || details.warnings.contains_key(code)).into();
+        let is_cause = report.cause() == Some(*code);
+        let value = u8::from(is_cause || report.warnings.contains_key(code)).into();
         gauge("warning", value, "1 for each current warning or cause").with("code", code.as_str())
     })
 }

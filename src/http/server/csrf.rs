@@ -5,6 +5,9 @@
 //! effect. Browsers send headers that identify a request's origin. Other clients do not, so this
 //! protection does not affect them.
 
+use std::net::IpAddr;
+
+use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, header};
 use quorate_config::HttpConfig;
 
@@ -60,6 +63,42 @@ pub(crate) fn reject_cross_origin(
     ))
 }
 
+/// Rejects a browser on this machine that uses a foreign name for it. After DNS rebinding, a web page
+/// counts as having the agent's origin, and could read and write. `own` is the node's name.
+///
+/// Browsers name their user's language in every request. Names without a dot cannot be registered.
+pub(crate) fn reject_rebound(
+    headers: &HeaderMap,
+    own: &str,
+    config: &HttpConfig,
+) -> Result<(), Refusal> {
+    let is_browser = headers.contains_key(header::ORIGIN)
+        || headers
+            .get(header::ACCEPT_LANGUAGE)
+            .is_some_and(|it| it != "*");
+    let host = headers.get(header::HOST).filter(|_| is_browser);
+    let Some(host) = host.and_then(|it| Authority::try_from(it.as_bytes()).ok()) else {
+        return Ok(());
+    };
+    let name = host.host().trim_end_matches('.').to_ascii_lowercase();
+    let is_safe = name
+        .rsplit_once('.')
+        .is_none_or(|(_, top)| matches!(top, "localhost" | "consul"))
+        || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || name.eq_ignore_ascii_case(own)
+        || config
+            .allowed_hosts
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(&name));
+    if is_safe {
+        return Ok(());
+    }
+    Err(Refusal::forbidden(
+        "This API needs no token, so a browser may not use it under a foreign host name. Use \
+         127.0.0.1, or add the name of your proxy to http_config.allowed_hosts.",
+    ))
+}
+
 /// Whether an `Origin` header (`http://name:port`) matches a `Host` header (`name:port`).
 fn matches_host(origin: &[u8], host: &[u8]) -> bool {
     let name = origin
@@ -98,6 +137,33 @@ mod tests {
             };
             let result = reject_cross_origin(&Method::PUT, &headers, &config);
             assert_eq!(result.is_ok(), is_allowed, "{origin} {methods}");
+        }
+    }
+
+    #[test]
+    fn browser_may_use_only_names_that_no_stranger_controls() {
+        let config = HttpConfig {
+            allowed_hosts: vec!["Proxy.example".to_owned()],
+            ..HttpConfig::default()
+        };
+        let is_allowed = |host: &str, other: header::HeaderName| {
+            let headers = [(header::HOST, host), (other, "x")];
+            let headers = headers.map(|(name, value)| (name, value.parse().unwrap()));
+            reject_rebound(&HeaderMap::from_iter(headers), "n1.example", &config).is_ok()
+        };
+        let safe = "localhost:8500 127.0.0.1 [::1]:8500 a.localhost consul.service.consul \
+                    N1.example proxy.example.:443";
+        for host in safe.split(' ') {
+            assert!(is_allowed(host, header::ORIGIN), "{host}");
+        }
+        for host in [
+            "evil.example:8500",
+            "127.0.0.1.evil.example",
+            "localhost.example",
+        ] {
+            assert!(!is_allowed(host, header::ORIGIN), "{host}");
+            assert!(!is_allowed(host, header::ACCEPT_LANGUAGE), "{host}");
+            assert!(is_allowed(host, header::USER_AGENT), "{host}");
         }
     }
 

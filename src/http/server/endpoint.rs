@@ -15,8 +15,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
 use futures_util::future::{BoxFuture, ready};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use quorate_api::node::Node;
-use quorate_api::wan::{Wan, no_path};
-use quorate_api::{AccessControl, ApiCaller, Reader};
+use quorate_api::{ApiCaller, Reader};
 use quorate_base::acl::{DefaultPolicy, Initiator};
 use quorate_base::log::debug;
 use quorate_base::types::Announcement;
@@ -26,18 +25,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::audit::{Report, Reporter};
 use crate::server::compression;
-use crate::server::csrf::reject_cross_origin;
+use crate::server::csrf::{reject_cross_origin, reject_rebound};
 use crate::server::endpoints::Endpoint;
 use crate::server::listener::Origin;
 use crate::server::path::{clean, route};
 use crate::server::reply::{Refusal, Reply};
-use crate::server::request::{ApiRequest, Params, decode_path, is_printable};
+use crate::server::request::{ApiRequest, Params, decode_path, unprintable};
 use crate::server::rules::Rules;
 use crate::ui::Page;
 use crate::v1::event::EventHorizon;
-
-/// Returns the agent as it acts for one caller.
-pub(crate) type NodeFor = Box<dyn Fn(ApiCaller) -> Arc<dyn Node> + Send + Sync>;
 
 /// What a handler works with. Cheap to clone.
 #[derive(Clone)]
@@ -70,7 +66,6 @@ impl Deref for Backend {
 
 /// What is the same for all callers.
 pub(crate) struct Shared {
-    node_for: NodeFor,
     /// A copy of this agent's gossip metadata, taken at startup. Use it only for the node name and
     /// datacenter, because those two never change. The copy avoids calls to [`Node::own`], a slow
     /// method that serialises every setting.
@@ -89,13 +84,11 @@ pub(crate) struct Shared {
 
 impl Context {
     /// Creates the handlers' shared state. Cancel `stopping` when the agent is about to stop.
-    pub(crate) fn new(reader: Reader, node_for: NodeFor, stopping: CancellationToken) -> Self {
-        let node = node_for(ApiCaller::default());
+    pub(crate) fn new(node: Arc<dyn Node>, reader: Reader, stopping: CancellationToken) -> Self {
         let own = node.own().says;
         let shared = Arc::new(Shared {
             page: Page::new(&node.ui(), own.datacenter.as_str()),
             rules: Rules::new(node.http()),
-            node_for,
             events: EventHorizon::new(node.now_ms()),
             own,
             restoring: Arc::default(),
@@ -111,7 +104,7 @@ impl Context {
 
     fn for_caller(&self, caller: ApiCaller) -> Self {
         Self(Arc::new(Backend {
-            node: (self.node_for)(caller.clone()),
+            node: Arc::clone(&self.node).for_caller(caller.clone()),
             reader: self.reader.for_caller(caller),
             shared: Arc::clone(&self.shared),
         }))
@@ -129,12 +122,11 @@ impl Context {
     }
 
     /// The context of the same caller for a datacenter. An empty name means the agent's own.
-    pub(crate) fn in_datacenter(self, name: &str) -> Result<Self, Refusal> {
+    pub(crate) fn in_datacenter(self, name: &str) -> Self {
         if name.is_empty() || name == self.own.datacenter.as_str() {
-            return Ok(self);
+            return self;
         }
-        self.reader.wan().ok_or_else(no_path)?;
-        Ok(self.for_caller(self.reader.sender().clone().in_datacenter(name)))
+        self.for_caller(self.reader.sender().clone().in_datacenter(name))
     }
 
     /// Handles a request, adds the common headers, and compresses the response if the client
@@ -159,12 +151,12 @@ impl Context {
         async move {
             let mut answer = answering.await;
             self.rules.add_headers(&mut answer);
-            if self.reader.wan().is_some_and(Wan::translates) {
+            if self.reader.wan().translates() {
                 let name = HeaderName::from_static("x-consul-translate-addresses");
                 let value = HeaderValue::from_static("true");
                 answer.headers_mut().insert(name, value);
             }
-            let policy = self.reader.access().and_then(AccessControl::default_policy);
+            let policy = self.reader.access().default_policy();
             let answer = with_common_headers(answer, policy.unwrap_or_default());
             if accepts_gzip {
                 Box::pin(compression::compress(answer, self.reader.workers())).await
@@ -185,12 +177,12 @@ impl Context {
 
     /// The services and checks of the agent. What the caller registers keeps its own token, but not
     /// the agent's default token, which may change.
-    pub(crate) fn services(&self) -> Result<Services, Refusal> {
-        let missing = || Refusal::failed("this agent does not support services");
-        let services = self.node.services().ok_or_else(missing)?;
+    pub(crate) fn services(&self) -> Services {
         // The same registration from another address is no change.
         let caller = self.reader.sender().clone();
-        Ok(services.for_caller(caller.initiated_by(Initiator::Unknown)))
+        self.node
+            .services()
+            .for_caller(caller.initiated_by(Initiator::Unknown))
     }
 }
 
@@ -218,9 +210,21 @@ fn serve(
 ) -> BoxFuture<'static, Response<Body>> {
     let at_once = |response| ready(response).boxed();
     let whole = |rest: &str| [endpoint.path, rest].concat();
-    let Some(rest) = rest.filter(|rest| is_printable(rest)) else {
-        return at_once(Refusal::bad("").into_response());
+    let Some(rest) = rest else {
+        return at_once(
+            Refusal::bad("the path is not UTF-8, or has an invalid % escape").into_response(),
+        );
     };
+    // A transaction can write any key, so each has to be readable.
+    if endpoint.path != "/v1/kv/"
+        && let Some(found) = unprintable(&rest)
+    {
+        let why = format!(
+            "the path contains the unprintable character U+{:04X}",
+            u32::from(found)
+        );
+        return at_once(Refusal::bad(why).into_response());
+    }
     let path = whole(&rest);
     if let Err(refusal) = context.rules.check_path(&path) {
         return at_once(refusal.into_response());
@@ -292,6 +296,14 @@ fn check(
 ) -> Result<(Context, Params), Refusal> {
     context.rules.check_write(request.method(), origin)?;
     reject_cross_origin(request.method(), request.headers(), &context.rules.config)?;
+    let denies = context.reader.access().default_policy() == Some(DefaultPolicy::Deny);
+    if !denies && origin.0.is_some_and(|ip| ip.to_canonical().is_loopback()) {
+        reject_rebound(
+            request.headers(),
+            context.own.name.as_str(),
+            &context.rules.config,
+        )?;
+    }
     let params = Params::new(request.uri(), &context.rules.config, endpoint.path);
     refuse_enterprise(&params, request.headers())?;
     for parameter in endpoint.refuses {
@@ -308,7 +320,7 @@ fn check(
     let caller = caller_of(&params, request.headers()).initiated_by(initiator);
     let context = context.for_caller(caller);
     Ok((
-        context.in_datacenter(datacenter.unwrap_or_default())?,
+        context.in_datacenter(datacenter.unwrap_or_default()),
         params,
     ))
 }

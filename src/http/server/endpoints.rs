@@ -123,7 +123,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         // Consul's command `members` sends `_all`.
         unsupported("segment", &["", "_all"], "there are no network segments"),
     ]),
-    local("/v1/agent/join/", PUT, AGENT_WRITE, &agent::join),
+    local("/v1/agent/join/", PUT, HANDLER, &agent::join),
     local("/v1/agent/leave", PUT, AGENT_WRITE, &agent::leave),
     local("/v1/agent/force-leave/", PUT, HANDLER, &agent::force_leave),
     local("/v1/catalog/datacenters", GET, Open, &catalog::datacenters),

@@ -22,18 +22,12 @@ impl Api {
         Ok(Response::from_parts(parts, body))
     }
 
-    /// Performs a GET request. If `index` is not 0, this is a blocking query that waits for a newer
-    /// result. Returns the new index and the JSON body, which is null if nothing was found.
+    /// Performs a GET request, with a token unless it is empty. If `index` is not 0, this is a blocking
+    /// query. Returns the new index and the JSON body, which is null if nothing was found.
     ///
     /// # Errors
     /// Returns the body of the error response.
-    pub async fn ask(&self, question: &Question, index: u64) -> Result<(u64, Value), String> {
-        self.ask_for("", question, index).await
-    }
-
-    /// Like [`Self::ask`], with a token unless it is empty.
-    #[doc(hidden)]
-    pub async fn ask_for(
+    pub async fn ask(
         &self,
         token: &str,
         question: &Question,

@@ -34,20 +34,19 @@ use futures_util::future::{Either, ready};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use quorate_api::Reader;
 use quorate_api::node::Node;
-use quorate_api::{Reader, Workers};
-use quorate_autojoin::why::Warning;
 use quorate_base::host::{Refused, Stream, drain, propagate_panic};
 use quorate_base::log::{debug, warn};
 use quorate_base::tls::Tls;
+use quorate_base::types::Warning;
 use quorate_state::limits::Rule;
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::server::endpoint::{Context, NodeFor};
+use crate::server::endpoint::Context;
 use crate::server::listener::{Connection, Listener, Origin};
 use clients::{ClientSlot, Clients};
 use slots::{Exceeded, SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
@@ -73,21 +72,6 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\n\
     Content-Type: text/plain\r\nContent-Length: 58\r\n\r\ntoo many connections from this address (rule: connections)";
 
-/// Serves the HTTP API of an agent until `stop` is ready.
-///
-/// The server then stops accepting connections, fails blocking queries with 500 immediately, and
-/// gives other requests 5 seconds to finish. Returns when the last connection is closed.
-///
-/// # Panics
-/// When an endpoint panics.
-///
-/// # Cancel safety
-/// Dropping the future closes the listener and all connections immediately. A `leave` in progress
-/// still runs to completion.
-pub async fn serve(listener: TcpListener, node: Arc<dyn Node>, stop: impl Future<Output = ()>) {
-    Api::new(node).serve(listener.into(), stop).await;
-}
-
 /// The HTTP API server of an agent. Clone it to serve several listeners. All clones share the
 /// connection limits and shut down together.
 #[derive(Clone)]
@@ -107,18 +91,11 @@ impl fmt::Debug for Api {
 }
 
 impl Api {
-    /// Creates the API of an agent.
-    pub fn new(node: Arc<dyn Node>) -> Self {
-        let reader = Reader::new(Arc::new((Arc::clone(&node), Workers::default())));
-        Self::with_backend(reader, Box::new(move |_caller| Arc::clone(&node)))
-    }
-
-    /// Creates the API of an agent that knows its callers.
-    #[doc(hidden)]
-    pub fn with_backend(reader: Reader, node_for: NodeFor) -> Self {
+    /// Creates the API of an agent. The `reader` has the cache, which DNS shares.
+    pub fn new(node: Arc<dyn Node>, reader: Reader) -> Self {
         let stopping = CancellationToken::new();
         Self {
-            context: Context::new(reader, node_for, stopping.clone()),
+            context: Context::new(node, reader, stopping.clone()),
             stopping,
             slots: Arc::default(),
             clients: Arc::default(),
@@ -126,16 +103,21 @@ impl Api {
     }
 
     /// Changes whenever a connection meets a limit, and tells which.
-    #[doc(hidden)]
     pub fn refusals(&self) -> watch::Receiver<Option<Warning>> {
         self.slots.refusals.subscribe()
     }
 
-    /// Serves the HTTP API on `listener` until `stop` completes. See [`serve`] for how shutdown
-    /// works.
+    /// Serves the HTTP API on `listener` until `stop` is ready.
+    ///
+    /// The server then stops accepting connections, fails blocking queries with 500 immediately, and
+    /// gives other requests 5 seconds to finish. Returns when the last connection is closed.
     ///
     /// # Panics
-    /// If an endpoint panics.
+    /// When an endpoint panics.
+    ///
+    /// # Cancel safety
+    /// Dropping the future closes the listener and all connections immediately. A `leave` in progress
+    /// still runs to completion.
     pub async fn serve(self, listener: Listener, stop: impl Future<Output = ()>) {
         let mut connections = JoinSet::new();
         {
@@ -360,7 +342,7 @@ impl Accepted {
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncReadExt;
-    use tokio::net::TcpStream;
+    use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
     use crate::testing::FakeNode;
@@ -371,7 +353,7 @@ mod tests {
         let addr = listener.local_addr().unwrap();
         let api = Api {
             slots: Arc::new(Slots::new(1, String::new())),
-            ..Api::new(Arc::new(FakeNode::default()))
+            ..Arc::new(FakeNode::default()).api()
         };
         let asking = async {
             let mut within = TcpStream::connect(addr).await.unwrap();

@@ -33,8 +33,7 @@ impl Context {
     /// # Errors
     /// 401 if they are switched off.
     pub(crate) fn acls(&self) -> Result<&dyn AccessControl, Refusal> {
-        let access = self.reader.access();
-        access
+        Some(self.reader.access())
             .filter(|it| it.default_policy().is_some())
             .ok_or_else(Refusal::no_acls)
     }
@@ -79,7 +78,8 @@ impl Context {
         })
     }
 
-    async fn require(&self, resource: Resource, level: Level) -> Result<(), Refusal> {
+    /// Requires this access: to the own node, if the resource has names.
+    pub(crate) async fn require(&self, resource: Resource, level: Level) -> Result<(), Refusal> {
         let name = if resource.is_named() {
             self.own.name.as_str()
         } else {

@@ -371,8 +371,8 @@ pub(crate) fn decode_path(path: &str) -> Option<String> {
     Some(decoded.ok().filter(|_| is_valid)?.into_owned())
 }
 
-/// Whether every character of a decoded path is printable. Consul rejects other paths with 400.
-pub(crate) fn is_printable(path: &str) -> bool {
+/// The first character of a decoded path that is not printable. Consul rejects such paths with 400.
+pub(crate) fn unprintable(path: &str) -> Option<char> {
     path.chars()
-        .all(|c| c == ' ' || !(c.is_control() || c.is_whitespace()))
+        .find(|c| *c != ' ' && (c.is_control() || c.is_whitespace()))
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use axum::http::Request;
 use quorate_api::overloaded;
-use quorate_autojoin::why::Warning;
 use quorate_base::host::{OldestFirst, connection_limit};
+use quorate_base::types::Warning;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::endpoints::Vital;

@@ -6,6 +6,7 @@
     reason = "a test panics after an unexpected result"
 )]
 
+mod alone;
 mod autopilot;
 mod requests;
 mod routes;
@@ -17,20 +18,30 @@ pub use served::{Served, serve_fake, serve_fake_with};
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, ready};
+use futures_util::future::{BoxFuture, pending, ready};
+use quorate_api::audit::AgentChange;
+use quorate_api::backups::{self, Replaced, Replacement};
+use quorate_api::fleet::FleetOverview;
 use quorate_api::node::{
-    Abandoned, AutopilotReport, Found, Node, NodeError, Own, PeerName, RaftConfiguration, RaftPeer,
-    Read,
+    Abandoned, AutopilotReport, Node, NodeError, Own, PeerName, Pending, RaftConfiguration,
+    RaftPeer, SnapshotDownload,
 };
-use quorate_autojoin::why::{Details, Readiness, Report, ServerWord};
+use quorate_api::wan::{Wan, no_path};
+use quorate_api::{
+    AccessControl, ApiCaller, Consistency, Outcome, Reader, Reading, Select, Workers, enrolment,
+    limits,
+};
+use quorate_autojoin::why::{Readiness, Report, ServerWord};
 use quorate_base::types::testing::{member, server};
 use quorate_base::types::{
-    Announcement, AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, Role, SessionId,
+    Announcement, AutopilotConfig, ClusterId, Coordinate, ListedWarning, Member, MemberStatus,
+    NodeId, Role, SessionId,
 };
-use quorate_config::{HttpConfig, UiConfig};
+use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
+use quorate_gossip::{KeyChange, KeyringReport};
 use quorate_services::Services;
 use quorate_state::{Answer, Applied, Command, NodeRecord, Query, SessionEntry, SessionsOf, State};
 use tokio::sync::{Notify, watch};
@@ -46,7 +57,7 @@ pub struct FakeNode {
     /// The leader's address. With `None`, this fake also reports no raft configuration.
     pub leader: Mutex<Option<SocketAddr>>,
     /// The reads that were requested.
-    pub reads: Mutex<Vec<Read>>,
+    pub reads: Mutex<Vec<Select>>,
     /// A log of the operations requested from this fake agent: write commands, joins, leaves and
     /// force-leaves.
     pub calls: Mutex<Vec<String>>,
@@ -67,8 +78,14 @@ pub struct FakeNode {
     pub reports: watch::Sender<()>,
     /// The HTTP API settings.
     pub http: HttpConfig,
+    /// The threads, and the memory, for large work.
+    pub workers: Workers,
+    /// The age of the results of stale reads, in milliseconds.
+    pub stale_ms: u64,
+    /// A read of this never completes.
+    pub silent: Option<Query>,
     /// The fake's state machine, paired with the index of the latest write to it.
-    state: watch::Sender<(u64, State)>,
+    pub state: watch::Sender<(u64, State)>,
 }
 
 impl Default for FakeNode {
@@ -92,12 +109,25 @@ impl Default for FakeNode {
             services: quorate_services::testing::idle("s1"),
             reports: watch::Sender::new(()),
             http: HttpConfig::default(),
+            workers: Workers::default(),
+            stale_ms: 3,
+            silent: None,
             state: watch::Sender::new((10, state())),
         }
     }
 }
 
 impl FakeNode {
+    /// The real read path over this agent.
+    pub fn reader(self: &Arc<Self>) -> Reader {
+        Reader::new(Arc::<Self>::clone(self))
+    }
+
+    /// The real HTTP API over this agent.
+    pub fn api(self: &Arc<Self>) -> crate::Api {
+        crate::Api::new(Arc::<Self>::clone(self), self.reader())
+    }
+
     /// Writes a key, as a client's PUT does.
     pub fn set(&self, key: &str, value: &[u8]) {
         self.change(&Command::KvSet {
@@ -155,6 +185,11 @@ impl FakeNode {
     }
 }
 
+/// The result of a request that only tests with a real agent make.
+fn lacking<'a, T: Send + 'a>(what: &str) -> Pending<'a, T> {
+    ready(Err(NodeError::Failed(format!("this agent has no {what}")))).boxed()
+}
+
 /// Builds the fake agent's initial state, which holds one node and the autopilot settings.
 fn state() -> State {
     let node = |meta: &[(&str, &str)]| {
@@ -210,23 +245,23 @@ impl Node for FakeNode {
         self.members.lock().unwrap().clone()
     }
 
-    fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
+    fn leader(&self) -> Pending<'_, Option<SocketAddr>> {
         let leader = *self.leader.lock().unwrap();
         ready(self.check().map(|()| leader)).boxed()
     }
 
-    fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>> {
+    fn peers(&self) -> Pending<'_, Vec<SocketAddr>> {
         let is_founded = self.leader.lock().unwrap().is_some();
         let peers = self.peers_now().into_iter().filter(|_| is_founded);
         let peers = peers.map(|peer| peer.address).collect();
         ready(self.check().map(|()| peers)).boxed()
     }
 
-    fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
+    fn join<'a>(&'a self, address: &'a str) -> Pending<'a, usize> {
         ready(self.call(format!("join {address}"), 1)).boxed()
     }
 
-    fn leave(&self, force: bool) -> BoxFuture<'_, Result<Vec<String>, NodeError>> {
+    fn leave(&self, force: bool) -> Pending<'_, Vec<String>> {
         let is_held = *self.leave_is_held.lock().unwrap();
         async move {
             let how = if force { "leave forced" } else { "leave begun" };
@@ -242,15 +277,11 @@ impl Node for FakeNode {
         .boxed()
     }
 
-    fn force_leave<'a>(
-        &'a self,
-        name: &'a str,
-        prune: bool,
-    ) -> BoxFuture<'a, Result<(), NodeError>> {
+    fn force_leave<'a>(&'a self, name: &'a str, prune: bool) -> Pending<'a, ()> {
         ready(self.call(format!("force-leave {name} {prune}"), ())).boxed()
     }
 
-    fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>> {
+    fn apply(&self, command: Command) -> Pending<'_, Applied> {
         // Check-and-set fails for odd indexes, so that tests can choose the outcome.
         let applied = match &command {
             Command::KvSet { cas: Some(cas), .. }
@@ -265,32 +296,43 @@ impl Node for FakeNode {
         ready(self.call(format!("{command:?}"), applied)).boxed()
     }
 
-    fn read(&self, read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
+    fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         async move {
-            self.reads.lock().unwrap().push(read.clone());
+            self.reads.lock().unwrap().push(select.clone());
             self.check()?;
+            if caller.datacenter.is_some() {
+                return Err(no_path());
+            }
+            if self.silent == Some(select.selection.query()) {
+                return pending().await;
+            }
             let mut state = self.state.subscribe();
-            if let Some(min) = read.min_index {
+            if let Some(min) = select.min_index {
                 self.waits.notify_one();
                 let changed = state.wait_for(|(index, _)| *index > min);
-                // Ignore a timeout: the blocking read then returns the unchanged state.
-                drop(tokio::time::timeout(read.wait, changed).await.map(drop));
+                // Ignore a timeout: the blocking read then returns no data.
+                drop(tokio::time::timeout(select.wait, changed).await.map(drop));
             }
             let (index, state) = self.state.borrow().clone();
-            Ok(Found {
-                answer: state.query(&read.query).1,
+            let is_new = select.min_index.is_none_or(|min| index > min);
+            let is_stale = select.consistency == Consistency::Stale;
+            Ok(Reading {
+                data: is_new
+                    .then(|| select.selection.run(&state, None))
+                    .transpose()?,
                 index,
                 known_leader: true,
-                last_contact_ms: 3,
+                last_contact_ms: if is_stale { self.stale_ms } else { 3 },
             })
         }
         .boxed()
     }
 
-    fn renew_session(
-        &self,
-        id: SessionId,
-    ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
+    fn is_local(&self, _consistency: Consistency) -> bool {
+        false
+    }
+
+    fn renew_session(&self, id: SessionId) -> Pending<'_, Option<SessionEntry>> {
         let query = Query::Sessions(SessionsOf::Id(id));
         let entry = match self.state.borrow().1.query(&query) {
             (_, Answer::Sessions(mut found)) => found.pop(),
@@ -299,10 +341,7 @@ impl Node for FakeNode {
         ready(self.call(format!("renew {id}"), entry)).boxed()
     }
 
-    fn raft_configuration(
-        &self,
-        stale: bool,
-    ) -> BoxFuture<'_, Result<RaftConfiguration, NodeError>> {
+    fn raft_configuration(&self, stale: bool) -> Pending<'_, RaftConfiguration> {
         let configuration = RaftConfiguration {
             peers: self.peers_now(),
             index: 9,
@@ -310,7 +349,7 @@ impl Node for FakeNode {
         ready(self.call(format!("raft_configuration {stale}"), configuration)).boxed()
     }
 
-    fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>> {
+    fn autopilot(&self) -> Pending<'_, AutopilotReport> {
         let leader = *self.leader.lock().unwrap();
         let servers = self.peers_now().into_iter().filter(|_| leader.is_some());
         let report = AutopilotReport {
@@ -320,28 +359,97 @@ impl Node for FakeNode {
         ready(self.call("autopilot".to_owned(), report)).boxed()
     }
 
-    fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn remove_peer(&self, peer: PeerName) -> Pending<'_, ()> {
         ready(self.call(format!("remove {peer:?}"), ())).boxed()
     }
 
-    fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn transfer_leader(&self, to: Option<String>) -> Pending<'_, ()> {
         ready(self.call(format!("transfer {to:?}"), ())).boxed()
     }
 
-    fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {
+    fn reload(&self) -> Pending<'_, ()> {
         ready(self.call("reload".to_owned(), ())).boxed()
     }
 
-    fn services(&self) -> Option<&Services> {
-        Some(&self.services)
+    fn services(&self) -> &Services {
+        &self.services
+    }
+
+    fn for_caller(self: Arc<Self>, _caller: ApiCaller) -> Arc<dyn Node> {
+        self
+    }
+
+    fn access(&self) -> &dyn AccessControl {
+        self
+    }
+
+    fn wan(&self) -> &dyn Wan {
+        self
+    }
+
+    fn workers(&self) -> &Workers {
+        &self.workers
+    }
+
+    fn save_snapshot(&self, _consistency: Consistency) -> Pending<'_, SnapshotDownload> {
+        lacking("snapshots")
+    }
+
+    fn state_counts(&self) -> Vec<(&'static str, usize)> {
+        Vec::new()
+    }
+
+    fn telemetry(&self) -> TelemetryConfig {
+        TelemetryConfig::default()
+    }
+
+    fn keyring(&self, _change: Option<KeyChange>) -> BoxFuture<'_, KeyringReport> {
+        ready(KeyringReport::default()).boxed()
+    }
+
+    fn enrolment(&self, _operation: enrolment::Operation) -> Pending<'_, serde_json::Value> {
+        lacking("secure join")
+    }
+
+    fn limits(&self) -> Pending<'_, limits::Report> {
+        lacking("limits")
+    }
+
+    fn leader_warnings(&self) -> Pending<'_, Vec<ListedWarning>> {
+        ready(Ok(Vec::new())).boxed()
+    }
+
+    fn fleet(&self, _only: Option<String>) -> Pending<'_, FleetOverview> {
+        lacking("warnings of other agents")
+    }
+
+    fn audit(&self, _caller: ApiCaller, _change: AgentChange) -> Pending<'_, ()> {
+        ready(Ok(())).boxed()
+    }
+
+    fn show_restore(&self, _taken_ms: Option<u64>) {}
+
+    fn backups(&self) -> Pending<'_, backups::Report> {
+        ready(Ok(backups::Report::default())).boxed()
+    }
+
+    fn replace_from_backup(&self, _replacement: Replacement) -> Pending<'_, Option<Replaced>> {
+        ready(Ok(None)).boxed()
+    }
+
+    fn replace_cluster(&self, _old: ClusterId, _clients_follow: bool) -> Pending<'_, ()> {
+        ready(Err(NodeError::Invalid(
+            "this agent is not a server".to_owned(),
+        )))
+        .boxed()
+    }
+
+    fn coordinate(&self) -> Option<Coordinate> {
+        Some(Coordinate::initial())
     }
 
     fn why(&self) -> Report {
         self.report.lock().unwrap().clone()
-    }
-
-    fn why_details(&self) -> Details {
-        quorate_autojoin::why::testing::details()
     }
 
     fn why_changed(&self) -> BoxFuture<'static, ()> {
@@ -385,7 +493,7 @@ impl Node for FakeNode {
         1_735_787_058_000
     }
 
-    fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
+    fn abandon_founding(&self) -> Pending<'_, Abandoned> {
         let abandoned = Abandoned {
             cluster: ClusterId::new(0xd),
             others: vec!["s2".to_owned(), "s3".to_owned()],

@@ -9,7 +9,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::FakeNode;
-use crate::Node;
 
 /// A test server for the HTTP API of a fake agent. It listens on a free loopback port until it is
 /// dropped or stopped.
@@ -41,8 +40,7 @@ pub async fn serve_fake_with(http: HttpConfig) -> Served {
     let addr = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
     let stopped = stop.clone().cancelled_owned();
-    let behind: Arc<dyn Node> = Arc::<FakeNode>::clone(&node);
-    let server = tokio::spawn(crate::serve(listener, behind, stopped));
+    let server = tokio::spawn(node.api().serve(listener.into(), stopped));
     Served {
         node,
         addr,

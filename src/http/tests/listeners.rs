@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::testing::FakeNode;
-use crate::{Access, Api, Client, Listener};
+use crate::{Access, Client, Listener};
 
 /// A CA, and the certificates that it signed.
 struct Files(TempDir);
@@ -66,7 +66,7 @@ impl Files {
 /// Serves a fake agent until the guard is dropped.
 fn serve(listener: Listener) -> DropGuard {
     let stop = CancellationToken::new();
-    let api = Api::new(Arc::new(FakeNode::default()));
+    let api = Arc::new(FakeNode::default()).api();
     tokio::spawn(api.serve(listener, stop.clone().cancelled_owned()));
     stop.drop_guard()
 }
@@ -181,7 +181,7 @@ async fn stalled_response_is_closed_on_every_listener() {
     const BYTES: usize = 32 << 20;
     let (files, node) = (Files::new(), Arc::new(FakeNode::default()));
     node.set("big", &vec![0; BYTES]);
-    let (api, tls) = (Api::new(node), files.of_api(false));
+    let (api, tls) = (node.api(), files.of_api(false));
     let serve = |listener| tokio::spawn(api.clone().serve(listener, std::future::pending()));
     let mut streams: Vec<Stream> = Vec::new();
     for is_tls in [false, true] {

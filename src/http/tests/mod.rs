@@ -23,12 +23,6 @@ async fn status_lists_leader_and_peers() {
         ("GET /v1/status/leader", 200, "\"192.0.2.1:8300\""),
         ("GET /v1/status/leader?dc=dc1", 200, "\"192.0.2.1:8300\""),
         ("GET /v1/status/leader?dc=", 200, "\"192.0.2.1:8300\""),
-        ("GET /v1/status/leader?dc=dc2", 500, "No path to datacenter"),
-        (
-            "GET /v1/status/leader?dc=dc1&datacenter=dc2",
-            500,
-            "No path to datacenter",
-        ),
         ("GET /v1/status/peers", 200, peers),
     ];
     assert_rows(&served, &rows).await;
@@ -97,6 +91,7 @@ async fn backend_errors_use_consul_texts() {
 
 #[tokio::test]
 async fn unknown_path_or_method_is_error() {
+    let undecodable = "the path is not UTF-8, or has an invalid % escape";
     let served = serve_fake().await;
     let not_api = "Invalid URL path: if attempting to use the HTTP API, ensure the path starts \
                    with '/v1/'";
@@ -111,10 +106,15 @@ async fn unknown_path_or_method_is_error() {
         ("PUT /v1/status/leader", 405, "method PUT not allowed"),
         ("GET /v1/agent/leave", 405, "method GET not allowed"),
         ("OPTIONS /v1/kv/a", 200, ""),
-        ("GET /v1/kv/a%01b", 400, ""),
-        ("GET /v1/kv/a%ff", 400, ""),
-        ("GET /v1/kv/a%zz", 400, ""),
-        ("GET /v1/kv/a%2", 400, ""),
+        ("GET /v1/kv/a%01b", 404, ""),
+        (
+            "GET /v1/catalog/node/a%01b",
+            400,
+            "the path contains the unprintable character U+0001",
+        ),
+        ("GET /v1/kv/a%ff", 400, undecodable),
+        ("GET /v1/kv/a%zz", 400, undecodable),
+        ("GET /v1/kv/a%2", 400, undecodable),
     ];
     assert_rows(&served, &rows).await;
     let seen = send(&served, "POST /v1/kv/a", "").await;
@@ -130,8 +130,6 @@ async fn unsupported_parameter_is_rejected() {
     let served = serve_fake().await;
     for request in [
         "GET /v1/agent/members?segment=alpha",
-        "PUT /v1/agent/join/x?wan=false",
-        "PUT /v1/agent/force-leave/x?wan",
         "GET /v1/kv/a?ns=default",
         "GET /v1/agent/self?partition=default",
     ] {

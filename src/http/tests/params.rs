@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use quorate_config::HttpConfig;
 
 use crate::Consistency;
-use crate::server::request::{Params, decode_path, is_printable};
+use crate::server::request::{Params, decode_path, unprintable};
 
 fn read(query: &str, random: f64) -> Option<quorate_api::Options> {
     let uri: Uri = format!("/v1/kv/a?{query}").parse().unwrap();
@@ -55,7 +55,7 @@ proptest! {
     #[test]
     fn arbitrary_path_does_not_panic(path in "[ -~]{0,60}|[%/0-9a-fA-F.]{0,60}|.{0,20}") {
         if let Some(path) = decode_path(&path) {
-            let _is_printable = is_printable(&path);
+            let _found = unprintable(&path);
         }
     }
 }

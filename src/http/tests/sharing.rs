@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_api::node::Node;
 use quorate_api::{ApiCaller, NodeError, Options, Reader, Workers, query};
 use tokio::time::sleep;
 
@@ -15,8 +14,7 @@ const MINUTE: Duration = Duration::from_mins(1);
 
 fn reader() -> (Reader, Arc<FakeNode>) {
     let fake = Arc::new(FakeNode::default());
-    let node: Arc<dyn Node> = Arc::<FakeNode>::clone(&fake);
-    (Reader::new(Arc::new((node, Workers::default()))), fake)
+    (fake.reader(), fake)
 }
 
 fn blocking(index: u64, wait: Duration) -> Options {
@@ -156,4 +154,31 @@ async fn idle_cache_entry_stops_polling() {
     let before = reads(&fake);
     sleep(MINUTE * 10).await;
     assert_eq!(reads(&fake), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn newest_cache_entries_stay_within_an_eighth_of_the_memory_also_when_they_grow() {
+    for (grown_kib, expected) in [(10, 7), (40, 2), (200, 0)] {
+        let fake = Arc::new(FakeNode {
+            workers: Workers::with_memory(800 << 10),
+            ..FakeNode::default()
+        });
+        let reader = fake.reader();
+        let folder = |number: usize| format!("{number}/");
+        let add = |number, letter: &str, kib: usize| {
+            fake.set(&(folder(number) + &letter.repeat(kib << 10)), b"");
+        };
+        let read = |number| reader.read(query::keys(folder(number), None), cached());
+        for number in (0..20).rev() {
+            add(number, "x", 10);
+            read(number).await.unwrap();
+            add(number, "y", grown_kib - 10);
+            sleep(Duration::from_secs(1)).await;
+        }
+        let mut hits = 0;
+        while read(hits).await.unwrap().cache_age.is_some() {
+            hits += 1;
+        }
+        assert_eq!(hits, expected, "{grown_kib}");
+    }
 }

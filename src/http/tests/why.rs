@@ -56,6 +56,8 @@ async fn why_includes_missing_servers_time_and_sources() {
             "Cluster": null,
         },
         "Cause": "",
+        "OpenAPI": [],
+        "Protection": "",
         "Findings": [{
             "Check": "bootstrap",
             "Result": "failed",

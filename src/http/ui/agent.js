@@ -35,7 +35,7 @@ function otherFindings() {
   const own = why.value?.Findings ?? [];
   if (!isLed()) return own.slice(1);
   const fleet = askFleet();
-  // The reports include the leader's, unless it runs an earlier release or is hidden from this token.
+  // The reports include the leader's, unless it is hidden from this token.
   if (!fleet.error && !fleet.isFiltered) return own;
   const shown = [...own, ...fleet.value?.Warnings ?? []];
   const ofLeader = ask("operator/warnings", { every: 2 * CALM, isOptional: true }).value ?? [];

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use quorate_api::filter::matching::{number, text, text_map};
-use quorate_api::wan::Wan;
 use quorate_api::{ErrorKind, fields};
-use quorate_base::acl::{Level, Resource};
+use quorate_base::acl::{Initiator, Level, Resource};
 use quorate_base::types::{Member, MemberStatus};
 
 use crate::json::agent::{BUILD_DATE, MemberJson, SelfJson, VersionJson};
@@ -36,7 +35,7 @@ pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult 
 fn set_acl_tag(context: &Context, member: &mut MemberJson) {
     let id = member.tags.get("id").and_then(|id| id.parse().ok());
     if let Some(tag) = member.tags.get_mut("acls") {
-        let known = id.and_then(|id| context.reader.access()?.is_enforced_at(id));
+        let known = id.and_then(|id| context.reader.access().is_enforced_at(id));
         *tag = u8::from(known.unwrap_or_else(|| context.acls().is_ok())).to_string();
     }
 }
@@ -56,9 +55,10 @@ pub(crate) async fn version(context: Context, request: ApiRequest) -> HandlerRes
 /// `NODE.DATACENTER`.
 pub(crate) async fn members(context: Context, request: ApiRequest) -> HandlerResult {
     let is_wan = request.params.non_empty("wan").is_some();
-    let mut members = match context.reader.wan().filter(|_| is_wan) {
-        Some(wan) => wan.servers(),
-        None => context.node.members(),
+    let mut members = if is_wan {
+        context.node.wan().servers()
+    } else {
+        context.node.members()
     };
     let is_filtered = listing::hide(&context, &mut members, |it| {
         (Resource::Node, it.says.name.as_str())
@@ -101,18 +101,23 @@ pub(crate) async fn reload(context: Context, _request: ApiRequest) -> HandlerRes
     Ok(Reply::empty())
 }
 
-/// The agent's way to other datacenters.
-fn wan(context: &Context) -> Result<&dyn Wan, Refusal> {
-    let why = "this agent has no WAN links";
-    let wan = context.reader.wan();
-    wan.ok_or_else(|| Refusal::unsupported("wan", why))
-}
-
 /// Joins another agent, whose address is given in the URL path. With `?wan`, links the datacenter of
 /// that server with this one.
 pub(crate) async fn join(context: Context, request: ApiRequest) -> HandlerResult {
-    let joined = if request.params.non_empty("wan").is_some() {
-        wan(&context)?.join_wan(&request.rest).await
+    let is_wan = request.params.non_empty("wan").is_some();
+    // A server without a cluster cannot check a token. This is for its own machine only.
+    let is_new = context.own.server().is_some() && !context.node.why().is_formed;
+    let is_local = match context.reader.sender().initiator {
+        Initiator::Client(ip) => {
+            ip.to_canonical().is_loopback() || ip == context.own.gossip_addr.ip()
+        }
+        Initiator::Unknown | Initiator::CatalogSync => true,
+    };
+    if is_wan || !is_local || !is_new {
+        context.require(Resource::Agent, Level::Write).await?;
+    }
+    let joined = if is_wan {
+        context.node.wan().join_wan(&request.rest).await
     } else {
         context.node.join(&request.rest).await.map(drop)
     };
@@ -152,7 +157,7 @@ pub(crate) async fn force_leave(context: Context, request: ApiRequest) -> Handle
     context.confirm(Resource::Operator, Level::Write).await?;
     let prune = request.params.has("prune");
     if request.params.has("wan") {
-        wan(&context)?.force_leave_wan(&request.rest).await?;
+        context.node.wan().force_leave_wan(&request.rest).await?;
     } else {
         context.node.force_leave(&request.rest, prune).await?;
     }

@@ -21,7 +21,7 @@ use crate::server::request::ApiRequest;
 
 /// Lists this agent's checks, keyed by id.
 pub(crate) async fn checks(context: Context, request: ApiRequest) -> HandlerResult {
-    let mut checks = context.services()?.checks();
+    let mut checks = context.services().checks();
     let is_filtered = listing::hide(&context, &mut checks, |it| match &it.service {
         Some(service) => (Resource::Service, &service.name),
         None => (Resource::Node, &it.node),
@@ -40,7 +40,7 @@ pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerRe
     let report = request.report.clone();
     let check = CheckDefinition::read(request.into_object().await?)?;
     report.set_object(&check.id);
-    let services = context.services()?;
+    let services = context.services();
     let service = services.service(&check.service_id);
     if service.is_some() || check.service_id.is_empty() {
         let node = context.own.name.as_str();
@@ -59,7 +59,7 @@ pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerRe
 
 /// Removes the check in the path.
 pub(crate) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
-    let services = context.services()?;
+    let services = context.services();
     require_write(&context, &request.rest).await?;
     services.deregister_check(&request.rest).await?;
     Ok(reply_after_sync(&services).await)
@@ -67,7 +67,7 @@ pub(crate) async fn deregister(context: Context, request: ApiRequest) -> Handler
 
 /// Requires write access to the check that has this id. An absent one needs only a valid token.
 async fn require_write(context: &Context, id: &str) -> Result<(), Refusal> {
-    let check = context.services()?.check(id);
+    let check = context.services().check(id);
     let permit = |authorizer: &Authorizer| {
         check
             .iter()
@@ -118,7 +118,7 @@ async fn update_ttl(
     status: Health,
     text: &str,
 ) -> HandlerResult {
-    let services = context.services()?;
+    let services = context.services();
     require_write(context, id).await?;
     let before = services.check(id).map(|entry| entry.check.status);
     let needs_sync = services.update_ttl(id, status, text).await?;
@@ -137,14 +137,14 @@ async fn update_ttl(
 /// Returns the health of the local service whose id is given in the URL path.
 pub(crate) async fn health_by_id(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("serviceID")?;
-    let service = context.services()?.service(&request.rest);
+    let service = context.services().service(&request.rest);
     require(&context, service.as_deref(), Level::Read).await?;
     let Some(service) = service else {
         let text = format!("ServiceId {} not found", request.rest);
         let nothing = ServiceHealthJson::<CheckJson>::nothing();
         return answer(&request, &text, StatusCode::NOT_FOUND, &nothing);
     };
-    let checks = context.services()?.checks();
+    let checks = context.services().checks();
     let (aggregated, health) = health(&context, &service, &checks);
     answer(&request, aggregated.as_str(), status(aggregated), &health)
 }
@@ -156,9 +156,9 @@ pub(crate) async fn health_by_name(context: Context, request: ApiRequest) -> Han
     context
         .enforce(|authorizer| authorizer.require(Resource::Service, Level::Read, name))
         .await?;
-    let services = context.services()?.services();
+    let services = context.services().services();
     let named = services.values().filter(|it| it.name == request.rest);
-    let checks = context.services()?.checks();
+    let checks = context.services().checks();
     let all = named.map(|service| health(&context, service, &checks));
     let (statuses, all): (Vec<AggregatedStatus>, Vec<_>) = all.unzip();
     if let Some(worst) = statuses.into_iter().max() {

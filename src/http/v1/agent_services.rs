@@ -24,7 +24,7 @@ use crate::server::request::{ApiRequest, Params};
 /// All services by id.
 pub(crate) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.clone();
-    let mut services: Vec<_> = context.services()?.services().into_values().collect();
+    let mut services: Vec<_> = context.services().services().into_values().collect();
     let is_filtered =
         listing::hide(&context, &mut services, |it| (Resource::Service, &it.name)).await?;
     let entries = services.into_iter().map(|service| {
@@ -57,7 +57,7 @@ fields! {
 /// value.
 pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.clone();
-    let services = context.services()?;
+    let services = context.services();
     let known = request.params.non_empty("hash").map(str::to_owned);
     let look = || {
         let service = services.service(&request.rest)?;
@@ -105,7 +105,7 @@ pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerRe
         let text = "Invalid SidecarService: service mesh is not supported; remove this field";
         return Err(Refusal::bad(text));
     }
-    let services = context.services()?;
+    let services = context.services();
     let permit = |authorizer: &Authorizer| {
         let (id, mut checks) = (&definition.service.id, definition.checks.iter());
         authorizer.require_service(&definition.service)?;
@@ -129,7 +129,7 @@ pub(super) fn refuse_registration(context: &Context, error: ServicesError) -> Re
 
 /// Removes the service in the path.
 pub(crate) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
-    let services = context.services()?;
+    let services = context.services();
     require(
         &context,
         services.service(&request.rest).as_deref(),
@@ -143,7 +143,7 @@ pub(crate) async fn deregister(context: Context, request: ApiRequest) -> Handler
 /// Starts or ends the maintenance mode of the service named in the URL path.
 pub(crate) async fn maintenance(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("service ID")?;
-    let service = context.services()?.service(&request.rest);
+    let service = context.services().service(&request.rest);
     require(&context, service.as_deref(), Level::Write).await?;
     maintain(&context, Some(&request.rest), &request.params).await
 }
@@ -159,7 +159,7 @@ async fn maintain(context: &Context, service: Option<&str>, params: &Params) -> 
     let is_on = parse_switch(enable)
         .ok_or_else(|| Refusal::bad(format!("Invalid value for enable: {enable:?}")))?;
     let reason = params.value("reason").unwrap_or_default();
-    let services = context.services()?;
+    let services = context.services();
     services.maintain(service, is_on, reason).await?;
     Ok(reply_after_sync(&services).await)
 }

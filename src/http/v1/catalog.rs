@@ -1,7 +1,6 @@
 //! `/v1/catalog/`: reads and writes the cluster-wide registry of nodes and services.
 
 use quorate_api::{Criteria, query};
-use quorate_autojoin::peers::datacenters::Listed;
 use quorate_state::{Applied, Command, Deregistration};
 
 use crate::json::catalog::{CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson};
@@ -14,22 +13,14 @@ use crate::server::request::ApiRequest;
 
 /// Lists the datacenters: the own one, and then the nearest first.
 pub(crate) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
-    let names = listed(&context).await?.into_iter().map(|it| it.name);
+    let names = context
+        .node
+        .wan()
+        .datacenters()
+        .await?
+        .into_iter()
+        .map(|it| it.name);
     Reply::json(&request.params, &names.collect::<Vec<_>>())
-}
-
-/// All datacenters with their servers, the own one first.
-pub(super) async fn listed(context: &Context) -> Result<Vec<Listed>, Refusal> {
-    if let Some(wan) = context.reader.wan() {
-        return Ok(wan.datacenters().await?);
-    }
-    let mut servers = context.node.members();
-    servers.retain(|member| member.says.server().is_some());
-    Ok(vec![Listed {
-        name: context.own.datacenter.clone(),
-        round_trip: None,
-        servers,
-    }])
 }
 
 /// Registers a node in the catalog, along with any service and checks in the request.
@@ -37,7 +28,7 @@ pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerRe
     let params = request.params.clone();
     let own = context.own.datacenter.clone();
     let registration = registration(request.into_object().await?, own.as_str())?;
-    let context = context.in_datacenter(&registration.node.datacenter)?;
+    let context = context.in_datacenter(&registration.node.datacenter);
     write(&context, Command::Register(vec![registration])).await?;
     Reply::json(&params, &true)
 }
@@ -47,7 +38,7 @@ pub(crate) async fn deregister(context: Context, request: ApiRequest) -> Handler
     let params = request.params.clone();
     let mut body = request.into_object().await?;
     let named = |text: String| Some(text).filter(|text| !text.is_empty());
-    let context = context.in_datacenter(&body.text("Datacenter")?)?;
+    let context = context.in_datacenter(&body.text("Datacenter")?);
     let what = Deregistration {
         node: body.text("Node")?,
         service_id: named(body.text("ServiceID")?),

@@ -96,7 +96,7 @@ pub(crate) async fn datacenters(context: Context, request: ApiRequest) -> Handle
     let stored = found.value()?;
     let own = |name: &str| Some(stored.iter().find(|(node, _)| node == name)?.1.clone());
     let mut shown = Vec::new();
-    for listed in super::catalog::listed(&context).await? {
+    for listed in context.node.wan().datacenters().await? {
         let far = (listed.name != context.own.datacenter).then(|| Coordinate {
             height: Real(listed.round_trip.unwrap_or(SILENT).as_secs_f64()),
             ..Coordinate::initial()

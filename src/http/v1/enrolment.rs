@@ -18,7 +18,7 @@ const TOKEN_TTL: Duration = Duration::from_mins(15);
 const ROOTS_INTERVAL: Duration = Duration::from_secs(30);
 
 async fn run(context: &Context, request: &ApiRequest, operation: Operation) -> HandlerResult {
-    Reply::json(&request.params, &context.reader.enrolment(operation).await?)
+    Reply::json(&request.params, &context.node.enrolment(operation).await?)
 }
 
 /// Lists the node CAs. Clients of Consul's service mesh do not start until there is one.
@@ -26,7 +26,7 @@ pub(crate) async fn roots(context: Context, request: ApiRequest) -> HandlerResul
     let known = request.params.number("index")?;
     let deadline = tokio::time::Instant::now() + request.params.wait(request.random)?;
     loop {
-        let shown = context.reader.enrolment(Operation::Roots).await?;
+        let shown = context.node.enrolment(Operation::Roots).await?;
         let index = shown
             .pointer("/Roots/0/ModifyIndex")
             .and_then(Value::as_u64);
@@ -97,7 +97,7 @@ pub(crate) async fn tokens(context: Context, request: ApiRequest) -> HandlerResu
             "the fields are TTL, Uses, Services, Policies, DNS, and either Node or NodePrefix",
         ));
     }
-    Reply::json(&params, &context.reader.enrolment(operation).await?)
+    Reply::json(&params, &context.node.enrolment(operation).await?)
 }
 
 fn new_token(body: &mut Loose, rights: NodeRights) -> Result<Operation, LooseError> {
@@ -105,7 +105,6 @@ fn new_token(body: &mut Loose, rights: NodeRights) -> Result<Operation, LooseErr
     let ttl = body.duration("TTL")?.unwrap_or(TOKEN_TTL);
     let (uses, is_prefix) = (body.number("Uses")?.unwrap_or(1), name.is_empty());
     let name = if is_prefix { prefix } else { name };
-    // Servers of version 0.3 know only the first.
     Ok(if rights.is_empty() {
         Operation::CreateToken {
             ttl,

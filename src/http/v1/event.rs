@@ -167,9 +167,7 @@ pub(crate) async fn list(context: Context, request: ApiRequest) -> HandlerResult
         let found = found.reading;
         let now_ms = context.node.now_ms();
         context.events.retain_new(&mut events, found.index, now_ms);
-        // A server of version 0.4 sends the events of all names.
-        events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
-        let services = context.services()?.services();
+        let services = context.services().services();
         events.retain(|(_, event)| is_for(event, node.as_str(), &services));
         let index = events.last().map_or(1, |(_, event)| index(event.id));
         let wait = until.saturating_duration_since(Instant::now());

@@ -1,7 +1,6 @@
 //! `/v1/agent/host`: the machine on which the agent runs, in Consul's format.
 
-use std::fs;
-
+use procfs_core::{CpuInfo, FromRead as _, Meminfo, Uptime};
 use serde_json::{Value, json};
 
 use crate::server::endpoint::Context;
@@ -22,54 +21,34 @@ pub(crate) async fn host(context: Context, request: ApiRequest) -> HandlerResult
     Reply::json(&request.params, &shown)
 }
 
-fn read(path: &str) -> Option<String> {
-    fs::read_to_string(path).ok()
-}
-
-/// Memory statistics in bytes, parsed from `/proc/meminfo` lines such as `MemTotal: 24 kB`.
+/// Memory statistics in bytes.
 fn memory() -> Option<Value> {
-    let text = read("/proc/meminfo")?;
-    let bytes = |name: &str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-        let kilobytes: u64 = line.split_whitespace().nth(1)?.parse().ok()?;
-        Some(kilobytes.saturating_mul(1024))
-    };
+    let memory = Meminfo::from_file("/proc/meminfo").ok()?;
     Some(json!({
-        "total": bytes("MemTotal"),
-        "available": bytes("MemAvailable"),
-        "free": bytes("MemFree"),
-        "buffers": bytes("Buffers"),
-        "cached": bytes("Cached"),
-        "swapTotal": bytes("SwapTotal"),
-        "swapFree": bytes("SwapFree"),
+        "total": memory.mem_total,
+        "available": memory.mem_available,
+        "free": memory.mem_free,
+        "buffers": memory.buffers,
+        "cached": memory.cached,
+        "swapTotal": memory.swap_total,
+        "swapFree": memory.swap_free,
     }))
 }
 
 fn processors() -> Option<Vec<Value>> {
-    let text = read("/proc/cpuinfo")?;
-    let models = text
-        .lines()
-        .filter_map(|line| line.strip_prefix("model name")?.split_once(": "));
-    let shown = (0_u32..).zip(models);
-    Some(
-        shown
-            .map(|(number, (_, model))| json!({"cpu": number, "modelName": model}))
-            .collect(),
-    )
+    let cpus = CpuInfo::from_file("/proc/cpuinfo").ok()?;
+    let describe = |number| json!({"cpu": number, "modelName": cpus.model_name(number)});
+    Some((0..cpus.num_cores()).map(describe).collect())
 }
 
 fn system() -> Value {
-    let kernel = |name: &str| read(&format!("/proc/sys/kernel/{name}"));
-    let trimmed = |text: Option<String>| text.map(|text| text.trim().to_owned());
-    let uptime = read("/proc/uptime").and_then(|text| {
-        let seconds = text.split('.').next()?;
-        seconds.parse::<u64>().ok()
-    });
+    let names = rustix::system::uname();
+    let uptime = Uptime::from_file("/proc/uptime").ok();
     json!({
-        "hostname": trimmed(kernel("hostname")),
-        "uptime": uptime,
+        "hostname": names.nodename().to_string_lossy(),
+        "uptime": uptime.map(|uptime| uptime.uptime_duration().as_secs()),
         "os": std::env::consts::OS,
-        "kernelVersion": trimmed(kernel("osrelease")),
+        "kernelVersion": names.release().to_string_lossy(),
         "kernelArch": std::env::consts::ARCH,
     })
 }

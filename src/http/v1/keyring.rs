@@ -104,7 +104,7 @@ fn check_params(request: &ApiRequest) -> Result<bool, Refusal> {
 /// Applies a key change on all members, or lists their keys if `change` is `None`. The error has
 /// one line per member that failed.
 async fn operate(context: &Context, change: Option<KeyChange>) -> Result<KeyringReport, Refusal> {
-    let report = context.reader.keyring(change).await;
+    let report = context.node.keyring(change).await;
     let members = &report.members;
     let Some(first) = members.first() else {
         return Err(Refusal::failed("this agent knows no live members"));

@@ -19,7 +19,7 @@ const NAME_BYTES_MAX: usize = 256;
 pub(crate) async fn limits(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::GET {
         let report = AgentReport {
-            servers: context.reader.limits().await?,
+            servers: context.node.limits().await?,
             refused_by_agent: context.reader.workers().refusals().recent(),
         };
         return Reply::json(&request.params, &report);

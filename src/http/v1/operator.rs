@@ -14,7 +14,7 @@ pub(crate) async fn raft_configuration(context: Context, request: ApiRequest) ->
     let stale = request.params.has("stale");
     let configuration = context.node.raft_configuration(stale).await?;
     let members = if context.is_remote() {
-        let listed = super::catalog::listed(&context).await?.into_iter();
+        let listed = context.node.wan().datacenters().await?.into_iter();
         listed.flat_map(|it| it.servers).collect()
     } else {
         context.node.members()
@@ -78,7 +78,7 @@ pub(crate) async fn replace_cluster(context: Context, request: ApiRequest) -> Ha
         clients_follow,
         is_forced,
     };
-    if let Some(replaced) = context.reader.replace_from_backup(replacement).await? {
+    if let Some(replaced) = context.node.replace_from_backup(replacement).await? {
         let body = match replaced {
             Replaced::Restores(url) => serde_json::json!({"Success": true, "Backup": url}),
             Replaced::Continues(text) => serde_json::json!({"Success": true, "Message": text}),
@@ -91,5 +91,5 @@ pub(crate) async fn replace_cluster(context: Context, request: ApiRequest) -> Ha
 
 /// Reports the leader's scheduled backups.
 pub(crate) async fn backups(context: Context, request: ApiRequest) -> HandlerResult {
-    Reply::json(&request.params, &context.reader.backups().await?)
+    Reply::json(&request.params, &context.node.backups().await?)
 }

@@ -5,8 +5,11 @@
 //! stacks, because sampling them would need unsafe code for a signal handler and an allocator.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::time::Duration;
-use std::{fs, io};
+
+use procfs_core::process::{MMapPath, MemoryMaps, Stat};
+use procfs_core::{FromRead as _, ProcResult};
 
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
@@ -49,8 +52,9 @@ pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResul
             encode("cpu", "nanoseconds", &used.collect())
         }
         "heap" => {
-            let smaps = tokio::fs::read_to_string("/proc/self/smaps").await;
-            encode("resident", "bytes", &resident(&smaps.map_err(unreadable)?))
+            let smaps = tokio::fs::read("/proc/self/smaps").await;
+            let samples = smaps.map_err(Into::into).and_then(|smaps| resident(&smaps));
+            encode("resident", "bytes", &samples.map_err(unreadable)?)
         }
         "goroutine" => {
             let threads = threads().map_err(unreadable)?.into_values();
@@ -74,39 +78,31 @@ pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResul
 }
 
 /// Maps each thread id to the thread's name and CPU time in nanoseconds.
-fn threads() -> io::Result<BTreeMap<std::ffi::OsString, Sample>> {
-    let threads = fs::read_dir("/proc/self/task")?
-        .flatten()
-        .filter_map(|task| {
-            // Skip a thread that has exited since the directory was listed.
-            let stat = fs::read_to_string(task.path().join("stat")).ok()?;
-            let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
-            // User and system time, in hundredths of a second: see proc_pid_stat(5).
-            let times = fields.split(' ').skip(11).take(2);
-            let ticks: u64 = times.filter_map(|text| text.parse::<u64>().ok()).sum();
-            Some((
-                task.file_name(),
-                (format!("thread {name}"), ticks * 10_000_000),
-            ))
-        });
-    Ok(threads.collect())
+fn threads() -> ProcResult<BTreeMap<i32, Sample>> {
+    let tasks = fs::read_dir("/proc/self/task")?.flatten();
+    // Skip a thread that has exited since the directory was listed.
+    let stats = tasks.filter_map(|task| Stat::from_file(task.path().join("stat")).ok());
+    let sample = |stat: Stat| {
+        // The times are in hundredths of a second: see proc_pid_stat(5).
+        let nanos = (stat.utime + stat.stime) * 10_000_000;
+        (stat.pid, (format!("thread {}", stat.comm), nanos))
+    };
+    Ok(stats.map(sample).collect())
 }
 
-/// Parses the text of `/proc/self/smaps` into the resident bytes of each memory mapping.
-fn resident(smaps: &str) -> Samples {
-    let (mut samples, mut mapping) = (Samples::new(), "");
-    for line in smaps.lines() {
-        let mut words = line.split_whitespace();
-        match words.next() {
-            Some("Rss:") => {
-                let kib = words.next().and_then(|text| text.parse::<u64>().ok());
-                samples.extend(kib.map(|kib| (mapping.to_owned(), kib * 1_024)));
-            }
-            Some(first) if !first.ends_with(':') => mapping = words.nth(4).unwrap_or("[anonymous]"),
-            _ => {}
-        }
-    }
-    samples
+/// The resident bytes of each memory mapping in the content of `/proc/self/smaps`.
+fn resident(smaps: &[u8]) -> ProcResult<Samples> {
+    let samples = MemoryMaps::from_read(smaps)?
+        .into_iter()
+        .filter_map(|mapping| {
+            let name = match mapping.pathname {
+                MMapPath::Path(path) => path.display().to_string(),
+                MMapPath::Other(name) => format!("[{name}]"),
+                kind => format!("[{kind:?}]").to_lowercase(),
+            };
+            Some((name, *mapping.extension.map.get("Rss")?))
+        });
+    Ok(samples.collect())
 }
 
 /// Encodes the samples as pprof's `Profile` protobuf message. Each sample gets a call stack with a
@@ -152,8 +148,8 @@ mod tests {
     #[test]
     fn resident_memory_is_attributed_to_its_mapping() {
         let smaps =
-            "1-2 r-xp 0 08:01 7  /bin/q\nSize: 9 kB\nRss: 2 kB\n3-4 rw-p 0 00:00 0\nRss: 1 kB";
+            "1-2 r-xp 0 08:01 7 /bin/q\nSize: 9 kB\nRss: 2 kB\n3-4 rw-p 0 00:00 0 \nRss: 1 kB";
         let expected = [("/bin/q".into(), 2_048), ("[anonymous]".into(), 1_024)];
-        assert_eq!(resident(smaps), expected);
+        assert_eq!(resident(smaps.as_bytes()).unwrap(), expected);
     }
 }

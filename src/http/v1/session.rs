@@ -1,7 +1,7 @@
 //! `/v1/session/`: sessions, which hold locks.
 
 use quorate_api::query;
-use quorate_base::types::{CLOUD_NOTICE, ENDING, SESSION_TTL_MAX, SessionId, duration};
+use quorate_base::types::{CLOUD_NOTICE, ENDING, SessionId};
 use quorate_state::{Applied, Command, SessionsOf};
 use serde::Serialize;
 
@@ -26,8 +26,7 @@ struct ForHolder<T> {
 
 impl<T> ForHolder<T> {
     fn new(context: &Context, answer: T) -> Self {
-        let services = context.node.services();
-        let notice = services.and_then(|services| services.check(CLOUD_NOTICE));
+        let notice = context.node.services().check(CLOUD_NOTICE);
         Self {
             answer,
             is_machine_ending: notice.is_some_and(|entry| entry.check.kind == ENDING),
@@ -42,15 +41,6 @@ pub(crate) async fn create(context: Context, request: ApiRequest) -> HandlerResu
     let own = (!context.is_remote()).then(|| context.own.name.as_str());
     let id = SessionId::random(rand::random());
     let session = catalog_body::session(request.into_object().await?, own, id)?;
-    // The leader checks the TTL, but one of an earlier version does not, and cannot time any TTL.
-    if session.ttl.is_some_and(|ttl| ttl > SESSION_TTL_MAX) {
-        let settings = context.node.own().settings;
-        let min = settings
-            .get("session_ttl_min")
-            .and_then(duration::from_json);
-        let checked = session.check_ttl(min.unwrap_or_default());
-        checked.map_err(Refusal::failed)?;
-    }
     if let Applied::Refused(text) = context.node.apply(Command::BeginSession(session)).await? {
         return Err(Refusal::failed(format!("apply failed: {text}")));
     }

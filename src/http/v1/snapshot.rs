@@ -95,13 +95,13 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         let verified = blocking(move || verify(file, current)).await;
         let verified = verified.map_err(|error| unreadable(&error))?;
         // The restore keeps the quota, but may delete the token that can read it.
-        let limits = context.reader.limits().await.ok();
+        let limits = context.node.limits().await.ok();
         let warning = limits.and_then(|limits| quota_warning(verified.state_bytes, limits.quota));
         let keeps_acls = last == RestoreStep::Commit;
         replicate(&context, verified.export, verified.len, last).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
         if !context.is_remote() {
-            context.reader.show_restore(verified.taken_ms);
+            context.node.show_restore(verified.taken_ms);
         }
         let mut report = verified.report;
         // This fails if the restore has replaced the caller's token, and so all ACL objects.
@@ -276,12 +276,11 @@ async fn replicate(
     step(RestoreStep::Begin).await?;
     let mut chunks = chunked(CHUNK_BYTES, export);
     let uploading = async move {
-        let (mut carry, mut written) = (None, 0_usize);
+        let mut written = 0_usize;
         while let Some(chunk) = chunks.next().await {
             let chunk = chunk.map_err(|error| unreadable(&error))?;
-            let carry = *carry.get_or_insert_with(|| RestoreStep::for_export(&chunk, len));
             written += chunk.len();
-            step(carry(chunk)).await?;
+            step(RestoreStep::Append(chunk)).await?;
             if written % PROGRESS_BYTES < CHUNK_BYTES && written >= PROGRESS_BYTES {
                 let progress = format!("{} of {} MiB", written >> 20, len >> 20);
                 info!(target: "agent", %progress, "restoring snapshot");
@@ -295,8 +294,6 @@ async fn replicate(
         return Err(refusal.with_prefix("nothing was restored"));
     }
     step(last).await?;
-    if let Some(services) = context.node.services() {
-        services.look_again();
-    }
+    context.node.services().look_again();
     Ok(())
 }

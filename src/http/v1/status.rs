@@ -33,7 +33,7 @@ pub(crate) async fn live(context: Context, _request: ApiRequest) -> HandlerResul
 /// and none of its checks may be critical.
 pub(crate) async fn ready(context: Context, request: ApiRequest) -> HandlerResult {
     if request.params.has("services")
-        && let Some(cause) = context.services()?.first_unavailable()
+        && let Some(cause) = context.services().first_unavailable()
     {
         // The agent's log, which the same permission shows, names services and checks too.
         let text = if context.shows_details().await {

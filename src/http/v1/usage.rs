@@ -45,7 +45,7 @@ pub(crate) async fn usage(context: Context, request: ApiRequest) -> HandlerResul
     };
     let mut datacenters = Vec::new();
     if request.params.has("global") {
-        datacenters = super::catalog::listed(&context).await?;
+        datacenters = context.node.wan().datacenters().await?;
     }
     for other in datacenters.into_iter().skip(1) {
         let reader = context.reader.in_datacenter(other.name.as_str());

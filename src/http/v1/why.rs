@@ -6,7 +6,7 @@ use quorate_api::warnings::LIVE_WITHIN;
 use quorate_base::acl::{Level, Resource};
 use tokio::time::{Instant, timeout};
 
-use crate::json::why::{DetailedWhyJson, ServerWhyJson};
+use crate::json::why::{ServerWhyJson, WhyJson};
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Reply};
 use crate::server::request::ApiRequest;
@@ -18,7 +18,7 @@ pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult 
     loop {
         let shows_details = context.shows_details().await;
         let changed = context.node.why_changed();
-        let mut shape = DetailedWhyJson::new(context.node.why(), context.node.why_details());
+        let mut shape = WhyJson::new(context.node.why());
         if !shows_details {
             shape.redact();
         } else if !context.shows_callers().await {
@@ -46,11 +46,11 @@ pub(crate) async fn servers(context: Context, request: ApiRequest) -> HandlerRes
 
 /// The leader's warnings.
 pub(crate) async fn of_leader(context: Context, request: ApiRequest) -> HandlerResult {
-    Reply::json(&request.params, &context.reader.leader_warnings().await?)
+    Reply::json(&request.params, &context.node.leader_warnings().await?)
 }
 
 /// The warnings of all agents by cause, or those of `?node`.
 pub(crate) async fn of_fleet(context: Context, request: ApiRequest) -> HandlerResult {
     let node = request.params.non_empty("node").map(str::to_owned);
-    Reply::json(&request.params, &context.reader.fleet(node).await?)
+    Reply::json(&request.params, &context.node.fleet(node).await?)
 }

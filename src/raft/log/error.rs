@@ -9,12 +9,6 @@ use quorate_base::types::RaftId;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
-    /// Never returned, because the path need not be UTF-8. Released programs may name it.
-    #[error("the path {path:?} of the raft log is not UTF-8; choose another with -data-dir")]
-    Path {
-        /// The directory.
-        path: PathBuf,
-    },
     /// A log file was written by another raft node. This means that data directories were mixed up.
     /// Using the file would make this node treat the other node's votes and entries as its own.
     #[error(
@@ -102,7 +96,6 @@ pub enum LogError {
     #[error(
         "a newer version wrote the raft log file {file}; keep the data, and start that version"
     )]
-    #[doc(hidden)]
     Newer {
         /// The file.
         file: PathBuf,

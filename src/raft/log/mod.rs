@@ -14,7 +14,6 @@ mod contents;
 mod disk;
 mod error;
 mod files;
-mod journal;
 mod mark;
 mod scan;
 mod torn;
@@ -43,7 +42,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::type_config::{Entry, LogId, TypeConfig, Vote};
 pub(super) use backlog::Backlog;
-use quorate_base::host::{Location, Store, SyncTimes, propagate_panic};
+use quorate_base::host::{Location, SyncTimes, propagate_panic};
 use quorate_base::types::RaftId;
 
 use codec::{Action, Record};
@@ -76,21 +75,14 @@ pub(super) struct LogStore {
 #[derive(Debug)]
 struct Shared {
     contents: Mutex<Contents>,
-    medium: Medium,
+    /// `None` if the log is only in memory.
+    disk: Option<Disk>,
     /// Whether a vote has been persisted since the log was opened.
     voted: watch::Sender<bool>,
     sync_times: SyncTimes,
     vote_times: SyncTimes,
     backlog: Backlog,
     _open: Open,
-}
-
-/// Where the records go.
-#[derive(Debug)]
-enum Medium {
-    Disk(Disk),
-    Journal(Arc<dyn Store>),
-    Nowhere,
 }
 
 /// Where a log begins and ends.
@@ -127,7 +119,7 @@ impl Closed {
 impl LogStore {
     /// A log that is only in memory.
     pub(super) fn in_memory() -> (Self, Closed) {
-        Self::new(Contents::default(), Medium::Nowhere, mpsc::channel(1))
+        Self::new(Contents::default(), None, mpsc::channel(1))
     }
 
     /// Opens the log of raft node `own` in `dir`. Blocks while it reads the whole log.
@@ -137,42 +129,23 @@ impl LogStore {
     pub(super) fn open_at(dir: &Location, own: RaftId) -> Result<(Self, Closed), LogError> {
         let channel = mpsc::channel(1);
         let (disk, contents, writer) = Disk::open(dir, own, channel.0.clone())?;
-        let (log, mut closed) = Self::new(contents, Medium::Disk(disk), channel);
+        let (log, mut closed) = Self::new(contents, Some(disk), channel);
         closed.writer = writer;
         Ok((log, closed))
     }
 
-    /// Opens a log that is kept in `store` instead of in a directory.
-    ///
-    /// # Errors
-    /// `Open`, `Damaged`, `Foreign`.
-    pub(super) fn open_journal(
-        store: Arc<dyn Store>,
-        own: RaftId,
-    ) -> Result<(Self, Closed), LogError> {
-        let contents = journal::open(&*store, own)?;
-        Ok(Self::new(
-            contents,
-            Medium::Journal(store),
-            mpsc::channel(1),
-        ))
-    }
-
     fn new(
         contents: Contents,
-        medium: Medium,
+        disk: Option<Disk>,
         (sender, open): (Open, mpsc::Receiver<()>),
     ) -> (Self, Closed) {
-        let sync_times = match &medium {
-            Medium::Disk(disk) => disk.sync_times.clone(),
-            Medium::Journal(_) | Medium::Nowhere => SyncTimes::default(),
-        };
+        let sync_times = disk.as_ref().map(|disk| disk.sync_times.clone());
         let shared = Arc::new(Shared {
             contents: Mutex::new(contents),
-            medium,
+            disk,
             vote_times: SyncTimes::default(),
             voted: watch::Sender::new(false),
-            sync_times,
+            sync_times: sync_times.unwrap_or_default(),
             backlog: Backlog::default(),
             _open: sender,
         });
@@ -231,10 +204,7 @@ impl LogStore {
     }
 
     fn disk(&self) -> Option<&Disk> {
-        match &self.shared.medium {
-            Medium::Disk(disk) => Some(disk),
-            Medium::Journal(_) | Medium::Nowhere => None,
-        }
+        self.shared.disk.as_ref()
     }
 
     fn lock(&self) -> io::Result<MutexGuard<'_, Contents>> {
@@ -243,21 +213,16 @@ impl LogStore {
         })
     }
 
-    /// Hands the pending records to the medium, and has them synced if someone waits.
+    /// Hands the pending records to the disk, and has them synced if someone waits.
     fn submit(&self, contents: &mut Contents, waiter: Option<Waiter>) -> io::Result<()> {
-        match &self.shared.medium {
-            Medium::Disk(disk) => disk.submit(contents, waiter),
-            Medium::Journal(store) => {
-                journal::submit(&**store, contents, waiter, &self.shared.sync_times)
-            }
-            Medium::Nowhere => {
-                drop(contents.take_pending());
-                if let Some(waiter) = waiter {
-                    waiter(Ok(()));
-                }
-                Ok(())
-            }
+        if let Some(disk) = self.disk() {
+            return disk.submit(contents, waiter);
         }
+        drop(contents.take_pending());
+        if let Some(waiter) = waiter {
+            waiter(Ok(()));
+        }
+        Ok(())
     }
 
     /// Makes a change, and waits until it is durable.

@@ -7,7 +7,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::damage_tests::{close, files_in, put_down, wals, with_mark};
 use super::mark::{Mark, Position};
-use super::tests::{Journal, LOCAL, append, blanks, entry};
+use super::tests::{LOCAL, append, blanks, entry};
 use super::*;
 
 /// The vote and the last entry.
@@ -104,27 +104,6 @@ async fn files_open_after_any_power_loss() {
             !Scan::read(&Location::real(dir.path())).unwrap().is_torn,
             "seed {seed}"
         );
-    }
-}
-
-#[tokio::test]
-async fn journal_opens_after_any_power_loss() {
-    for seed in 0..300 {
-        let mut rng = StdRng::seed_from_u64(seed);
-        let store = Arc::new(Journal::default());
-        let (mut log, _closed) = store.open();
-        for life in 1..4 {
-            change(&mut log, 10 * life, &mut rng).await;
-            let (before, synced) = (seen(&mut log).await, store.bytes().len());
-            for term in 1..6 {
-                change(&mut log, 10 * life + term, &mut rng).await;
-            }
-            let mut bytes = store.bytes();
-            lose_power(&mut bytes, synced, &mut rng);
-            *store.pieces.lock().unwrap() = bytes.chunks(100).map(<[u8]>::to_vec).collect();
-            log = store.open().0;
-            has_kept(&mut log, before, seed).await;
-        }
     }
 }
 

@@ -2,16 +2,17 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use openraft::StorageError;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt;
+use quorate_base::host::testing::Faulty;
 use quorate_base::types::{NodeId, RaftId};
 use quorate_state::Command;
 use tempfile::TempDir;
+use tokio::time::timeout;
 
 use super::super::machine::Machine;
 use super::super::snapshot::SnapshotStore;
@@ -270,111 +271,17 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
     (log.file_name(), std::fs::read(log.path()).unwrap())
 }
 
-/// Decides when the syncs of a [`Journal`] complete.
-pub(crate) trait Syncs: Debug + Send + Sync {
-    fn sync(&self) -> BoxFuture<'static, io::Result<()>>;
+/// Opens a log whose syncs outlast the test.
+pub(super) fn hanging(dir: &Path) -> (LogStore, Closed) {
+    let files = Faulty::healthy();
+    files.set_delay(Duration::from_hours(1));
+    LogStore::open_at(&files.at(dir), LOCAL).unwrap()
 }
 
-#[derive(Debug)]
-struct Never;
-
-impl Syncs for Never {
-    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
-        Box::pin(std::future::pending())
-    }
-}
-
-/// A store that has only a journal.
-#[derive(Debug, Default)]
-pub(crate) struct Journal {
-    pub(super) pieces: Mutex<Vec<Vec<u8>>>,
-    /// Without one, syncs complete at once.
-    disk: Option<Arc<dyn Syncs>>,
-}
-
-impl Journal {
-    pub(super) fn open(self: &Arc<Self>) -> (LogStore, Closed) {
-        LogStore::open_journal(Arc::<Self>::clone(self), LOCAL).unwrap()
-    }
-
-    pub(super) fn bytes(&self) -> Vec<u8> {
-        self.pieces.lock().unwrap().concat()
-    }
-
-    pub(super) fn hanging() -> Arc<Self> {
-        Self::on(Arc::new(Never))
-    }
-
-    pub(crate) fn on(disk: Arc<dyn Syncs>) -> Arc<Self> {
-        Arc::new(Self {
-            disk: Some(disk),
-            ..Self::default()
-        })
-    }
-}
-
-impl Store for Journal {
-    fn clear(&self, _folder: &str) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn delay(&self) -> BoxFuture<'static, ()> {
-        Box::pin(async {})
-    }
-
-    fn read(&self, _file: &str) -> io::Result<Option<Vec<u8>>> {
-        Ok(None)
-    }
-
-    fn write(&self, _file: &str, _bytes: &[u8]) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn remove(&self, _file: &str) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn append(&self, entry: Vec<u8>) -> io::Result<()> {
-        self.pieces.lock().unwrap().push(entry);
-        Ok(())
-    }
-
-    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
-        if let Some(disk) = &self.disk {
-            return disk.sync();
-        }
-        Box::pin(async { Ok(()) })
-    }
-
-    fn journal(&self) -> io::Result<Vec<Vec<u8>>> {
-        Ok(self.pieces.lock().unwrap().clone())
-    }
-
-    fn truncate_journal(&self, bytes: u64) -> io::Result<()> {
-        let kept = self.bytes()[..usize::try_from(bytes).unwrap()].to_vec();
-        *self.pieces.lock().unwrap() = vec![kept];
-        Ok(())
-    }
-}
-
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn truncation_waits_for_sync() {
-    let (mut log, _closed) = Journal::hanging().open();
-    assert!(log.truncate_after(None).now_or_never().is_none());
-}
-
-#[tokio::test]
-async fn journal_of_an_earlier_release_is_continued() {
-    let store = Arc::new(Journal::default());
-    let vote = Vote::new_committed(1, LOCAL);
-    let entries = [entry(1, 0, 10), entry(1, 1, 10)];
-    let old = [
-        postcard::to_allocvec(&(0_u8, vote)).unwrap(),
-        postcard::to_allocvec(&(2_u8, &entries[..1])).unwrap(),
-    ];
-    store.pieces.lock().unwrap().extend(old);
-    append(&mut store.open().0, entries[1..].to_vec()).await;
-    let (mut log, _closed) = store.open();
-    assert_eq!(log.read_vote().await.unwrap(), Some(vote));
-    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries);
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, _closed) = hanging(dir.path());
+    let truncated = timeout(Duration::from_secs(1), log.truncate_after(None));
+    truncated.await.unwrap_err();
 }

@@ -1,10 +1,13 @@
 //! The writer and the cache: a disk that hangs or is full, and entries that were evicted.
 
+use std::time::Duration;
+
 use futures_util::FutureExt as _;
 use quorate_base::host::testing::Faulty;
+use tokio::time::timeout;
 
 use super::damage_tests::{close, files_in, put_down, wals};
-use super::tests::{Journal, LOCAL, append, blanks, entry};
+use super::tests::{LOCAL, append, blanks, entry, hanging};
 use super::*;
 
 #[tokio::test]
@@ -73,14 +76,15 @@ async fn start_without_room_for_its_copy_frees_the_space_and_says_how_much_it_ne
     assert!(!crashed.path().join("tail.tmp").exists());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn backlog_holds_writes_before_it_holds_raft() {
-    let (mut log, _closed) = Journal::hanging().open();
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, _closed) = hanging(dir.path());
     let backlog = log.backlog();
     let mut admitted = Vec::new();
     for start in [0, 45_000, 90_000] {
         let appending = log.append(blanks(1, start..start + 45_000), IOFlushed::noop());
-        let appended = appending.now_or_never().is_some();
+        let appended = timeout(Duration::from_secs(1), appending).await.is_ok();
         admitted.push((backlog.admit_write().now_or_never().is_some(), appended));
     }
     assert_eq!(admitted, [(true, true), (false, true), (false, false)]);

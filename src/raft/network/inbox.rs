@@ -306,8 +306,9 @@ impl Inbox {
         let malformed = |reason| HandleError::Malformed { reason };
         let (assembly, snapshots) = (Arc::clone(&self.assembly), Arc::clone(&self.snapshots));
         let (transfer, now) = (piece.transfer.clone(), Instant::now());
-        let storage = self.snapshots.storage();
-        let adding = storage.work(move || lock(&assembly).add(&piece, now, || snapshots.spool()));
+        let adding = self
+            .snapshots
+            .work(move || lock(&assembly).add(&piece, now, || snapshots.spool()));
         let file = match adding.await {
             Ok(Progress::Partial(have)) => return Ok(Reply::Have(have)),
             Ok(Progress::Complete(file)) => file,
@@ -316,7 +317,9 @@ impl Inbox {
                 return Err(HandleError::Store { reason });
             }
         };
-        let decoding = storage.work(move || snapshot::decode(file, Path::new("the snapshot")));
+        let decoding = self
+            .snapshots
+            .work(move || snapshot::decode(file, Path::new("the snapshot")));
         let (meta, contents) = decoding
             .await
             .map_err(|error| malformed(error.to_string()))?;

@@ -62,8 +62,7 @@ impl Client {
 
     /// Each response says how many bytes the peer has, and the next piece starts there.
     async fn send_file(&self, mut transfer: Transfer, snapshot: Snapshot) -> Rpc<Response> {
-        let storage = self.shared.snapshots.storage();
-        let opening = storage.work(move || {
+        let opening = self.shared.snapshots.work(move || {
             let mut source = source(&snapshot).map_err(io::Error::other)?;
             io::Result::Ok((source.seek(SeekFrom::End(0))?, source))
         });
@@ -71,7 +70,10 @@ impl Client {
         transfer.total = total;
         let mut offset = self.probe(&transfer).await?;
         loop {
-            let reading = storage.work(move || (read_piece(&mut *source, offset), source));
+            let reading = self
+                .shared
+                .snapshots
+                .work(move || (read_piece(&mut *source, offset), source));
             let read;
             (read, source) = reading.await;
             let bytes = self.check(read.map_err(network_error)).await?;
@@ -97,8 +99,10 @@ impl Client {
     async fn check<T>(&self, result: Rpc<T>) -> Rpc<T> {
         if result.is_err() {
             let snapshots = Arc::clone(&self.shared.snapshots);
-            let storage = self.shared.snapshots.storage();
-            storage.work(move || snapshots.check_current()).await;
+            self.shared
+                .snapshots
+                .work(move || snapshots.check_current())
+                .await;
         }
         result
     }

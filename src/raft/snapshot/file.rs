@@ -8,10 +8,8 @@
 //!           then the running lock delays in postcard, if there are any
 //! ```
 //!
-//! The lock delays need no version: releases before 0.8 ignore what follows the state.
-//!
-//! The encoder uses the lowest version that can represent the state, so that older releases can
-//! read the snapshot. Both directions stream, so no copy of the state is held in memory.
+//! The encoder writes the latest version, and the decoder reads all.
+//! Both directions stream, so no copy of the state is held in memory.
 //!
 //! The same bytes are sent to a peer that needs entries already purged from the log. A file is
 //! written atomically: temporary file, fsync, rename, fsync of the directory.
@@ -38,11 +36,10 @@ fn encode_to(
     meta: &SnapshotMeta,
     contents: &Contents,
 ) -> io::Result<u64> {
-    let (version, layout) = Layout::oldest(Layout::SNAPSHOTS, &contents.state);
     to.seek(SeekFrom::Start(HEADER_BYTES))?;
     let mut body = BufWriter::with_capacity(BUFFER_BYTES, Hashed::new(&mut to));
     write_value(meta, &mut body)?;
-    layout.write(&contents.state, &mut body)?;
+    Layout::Tagged.write(&contents.state, &mut body)?;
     if !contents.lock_delays.is_empty() {
         write_value(&contents.lock_delays, &mut body)?;
     }
@@ -50,7 +47,15 @@ fn encode_to(
     let total = to.stream_position()?;
     let len = total.saturating_sub(HEADER_BYTES).to_be_bytes();
     to.rewind()?;
-    to.write_all(&[MAGIC.as_slice(), &[0, version], &len, sum.as_ref()].concat())?;
+    to.write_all(
+        &[
+            MAGIC.as_slice(),
+            &[0, Layout::SNAPSHOT_VERSION],
+            &len,
+            sum.as_ref(),
+        ]
+        .concat(),
+    )?;
     Ok(total)
 }
 

@@ -15,11 +15,11 @@ mod tests;
 
 use std::io::{self, Cursor, Read, Seek};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
-use quorate_base::host::{Counter, Location, OpenFile, Opening, Store, SyncTimes, Volume, lock};
+use quorate_base::host::{Counter, Location, OpenFile, Opening, SyncTimes, lock, work_on};
 use quorate_state::codec::Layout;
 use tempfile::SpooledTempFile;
 use tokio::sync::Notify;
@@ -30,8 +30,6 @@ pub use error::SnapshotError;
 pub(super) use file::decode;
 use file::encode;
 
-/// The name of the snapshot file in a [`Store`].
-const IN_STORE: &str = "raft/snapshot";
 /// How many snapshot files are kept. The older is a fallback if the newer is corrupt.
 const FILES_MAX: usize = 2;
 
@@ -60,7 +58,7 @@ impl SnapshotData {
 #[derive(Debug)]
 pub(super) struct SnapshotStore {
     /// Where the snapshots are written, if anywhere.
-    storage: Volume,
+    dir: Option<Location>,
     current: ArcSwapOption<Snapshot>,
     /// The size of the last snapshot that was saved or loaded, in bytes.
     bytes: AtomicU64,
@@ -96,46 +94,27 @@ impl SnapshotStore {
             }
             None => None,
         };
-        Ok(Self::new(
-            dir.map_or(Volume::Nowhere, Volume::Directory),
-            found,
-        ))
-    }
-
-    /// Like [`SnapshotStore::open`], but backed by a [`Store`], which keeps only one snapshot.
-    ///
-    /// # Errors
-    /// `Io`, `Damaged`, or `Gap` if entries are missing between the snapshot and the log.
-    pub(super) fn open_on(
-        store: Arc<dyn Store>,
-        purged: Option<LogId>,
-    ) -> Result<Self, SnapshotError> {
-        let path = Path::new(IN_STORE);
-        let bytes = store.read(IN_STORE).map_err(io_error("read", path))?;
-        let found = bytes.map(|it| load(Cursor::new(it), path)).transpose()?;
-        check_covers_purged(path, found.as_ref(), purged, &[])?;
-        Ok(Self::new(Volume::Store(store), found))
-    }
-
-    fn new(storage: Volume, found: Option<Snapshot>) -> Self {
         let bytes = match found.as_ref().map(|found| &found.snapshot) {
             Some(SnapshotData::Memory(contents)) => encoded_len(contents),
             _ => 0,
         };
-        Self {
+        Ok(Self {
             sync_times: SyncTimes::default(),
-            storage,
+            dir,
             bytes: bytes.into(),
             is_lost: AtomicBool::new(false),
             lost: Notify::new(),
             current: ArcSwapOption::from_pointee(found),
             writing: Mutex::new(()),
-        }
+        })
     }
 
-    /// Where the snapshots are written.
-    pub(super) const fn storage(&self) -> &Volume {
-        &self.storage
+    /// Runs work that may block on the disk, or take long.
+    pub(super) async fn work<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        work_on(self.dir.as_ref(), work).await
     }
 
     /// Whether there is a snapshot in a directory, readable or not.
@@ -159,11 +138,9 @@ impl SnapshotStore {
     /// Returns an empty temporary file for a snapshot that a peer sends. The file has no name, so a
     /// crash leaves nothing behind.
     pub(super) fn spool(&self) -> SpooledTempFile {
-        match &self.storage {
-            Volume::Directory(dir) if let Some(dir) = dir.real_path() => {
-                tempfile::spooled_tempfile_in(0, dir)
-            }
-            _ => tempfile::spooled_tempfile(usize::MAX),
+        match self.dir.as_ref().and_then(Location::real_path) {
+            Some(dir) => tempfile::spooled_tempfile_in(0, dir),
+            None => tempfile::spooled_tempfile(usize::MAX),
         }
     }
 
@@ -188,10 +165,11 @@ impl SnapshotStore {
     }
 
     fn path(&self, meta: &SnapshotMeta) -> PathBuf {
-        match &self.storage {
-            Volume::Directory(dir) => dir.path().join(file::name(meta.last_log_id)),
-            Volume::Store(_) | Volume::Nowhere => IN_STORE.into(),
-        }
+        let dir = self
+            .dir
+            .as_ref()
+            .map_or_else(|| Path::new(""), Location::path);
+        dir.join(file::name(meta.last_log_id))
     }
 
     /// Writes a snapshot and makes it current, unless the current snapshot is at least as new.
@@ -215,9 +193,9 @@ impl SnapshotStore {
             self.is_lost.store(false, Ordering::Relaxed);
         }
         // Holding the state would keep data in memory after it was overwritten or deleted.
-        let snapshot = match &self.storage {
-            Volume::Directory(dir) => SnapshotData::File(dir.with_path(self.path(&meta))),
-            Volume::Store(_) | Volume::Nowhere => SnapshotData::Memory(contents.into()),
+        let snapshot = match &self.dir {
+            Some(dir) => SnapshotData::File(dir.with_path(self.path(&meta))),
+            None => SnapshotData::Memory(contents.into()),
         };
         let snapshot = Snapshot { meta, snapshot };
         self.current.store(Some(snapshot.into()));
@@ -226,18 +204,11 @@ impl SnapshotStore {
 
     /// Stores a snapshot, and returns its size.
     fn write(&self, meta: &SnapshotMeta, contents: &Contents) -> Result<u64, SnapshotError> {
-        match &self.storage {
-            Volume::Directory(dir) => {
-                let len = file::write(dir, meta, contents, &self.sync_times)?;
-                return prune(dir).map(|()| len);
-            }
-            Volume::Store(store) => {
-                let written = store.write(IN_STORE, &encode(meta, contents)?);
-                written.map_err(io_error("write", Path::new(IN_STORE)))?;
-            }
-            Volume::Nowhere => {}
-        }
-        Ok(encoded_len(contents))
+        let Some(dir) = &self.dir else {
+            return Ok(encoded_len(contents));
+        };
+        let len = file::write(dir, meta, contents, &self.sync_times)?;
+        prune(dir).map(|()| len)
     }
 }
 

@@ -77,7 +77,7 @@ fn lock_delays_follow_the_bytes_that_older_releases_read() {
 }
 
 #[test]
-fn snapshot_uses_lowest_sufficient_version() {
+fn snapshot_is_tagged_whatever_the_state_holds() {
     let version = |bytes: &[u8]| u16::from_be_bytes([bytes[6], bytes[7]]);
     let removal = Command::RemoveServer(Removal {
         raft_id: RaftId::new(3),
@@ -88,19 +88,13 @@ fn snapshot_uses_lowest_sufficient_version() {
         config: quorate_base::types::AutopilotConfig::default(),
         cas: None,
     };
-    let rows = [
-        (vec![], 1),
-        (vec![&removal], 2),
-        (vec![&settings], 3),
-        (vec![&removal, &settings], 3),
-    ];
-    for (commands, expected) in rows {
+    for commands in [vec![], vec![&removal], vec![&removal, &settings]] {
         let mut state = state(7);
         for (index, command) in (8..).zip(commands) {
             let _applied = state.apply(index, command);
         }
         let bytes = encode(&meta(9), &state).unwrap();
-        assert_eq!(version(&bytes), expected);
+        assert_eq!(version(&bytes), 5);
         assert_eq!(decode(&bytes).unwrap(), (meta(9), state));
     }
 }
@@ -206,7 +200,18 @@ fn names_of_snapshots_are_durable_before_they_are_used() {
 
 #[test]
 fn bytes_of_snapshots_are_pinned() {
-    quorate_formats::pin_as("snapshot", |(meta, state)| encode(&meta, &state).unwrap());
+    quorate_formats::pin_as("snapshot-tagged", |(meta, state)| {
+        encode(&meta, &state).unwrap()
+    });
+    // Earlier releases wrote the same sample in the first layout.
+    let (_, hex) = include_str!("../../../tests/formats/snapshot.txt")
+        .split_once(' ')
+        .unwrap();
+    let first = data_encoding::HEXLOWER
+        .decode(hex.trim().as_bytes())
+        .unwrap();
+    let sample = quorate_formats::samples().into_values().next();
+    assert_eq!(Some(decode(&first).unwrap()), sample);
     quorate_formats::pin::<quorate_state::Removals>("snapshot-removals");
     quorate_formats::pin::<quorate_state::Autopilot>("snapshot-autopilot");
     quorate_formats::pin::<quorate_state::Tables>("snapshot-tables");

@@ -256,8 +256,9 @@ async fn try_start(cluster: &Cluster, id: RaftId) -> Result<Raft, RaftError> {
     Raft::start(
         cluster.config.clone(),
         id,
-        cluster.dir(id).into(),
+        cluster.dir(id).map(Location::real),
         Arc::new(wire),
+        Box::new(|| 0),
     )
     .await
 }

@@ -18,13 +18,13 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, FutureExt};
-use quorate_base::host::Storage;
+use futures_util::future::FutureExt;
+use quorate_base::host::Location;
 use quorate_base::types::RaftId;
 use quorate_state::{Answer, Applied, Command, KvEntry, Query};
 

@@ -53,7 +53,7 @@ async fn inspection_reports_state_without_writing() {
     stopped(&cluster, 15).await;
     let dir = cluster.dir(id(2)).unwrap();
     let before = files(&dir);
-    let stored = offline::look(&dir, id(2)).unwrap();
+    let stored = offline::look(&Location::real(&dir), id(2)).unwrap();
     assert_eq!(files(&dir), before);
     let (last, term) = stored.last.unwrap();
     assert!(last >= 15 && term >= 1, "{stored:?}");
@@ -73,15 +73,15 @@ async fn recovered_single_server_keeps_all_writes() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 15).await;
     let dir = cluster.dir(id(2)).unwrap();
-    let before = offline::look(&dir, id(2)).unwrap();
+    let before = offline::look(&Location::real(&dir), id(2)).unwrap();
     offline::write_snapshot(&dir, id(2), &alone(2), Upto::Last).unwrap();
     offline::drop_covered(&dir, id(2)).unwrap();
-    let after = offline::look(&dir, id(2)).unwrap();
+    let after = offline::look(&Location::real(&dir), id(2)).unwrap();
     assert_eq!(after.voters(), [id(2)].into());
     assert_eq!((after.term, after.last), (before.term, before.last));
     assert_eq!(after.snapshot, before.last);
     // A new server that replayed the old log would use the old voter set for a while.
-    let log = Scan::read(&quorate_base::host::Location::real(dir.join("raft/log"))).unwrap();
+    let log = Scan::read(&Location::real(dir.join("raft/log"))).unwrap();
     assert_eq!(log.purged, log.last());
 
     let last = cluster.start(id(2)).await;
@@ -129,10 +129,10 @@ async fn uncommitted_entries_can_stay_in_log() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(1)).unwrap();
-    let before = offline::look(&dir, id(1)).unwrap();
+    let before = offline::look(&Location::real(&dir), id(1)).unwrap();
     offline::write_snapshot(&dir, id(1), &alone(1), Upto::Committed).unwrap();
     offline::drop_covered(&dir, id(1)).unwrap();
-    let after = offline::look(&dir, id(1)).unwrap();
+    let after = offline::look(&Location::real(&dir), id(1)).unwrap();
     assert_eq!(after.last, before.last);
     assert_eq!(after.snapshot.map(|(index, _)| index), before.committed);
     assert_eq!(after.voters(), [id(1)].into());
@@ -143,7 +143,7 @@ async fn torn_tail_is_reported_and_kept() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(1)).unwrap();
-    let whole = offline::look(&dir, id(1)).unwrap();
+    let whole = offline::look(&Location::real(&dir), id(1)).unwrap();
     let log = files(&dir.join("raft/log"));
     let (path, bytes) = log
         .iter()
@@ -151,18 +151,20 @@ async fn torn_tail_is_reported_and_kept() {
         .unwrap();
     let unfinished = [bytes, &[0, 0, 0, 1][..], &[0; 5000]].concat();
     std::fs::write(path, &unfinished).unwrap();
-    let torn = offline::look(&dir, id(1)).unwrap();
+    let torn = offline::look(&Location::real(&dir), id(1)).unwrap();
     assert!(torn.is_torn && !whole.is_torn, "{torn:?}");
     assert_eq!(std::fs::read(path).unwrap(), unfinished);
     // A synced tail may have been acknowledged, so it must not be dropped silently.
     let cut = &bytes[..bytes.len() - 1];
     std::fs::write(path, cut).unwrap();
-    let shortened = offline::look(&dir, id(1)).unwrap_err().to_string();
+    let shortened = offline::look(&Location::real(&dir), id(1))
+        .unwrap_err()
+        .to_string();
     assert!(shortened.contains("synced"), "{shortened}");
     assert_eq!(std::fs::read(path).unwrap(), cut);
     let garbage = [bytes, &[7; 50][..]].concat();
     std::fs::write(path, &garbage).unwrap();
-    let damaged = offline::look(&dir, id(1)).unwrap_err();
+    let damaged = offline::look(&Location::real(&dir), id(1)).unwrap_err();
     assert!(matches!(damaged, OfflineError::Log(_)), "{damaged}");
 
     // A torn tail does not prevent recovery from the rest of the log.
@@ -179,7 +181,7 @@ async fn data_of_another_node_and_no_data_are_refused() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 1).await;
     let dir = cluster.dir(id(1)).unwrap();
-    let foreign = offline::look(&dir, id(9)).unwrap_err();
+    let foreign = offline::look(&Location::real(&dir), id(9)).unwrap_err();
     assert!(matches!(foreign, OfflineError::Foreign { .. }), "{foreign}");
     let empty = tempfile::tempdir().unwrap();
     let nothing = offline::write_snapshot(empty.path(), id(1), &alone(1), Upto::Last);

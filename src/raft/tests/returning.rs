@@ -1,19 +1,23 @@
 //! Nodes that return with an older log, or with a configuration that nobody else has.
 
-use quorate_base::host::Store as _;
+use quorate_base::host::testing::Faulty;
+use tempfile::TempDir;
 use tokio::time::timeout;
 
 use super::*;
-use crate::log::tests::Journal;
+
+/// A data directory whose log is written by a task, so that the paused clock waits for it.
+fn location(dir: &TempDir) -> Location {
+    Faulty::healthy().at(dir.path())
+}
 
 /// Starts three nodes, and commits the key `late` on the first two. Then stops the second, and returns
-/// its storage as it was before that write. The leader cannot reach the third.
-async fn revert_second(cluster: &Cluster) -> (Vec<Raft>, Storage) {
-    let journal = Arc::<Journal>::default();
-    let storage = Storage::Store(Arc::<Journal>::clone(&journal));
+/// its directory as it was before that write. The leader cannot reach the third.
+async fn revert_second(cluster: &Cluster) -> (Vec<Raft>, TempDir) {
+    let [dir, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let nodes = vec![
         cluster.start(id(1)).await,
-        cluster.start_on(id(2), storage).await,
+        cluster.start_on(id(2), Some(location(&dir))).await,
         cluster.start(id(3)).await,
     ];
     let ids = [1, 2, 3].map(id);
@@ -22,22 +26,24 @@ async fn revert_second(cluster: &Cluster) -> (Vec<Raft>, Storage) {
     for node in &nodes {
         shows(node, "early").await;
     }
-    let copy = Journal::default();
-    for piece in journal.journal().unwrap() {
-        copy.append(piece).unwrap();
+    let log = copy.path().join("raft/log");
+    std::fs::create_dir_all(&log).unwrap();
+    for file in dir.path().join("raft/log").read_dir().unwrap() {
+        let file = file.unwrap();
+        std::fs::copy(file.path(), log.join(file.file_name())).unwrap();
     }
     cluster.net.cut(id(1), id(3));
     put(&nodes[0], "late").await;
     cluster.stop(nodes[1].clone()).await;
-    (nodes, Storage::Store(Arc::new(copy)))
+    (nodes, copy)
 }
 
 #[tokio::test(start_paused = true)]
 async fn reverted_follower_catches_up_under_the_same_leader() {
     let cluster = Cluster::in_memory();
-    let (nodes, storage) = revert_second(&cluster).await;
+    let (nodes, copy) = revert_second(&cluster).await;
     let term = nodes[0].status().term;
-    let reverted = cluster.start_on(id(2), storage).await;
+    let reverted = cluster.start_on(id(2), Some(location(&copy))).await;
     shows(&reverted, "late").await;
     put(&nodes[0], "after").await;
     assert_eq!(nodes[0].status().term, term);
@@ -46,10 +52,10 @@ async fn reverted_follower_catches_up_under_the_same_leader() {
 #[tokio::test(start_paused = true)]
 async fn reverted_follower_elects_nobody_who_lacks_what_it_has_forgotten() {
     let cluster = Cluster::in_memory();
-    let (mut nodes, storage) = revert_second(&cluster).await;
+    let (mut nodes, copy) = revert_second(&cluster).await;
     // The leader gets no answer, so it sends no entries.
     cluster.net.cut(id(2), id(1));
-    nodes[1] = cluster.start_on(id(2), storage).await;
+    nodes[1] = cluster.start_on(id(2), Some(location(&copy))).await;
     until(&nodes[1], "a heartbeat", |status| {
         status.last_contact.is_some()
     })

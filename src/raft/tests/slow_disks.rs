@@ -1,64 +1,39 @@
 //! Slow disks make writes slow, and nothing else.
 
-use std::io;
-
 use futures_util::future::join_all;
 use quorate_base::host::SyncTimes;
-use tokio::time::{Instant, sleep, sleep_until};
+use quorate_base::host::testing::Faulty;
+use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::log::tests::{Journal, Syncs};
 use crate::{Freshness, ReadError, TransferError};
 
 /// The time of an fsync on a disk that hangs, in milliseconds. It outlasts every test.
 const HUNG: u64 = 3_600_000;
 
-/// A disk that runs one sync at a time. Syncs that wait for the same one run together.
-#[derive(Debug, Default)]
-struct Disk {
-    sync_ms: AtomicU64,
-    /// The start and the end of the last sync.
-    last: Mutex<Option<(Instant, Instant)>>,
-}
-
-impl Syncs for Disk {
-    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
-        let (mut last, now) = (self.last.lock().unwrap(), Instant::now());
-        let takes = Duration::from_millis(self.sync_ms.load(Ordering::Relaxed));
-        let (start, end) = match *last {
-            // tokio does not order timers within a millisecond.
-            Some((start, end)) if start > now => (start, end + Duration::from_millis(1)),
-            Some((_, end)) => (end.max(now), end.max(now) + takes),
-            None => (now, now + takes),
-        };
-        *last = Some((start, end));
-        sleep_until(end).map(Ok).boxed()
-    }
-}
-
 /// A cluster whose first node leads.
 struct Servers {
     cluster: Cluster,
     nodes: Vec<Raft>,
-    disks: Vec<Arc<Disk>>,
+    disks: Vec<Arc<Faulty>>,
 }
 
 impl Servers {
     /// Bootstraps one node for each time of an fsync.
     async fn bootstrap(sync_ms: &[u64]) -> Self {
         let mut servers = Self {
-            cluster: Cluster::in_memory(),
+            cluster: Cluster::on_disk(),
             nodes: Vec::new(),
-            disks: sync_ms.iter().map(|_| Arc::default()).collect(),
+            disks: sync_ms.iter().map(|_| Faulty::healthy()).collect(),
         };
         servers.cluster.set_round_trip(Duration::from_millis(2));
-        servers.set(sync_ms);
         let ids: Vec<RaftId> = (1..).take(sync_ms.len()).map(id).collect();
         for (id, disk) in ids.iter().zip(&servers.disks) {
-            let storage = Storage::Store(Journal::on(Arc::<Disk>::clone(disk)));
-            let node = servers.cluster.start_on(*id, storage).await;
+            let dir = servers.cluster.dir(*id).map(|dir| disk.at(&dir));
+            let node = servers.cluster.start_on(*id, dir).await;
             servers.nodes.push(node);
         }
+        servers.set(sync_ms);
         servers.nodes[0].initialize(voters(&ids)).await.unwrap();
         leader(&servers.nodes).await;
         sleep(Duration::from_secs(10)).await;
@@ -67,7 +42,7 @@ impl Servers {
 
     fn set(&self, sync_ms: &[u64]) {
         for (disk, millis) in self.disks.iter().zip(sync_ms) {
-            disk.sync_ms.store(*millis, Ordering::Relaxed);
+            disk.set_delay(Duration::from_millis(*millis));
         }
     }
 }

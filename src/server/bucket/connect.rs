@@ -17,7 +17,8 @@ use object_store::{
 use quorate_autojoin::backup::{Location, Service};
 use quorate_base::host::propagate_panic;
 use quorate_base::types::aws_domain;
-use quorate_providers::{AwsSource, Io, Query, ResolveError, StorageAccess};
+use quorate_providers::internal::{AwsSource, StorageAccess};
+use quorate_providers::{Io, Query, ResolveError};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -148,7 +149,7 @@ async fn s3(
         // Other stores mostly ignore the region, and their machines have no metadata service.
         None if endpoint.is_some() => "us-east-1".to_owned(),
         None => {
-            let found = quorate_providers::aws_region(&io, AwsSource::Chain).await;
+            let found = quorate_providers::internal::aws_region(&io, AwsSource::Chain).await;
             found.map_err(|it| format!("add ?region=NAME to the URL: {}", StoreError::from(it)))?
         }
     };

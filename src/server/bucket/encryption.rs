@@ -16,6 +16,7 @@ use aes_gcm::Aes256Gcm;
 use data_encoding::HEXLOWER;
 use quorate_autojoin::backup::Position;
 use quorate_base::tls::ClusterSecret;
+use quorate_gossip::Key;
 use ring::hkdf::{HKDF_SHA256, Salt};
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +44,9 @@ pub struct Header {
     pub committed: Option<Position>,
     key_id: String,
     salt: String,
+    /// The cluster's primary gossip key, encrypted like a segment. Versions before 0.9 record none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    gossip_key: Option<String>,
 }
 
 /// The fields of a [`Header`] that describe the state.
@@ -52,6 +56,7 @@ pub struct Label {
     pub fingerprint: String,
     pub position: Position,
     pub committed: Option<Position>,
+    pub gossip_key: Option<Key>,
 }
 
 impl Header {
@@ -94,6 +99,15 @@ impl Keys {
 
     /// A header for a new backup.
     pub(crate) fn header(&self, name: String, label: Label) -> Header {
+        let salt = HEXLOWER.encode(&rand::random::<[u8; 32]>());
+        let gossip_key = label.gossip_key.and_then(|key| {
+            let (cipher, mut bytes) = (
+                Segments::new(&self.first, salt.as_bytes()).cipher,
+                key.secret().to_vec(),
+            );
+            cipher.encrypt_in_place(0, true, &[], &mut bytes).ok()?;
+            Some(HEXLOWER.encode(&bytes))
+        });
         Header {
             name,
             taken_ms: label.taken_ms,
@@ -101,8 +115,24 @@ impl Keys {
             position: Some(label.position),
             committed: label.committed,
             key_id: key_id(&self.first),
-            salt: HEXLOWER.encode(&rand::random::<[u8; 32]>()),
+            salt,
+            gossip_key,
         }
+    }
+
+    /// The gossip key of a backup; `None` if it has none, or no secret fits.
+    pub fn gossip_key(&self, header: &Header) -> Option<Key> {
+        let mut bytes = HEXLOWER
+            .decode(header.gossip_key.as_ref()?.as_bytes())
+            .ok()?;
+        let cipher = Segments::new(self.secret_of(header)?, header.salt.as_bytes()).cipher;
+        cipher.decrypt_in_place(0, true, &[], &mut bytes).ok()?;
+        Key::new(&bytes).ok()
+    }
+
+    fn secret_of(&self, header: &Header) -> Option<&Vec<u8>> {
+        let mut all = std::iter::once(&self.first).chain(&self.others);
+        all.find(|it| key_id(it) == header.key_id)
     }
 
     /// Writes a backup of what `fill` writes.
@@ -122,9 +152,7 @@ impl Keys {
 
     /// Begins to decrypt what follows `start`, the bytes of `header`. `None` if no key fits.
     pub(super) fn decrypt(&self, header: &Header, start: &[u8]) -> Option<Decrypting> {
-        let mut all = std::iter::once(&self.first).chain(&self.others);
-        let secret = all.find(|it| key_id(it) == header.key_id)?;
-        Some(Decrypting(Segments::new(secret, start)))
+        Some(Decrypting(Segments::new(self.secret_of(header)?, start)))
     }
 }
 

@@ -4,7 +4,9 @@ use std::error::Error;
 use std::io;
 
 use quorate_autojoin::backup::{Location, Service};
-use quorate_providers::{HttpError, ResolveError};
+use quorate_base::types::{root_cause, sources};
+use quorate_providers::ResolveError;
+use quorate_providers::internal::HttpError;
 use rustix::io::Errno;
 
 /// Linux defines this error only inside the kernel.
@@ -76,7 +78,7 @@ impl From<ResolveError> for StoreError {
 impl StoreError {
     /// Finds the cause among the library's layers of errors.
     pub(super) fn new(error: &(dyn Error + 'static), action: Action, place: &Location) -> Self {
-        let mut causes = std::iter::successors(Some(error), |&cause| cause.source());
+        let mut causes = sources(error);
         let remedy = causes.find_map(|cause| {
             if let Some(refusal) = cause.downcast_ref::<Refusal>() {
                 refusal.remedy(action, place)
@@ -136,7 +138,7 @@ pub(super) struct NoConditions;
 
 /// The first of an error's causes that has this type.
 fn find<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
-    std::iter::successors(Some(error), |&cause| cause.source()).find_map(<dyn Error>::downcast_ref)
+    sources(error).find_map(<dyn Error>::downcast_ref)
 }
 
 /// Whether the store has answered that the credentials are invalid, or lack a permission.
@@ -316,8 +318,7 @@ fn of_folder(error: &io::Error, place: &Location) -> Option<String> {
 
 /// The store's own error. The library's layers above it add durations, which differ each time.
 pub(super) fn innermost(error: &(dyn Error + 'static)) -> String {
-    let causes = std::iter::successors(Some(error), |&cause| cause.source());
-    let text = causes.last().unwrap_or(error).to_string();
+    let text = root_cause(error).to_string();
     let text = text.trim_start_matches("Server returned non-2xx status code: ");
     text.trim_end_matches([':', ' ']).to_owned()
 }

@@ -1,4 +1,4 @@
-//! Reads and changes the manifest, and the two records that servers before 0.7 rely on.
+//! Reads and changes the manifest, and the records from which a missing one is rebuilt.
 
 use std::collections::BTreeSet;
 
@@ -52,14 +52,14 @@ impl Bucket {
         let Some(mut manifest) = found else {
             return Ok(None);
         };
-        // Servers of all versions claim a succession in the same way, and the manifest follows the claim.
+        // The manifest follows the claim of a successor.
         let mut seen = BTreeSet::new();
         while seen.insert(manifest.cluster)
             && let Some(claim) = self.successor(manifest.cluster).await?
         {
             manifest = manifest.succeeded_by(claim);
         }
-        // A leader before 0.7 keeps this list instead of the manifest.
+        // A manifest that was rebuilt, or that no leader has written yet, takes its servers from this list.
         if manifest.leader.is_none() && !manifest.is_lost() {
             match self.read(&format!("{}/{SERVERS}", manifest.cluster)).await {
                 Ok(Some(listed)) => {
@@ -68,7 +68,7 @@ impl Bucket {
                     manifest.add_servers(listed);
                 }
                 Ok(None) => {}
-                // Such a leader does not renew the list, so it may have been archived. New servers
+                // The list may have been archived. New servers
                 // then wait for an operator.
                 Err(_) if manifest.phase == Phase::Serving => manifest.servers.clear(),
                 Err(BucketError::Damaged(_)) => manifest.servers.clear(),
@@ -236,10 +236,10 @@ impl Bucket {
         ))
     }
 
-    /// Keeps the list for servers before 0.7 current, unless the store forbids overwrites.
+    /// Keeps the list current from which a deleted manifest is rebuilt, unless the store forbids overwrites.
     async fn list_servers(&self, cluster: ClusterId, all: &[Server]) {
         if let Err(error) = self.overwrite(&format!("{cluster}/{SERVERS}"), &all).await {
-            debug!(target: "agent.backup", %error, "cannot update the list of servers for earlier versions");
+            debug!(target: "agent.backup", %error, "cannot update the list of servers");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Against a bucket in memory. `tests/agents/enrol/stand_ins` has real stores.
+//! Against a bucket in memory. `tests/stand_ins` has real stores.
 
 #[path = "../../../tests/support/store.rs"]
 mod store;
@@ -9,7 +9,8 @@ use std::sync::Mutex;
 use quorate_autojoin::backup::{Manifest, Server, SuccessorRecord};
 use quorate_base::tls::{ClusterSecret, Rotation};
 use quorate_base::types::RaftId;
-use quorate_providers::{BoxFuture, Environment, FakeDns, Http, HttpError, Reply, Request};
+use quorate_providers::internal::{FakeDns, Http, HttpError, Request};
+use quorate_providers::{BoxFuture, Environment, Reply};
 
 use super::*;
 
@@ -526,7 +527,7 @@ fn refusal_keeps_its_details_and_its_end() {
     let long = "arn:aws:".repeat(100);
     let body = format!("<Code>Denied</Code><Message>{long}</Message><Details>no scope</Details>");
     assert_eq!(
-        transport::message(&body),
+        transport::message(body.as_bytes()),
         format!("Denied: {long}: no scope")
     );
 }

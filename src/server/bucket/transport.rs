@@ -8,7 +8,8 @@ use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
-use quorate_providers::{Io, Reply, Request, Route};
+use quorate_providers::internal::{Request, Route, xml_element};
+use quorate_providers::{Io, Reply};
 use reqwest::StatusCode;
 
 use super::error::{Cause, NoConditions, Refusal};
@@ -45,9 +46,9 @@ impl HttpService for Transport {
         });
         let reply = sent.await.map_err(|error| {
             let kind = match error {
-                quorate_providers::HttpError::Connect { .. } => HttpErrorKind::Connect,
-                quorate_providers::HttpError::Broken { .. }
-                | quorate_providers::HttpError::Cut { .. } => HttpErrorKind::Interrupted,
+                quorate_providers::internal::HttpError::Connect { .. } => HttpErrorKind::Connect,
+                quorate_providers::internal::HttpError::Broken { .. }
+                | quorate_providers::internal::HttpError::Cut { .. } => HttpErrorKind::Interrupted,
                 _ => HttpErrorKind::Unknown,
             };
             HttpError::new(kind, error)
@@ -65,7 +66,7 @@ impl HttpService for Transport {
         let status = status.map_err(|error| HttpError::new(HttpErrorKind::Decode, error))?;
         let mut response = HttpResponse::new(match reply.status {
             ..300 => reply.body.into(),
-            _ => message(&String::from_utf8_lossy(&reply.body)).into(),
+            _ => message(&reply.body).into(),
         });
         (*response.status_mut(), *response.headers_mut()) = (status, reply.headers);
         Ok(response)
@@ -76,14 +77,12 @@ fn refusal(reply: &Reply) -> Option<Refusal> {
     let status = StatusCode::from_u16(status_in_batch(reply).unwrap_or(reply.status))
         .ok()
         .filter(|status| !status.is_success())?;
-    let body = String::from_utf8_lossy(&reply.body);
-    let code = element(&body, "Code").unwrap_or_default();
-    let region = reply
-        .header("x-amz-bucket-region")
-        .or_else(|| element(&body, "Region"));
+    let code = xml_element(&reply.body, "Code").unwrap_or_default();
+    let named = xml_element(&reply.body, "Region");
+    let region = reply.header("x-amz-bucket-region").or(named.as_deref());
     Some(Refusal {
-        cause: Cause::of(status.as_u16(), code, region)?,
-        text: format!("{status}: {}", message(&body)),
+        cause: Cause::of(status.as_u16(), &code, region)?,
+        text: format!("{status}: {}", message(&reply.body)),
     })
 }
 
@@ -94,19 +93,14 @@ fn status_in_batch(reply: &Reply) -> Option<u16> {
     rest.get(..3)?.parse().ok()
 }
 
-/// The first line of an XML element's text.
-fn element<'a>(body: &'a str, name: &str) -> Option<&'a str> {
-    let (_, rest) = body.split_once(&format!("<{name}>"))?;
-    rest.split(['<', '\n']).next()
-}
-
 /// The code, message and details of a refusal. The rest can repeat the request with its session token.
-pub(super) fn message(body: &str) -> String {
-    let words: Vec<&str> = ["Code", "Message", "Details"]
-        .into_iter()
-        .filter_map(|name| element(body, name))
-        .collect();
-    let text = words.join(": ");
+pub(super) fn message(body: &[u8]) -> String {
+    let parts = ["Code", "Message", "Details"].map(|name| xml_element(body, name));
+    let first_lines = parts
+        .iter()
+        .flatten()
+        .filter_map(|part| part.lines().next());
+    let text = first_lines.collect::<Vec<_>>().join(": ");
     let shown = text.chars().filter(|it| !it.is_control());
     shown.take(MESSAGE_CHARS_MAX).collect()
 }

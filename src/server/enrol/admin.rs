@@ -3,14 +3,13 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use data_encoding::HEXLOWER;
 use futures_util::future::join_all;
 use quorate_api::NodeError;
 use quorate_api::enrolment::Operation;
 use quorate_base::acl::NodeRights;
 use quorate_base::telemetry::rfc3339;
+use quorate_base::tls::make::certificate_pem;
 use quorate_base::tls::sha256;
 use quorate_base::types::{JoinTokenText, MemberStatus};
 use quorate_raft::Freshness;
@@ -55,9 +54,7 @@ impl Issuer {
             Operation::Relay(relayed) => Box::pin(self.answer_relayed(server, relayed)).await,
             Operation::ForgetGone => self.forget_gone(server).await,
             Operation::GettingKeys(names) => Ok(self.getting_keys(names)),
-            Operation::HasOtherCas(name, cas) => {
-                Ok((server.has_version_0_4() && self.should_renew(name, cas)).into())
-            }
+            Operation::HasOtherCas(name, cas) => Ok(self.should_renew(name, cas).into()),
             Operation::Tokens => {
                 let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
                 Ok(tokens().map(show).collect())
@@ -380,11 +377,6 @@ fn show_root(ca: &NodeCa, is_active: bool) -> Option<Value> {
             .join(":")
     };
     let time = |at: i64| rfc3339(at.unsigned_abs().saturating_mul(1_000));
-    let lines = ca
-        .certificate
-        .chunks(48)
-        .map(|line| STANDARD.encode(line) + "\n");
-    let lines: String = lines.collect();
     Some(json!({
         "ID": pairs(&sha256(&ca.certificate)),
         "Name": "Quorate node CA",
@@ -393,7 +385,7 @@ fn show_root(ca: &NodeCa, is_active: bool) -> Option<Value> {
         "ExternalTrustDomain": "",
         "NotBefore": time(parsed.validity().not_before.timestamp()),
         "NotAfter": time(parsed.validity().not_after.timestamp()),
-        "RootCert": format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n"),
+        "RootCert": certificate_pem(&ca.certificate),
         "IntermediateCerts": null,
         "Active": is_active,
         "PrivateKeyType": "ec",

@@ -9,8 +9,7 @@ use quorate_base::log::info;
 use quorate_base::tls::sha256;
 use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
 use quorate_state::enrolment::{
-    Admission, Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, SINCE_0_7,
-    SINCE_0_8, refusal,
+    Admission, Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, refusal,
 };
 use quorate_state::{Applied, SERF_HEALTH, State};
 
@@ -221,12 +220,10 @@ impl Issuer {
             Some(key) => {
                 let record = state.enrolment().record(name);
                 let granted = record.and_then(|record| state.granted(record, Basis::Record));
-                let has_other_grants = state.recorded_version() >= Some(SINCE_0_7)
-                    && state.granted_by(&key) != granted;
-                let grants = if has_other_grants {
-                    Grants::Other
-                } else {
+                let grants = if state.granted_by(&key) == granted {
                     Grants::Same
+                } else {
+                    Grants::Other
                 };
                 return Evidence::JoinToken(key, grants);
             }
@@ -240,7 +237,7 @@ impl Issuer {
         secret.map_or_else(|| vec![digest], |secret| secret.token_keys(digest))
     }
 
-    /// The change that carries a decision out, in the latest form that all servers can apply.
+    /// The change that carries a decision out.
     fn change_for(
         &self,
         server: &impl Server,
@@ -249,7 +246,7 @@ impl Issuer {
         caller: &Caller,
     ) -> Result<Change, Denial> {
         let Decision {
-            mut record,
+            record,
             basis,
             mut replaced,
             ..
@@ -259,10 +256,7 @@ impl Issuer {
         let has_token = record.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
         let token = has_token.then(|| node_token(request, self.links_for(&record, basis), now_ms));
-        if !server.has_version_0_4() {
-            record.method.drop_rule_id();
-            replaced.clear();
-        } else if replaced.is_empty() && state.enrolment().record(request.name.as_str()).is_none() {
+        if replaced.is_empty() && state.enrolment().record(request.name.as_str()).is_none() {
             replaced = make_room(state.enrolment(), &record, holder);
         }
         let is_name_in_use = holder(&request.name) == Holder::Other;
@@ -282,29 +276,20 @@ impl Issuer {
                 &self.policy.load(),
             )
         })?;
-        if !server.has_version_0_4() {
-            return Ok(Change::Admit(admission));
-        }
         let server_cas = self.server_cas();
         let replacement = Box::new(Replacement {
             admission,
             replaced,
             server_cas,
         });
-        Ok(if state.recorded_version() >= Some(SINCE_0_8) {
-            let earlier = state.contact(request.name.as_str());
-            let contact = contact(
-                request,
-                caller,
-                earlier,
-                (basis != Basis::Record).then_some(now_ms),
-            );
-            Change::ReplaceWithContact(replacement, request.node_id, contact)
-        } else if server.has_version_0_5() {
-            Change::ReplaceWithId(replacement, request.node_id)
-        } else {
-            Change::Replace(replacement)
-        })
+        let earlier = state.contact(request.name.as_str());
+        let checked_ms = (basis != Basis::Record).then_some(now_ms);
+        let contact = contact(request, caller, earlier, checked_ms);
+        Ok(Change::ReplaceWithContact(
+            replacement,
+            request.node_id,
+            contact,
+        ))
     }
 
     /// See [`Candidate::is_renamed`].
@@ -340,10 +325,7 @@ impl Issuer {
             && record.is_none_or(|it| it.method == Method::AutoEncrypt);
         // The catalog shows the node id to many, while the generation is that of one process.
         let is_joiner = |says: &Announcement| {
-            let is_there = says.gossip_addr.ip() == caller.addr.ip();
-            let is_process = caller
-                .generation
-                .map_or(is_there, |it| it == says.generation);
+            let is_process = caller.generation == Some(says.generation);
             says.node_id == request.node_id && says.server().is_none() && (is_process || is_weak)
         };
         let alive = || named.iter().filter(|it| it.status == MemberStatus::Alive);

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::types::{NodeId, NodeName, short_list};
+use quorate_base::types::{NodeId, NodeName, Warning, WarningCode, short_list};
 use tokio::time::Instant;
 
 /// A client joins as soon as it has its keys. This allows for an attempt that times out.

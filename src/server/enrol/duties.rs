@@ -6,12 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_api::NodeError;
-use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, info};
 use quorate_base::tls::{Registry, sha256};
-use quorate_base::types::{MemberStatus, NodeId, NodeName};
-use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record, SINCE_0_8};
+use quorate_base::types::{MemberStatus, NodeId, NodeName, Warning};
+use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
 use quorate_state::{Command, Deregistration, State};
 use tokio::time::sleep;
 
@@ -104,10 +103,7 @@ impl Issuer {
     async fn run_duties(&self, server: &impl Server) {
         let settings = || {
             let rules = self.policy.load().settings.secure_join.rules.clone();
-            let keeps_contacts = self.raft.shared_state().recorded_version() >= Some(SINCE_0_8);
-            let has_nodes = self.raft.shared_state().enrolment().len() > 0;
-            // At the end of an upgrade, the enrolled nodes renew so that the leader has their contacts.
-            (self.server_cas(), rules, keeps_contacts || !has_nodes)
+            (self.server_cas(), rules)
         };
         let mut announced = settings();
         let mut aligned = Alignment::default();
@@ -157,8 +153,7 @@ impl Issuer {
         name: &str,
         id: NodeId,
     ) -> Result<(), NodeError> {
-        // During an upgrade the record stays until it expires.
-        if server.has_version_0_5() && self.raft.shared_state().enrolment().record(name).is_some() {
+        if self.raft.shared_state().enrolment().record(name).is_some() {
             self.change(server, Change::ForgetWithId(name.to_owned(), id))
                 .await?;
         }
@@ -188,7 +183,7 @@ impl Issuer {
     }
 }
 
-/// `own` are this server's CAs. Version 0.3 did not record what it gave out, so such a node counts
+/// `own` are this server's CAs. A record from version 0.3 does not say what its node got, which then counts
 /// as having only the first.
 pub(super) fn lacks_ca(state: &State, record: &Record, own: &[Digest]) -> bool {
     let given = state.server_cas_of(record.name.as_str());

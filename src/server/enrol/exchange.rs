@@ -15,7 +15,7 @@ use quorate_base::acl::Secret;
 use quorate_base::host::{Host, Stream};
 use quorate_base::tls::{Channel, Tls};
 use quorate_base::types::{Address, Announcement, JoinTokenText, NodeName, Reason};
-use quorate_config::{AgentConfig, ProofKind};
+use quorate_config::{Config, ProofKind};
 use quorate_providers::Io;
 use quorate_state::enrolment::ListedMachine;
 use rand::seq::SliceRandom as _;
@@ -123,7 +123,7 @@ pub trait AgentToken: Send + Sync {
 /// What an enrolment needs.
 pub struct Client {
     pub kind: ProofKind,
-    pub config: AgentConfig,
+    pub config: Config,
     pub host: Arc<dyn Host>,
     pub io: Io,
     pub tls: Tls,
@@ -296,7 +296,7 @@ impl Client {
         };
         let exchange = timeout(TIMEOUT, async {
             self.send(&mut channel, applicant, proof, route).await?;
-            response::receive(&mut channel.stream, channel.has_heartbeats).await
+            response::receive(&mut channel.stream).await
         });
         exchange.await.map_err(stalled)?.map_err(|it| broken(&it))
     }

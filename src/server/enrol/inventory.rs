@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_autojoin::why::Warning;
 use quorate_base::acl::Secret;
 use quorate_base::host::{lock, run_blocking};
-use quorate_base::types::{NodeId, chain};
+use quorate_base::types::{NodeId, Warning, chain};
 use quorate_config::{JoinSource, TokenRule};
-use quorate_providers::{Cost, Io, Query, ResolveError, Retry, plugins};
+use quorate_providers::internal::plugins;
+use quorate_providers::{Cost, Io, Query, ResolveError, Retry};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::listing::read_list;
@@ -25,8 +25,8 @@ const PAUSE: Duration = Duration::from_secs(4);
 const PAGE: usize = 50;
 /// After failed lookups, the pause doubles up to this.
 const BACKOFF_MAX: Duration = Duration::from_secs(32);
-/// How long after its pause a list still serves those who asked for it. Clients of version 0.6 come
-/// back only after their own backoff.
+/// How long after its pause a list still serves those who asked for it. A client may come back
+/// only after its own backoff.
 const KEPT: Duration = Duration::from_mins(1);
 /// Maximum number of callers that are remembered: twice the largest supported cluster.
 const WAITING_MAX: usize = 20_000;
@@ -213,7 +213,10 @@ fn pause(
     error: Option<&ResolveError>,
     before: Duration,
 ) -> Duration {
-    let is_free = matches!(quorate_providers::cost(query), Cost::Nothing | Cost::Names);
+    let is_free = matches!(
+        quorate_providers::internal::cost(query),
+        Cost::Nothing | Cost::Names
+    );
     let usual = match list.machines.len() {
         _ if is_free => PAUSE,
         0 if error.is_some() => (before * 2).min(BACKOFF_MAX),
@@ -231,7 +234,7 @@ fn pause(
 mod tests {
     use futures_util::future::join_all;
     use quorate_config::JoinRule;
-    use quorate_providers::FakeFiles;
+    use quorate_providers::internal::FakeFiles;
     use serde_json::json;
 
     use super::*;

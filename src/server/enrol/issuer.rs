@@ -11,12 +11,13 @@ use quorate_api::NodeError;
 use quorate_api::enrolment::Operation;
 use quorate_api::login::Failure;
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_autojoin::why::Warning;
 use quorate_base::acl::{ApiCaller, Authorizer, Kind, Object, Secret};
 use quorate_base::host::{Clock, LogLimiter, lock};
 use quorate_base::log::{debug, info, warn};
 use quorate_base::tls::{self, Channel, NodeCertificate, Tls};
-use quorate_base::types::{Announcement, ClusterId, ErrorKind, MemberStatus, NodeName, RaftId};
+use quorate_base::types::{
+    Announcement, ClusterId, ErrorKind, MemberStatus, NodeName, RaftId, Warning,
+};
 use quorate_config::EnrolmentConfig;
 use quorate_gossip::Gossip;
 use quorate_providers::Io;
@@ -64,17 +65,11 @@ pub trait Server: Sync {
     /// The rights of a caller.
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError>;
 
-    /// Whether all servers run version 0.4 or later.
-    fn has_version_0_4(&self) -> bool;
-
     /// Writes a command if this server is the leader.
     fn commit(&self, command: Command) -> impl Future<Output = Result<Applied, NodeError>> + Send;
 
     /// Waits until every live server has what was committed.
     fn reach_live_servers(&self) -> impl Future<Output = Result<(), NodeError>> + Send;
-
-    /// Whether all servers run version 0.5 or later.
-    fn has_version_0_5(&self) -> bool;
 
     /// The settings that a majority of the voters has, and one of those voters.
     fn digests_of_majority(
@@ -134,7 +129,6 @@ pub struct Policy {
 pub(super) struct Caller {
     /// As the server that accepted the connection saw it. The caller cannot state it.
     pub(super) addr: SocketAddr,
-    /// Unknown for clients of version 0.3.
     pub(super) generation: Option<u64>,
     pub(super) former_key: Option<Vec<u8>>,
     pub(super) wants_review: bool,
@@ -144,7 +138,7 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Clients before version 0.5 do not say which address they advertise.
+    /// The address that it advertises, or else the one that it calls from.
     pub(super) fn advertised(&self) -> IpAddr {
         self.advertised
             .unwrap_or_else(|| self.addr.ip())
@@ -275,7 +269,6 @@ impl Issuer {
         let Channel {
             mut stream,
             challenge,
-            has_heartbeats,
         } = channel;
         let Ok(_open) = self.connections.try_acquire() else {
             return debug!(addr = %from, "enrolment refused: limit reached");
@@ -303,7 +296,7 @@ impl Issuer {
                     _ => reply,
                 }
             });
-            response::send(&mut stream, has_heartbeats, response).await
+            response::send(&mut stream, response).await
         };
         if let Err(error) = timeout(TIMEOUT, exchange)
             .await
@@ -403,9 +396,7 @@ impl Issuer {
         if !denial.is_waiting {
             self.note_denial(request, caller, &denial);
         }
-        // Clients of version 0.3 cannot read a name.
-        let other_name = denial.other_name.filter(|_| caller.generation.is_some());
-        let response = match (denial.failure, other_name) {
+        let response = match (denial.failure, denial.other_name) {
             (Failure::Refused(reason), Some(name)) => Response::OtherName(name, reason),
             (Failure::Refused(reason), None) => Response::Refused(reason),
             (Failure::Unavailable(_), _) if denial.lacks_quorum => Response::NoLeader,

@@ -5,12 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 
 use quorate_api::enrolment::Operation;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::acl::Secret;
 use quorate_base::host::{boot_id, lock};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::sha256;
-use quorate_base::types::{JoinTokenText, MemberStatus, NodeName, Reason};
+use quorate_base::types::{JoinTokenText, MemberStatus, NodeName, Reason, Warning, WarningCode};
 use quorate_config::ProofKind;
 use quorate_gossip::{Gossip, Keys};
 use rcgen::KeyPair;

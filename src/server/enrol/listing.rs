@@ -4,7 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use quorate_providers::{Fate, Host, Instance, Io, Limits, Notes, Presence, Query, ResolveError};
+use quorate_providers::internal::Presence;
+use quorate_providers::{Fate, Host, Instance, Io, Limits, Notes, Query, ResolveError};
 use quorate_state::enrolment::ListedMachine;
 use tokio::time::sleep;
 
@@ -31,7 +32,7 @@ pub async fn read_list(query: &Query, io: &Io) -> (MachineList, Option<ResolveEr
         .with_serials()
         .with_notes(&notes);
     // The box keeps the providers' deeply nested futures out of the types of all callers.
-    let answer = match quorate_providers::resolve_within(query, io, &limits)
+    let answer = match quorate_providers::internal::resolve_within(query, io, &limits)
         .boxed()
         .await
     {
@@ -98,7 +99,7 @@ async fn addresses_of(
     machine: RunningMachine,
     io: &Io,
 ) -> (RunningMachine, Vec<IpAddr>) {
-    let answer = quorate_providers::lookup(&name, io).boxed().await;
+    let answer = quorate_providers::internal::lookup(&name, io).boxed().await;
     let contacts = answer.unwrap_or_default().contacts.into_iter();
     let addresses = contacts.filter_map(|contact| match contact.host {
         Host::Ip(ip) => Some(ip),

@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
 use quorate_base::tls::sha256;
-use quorate_base::types::RaftId;
+use quorate_base::types::{RaftId, Warning};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
@@ -100,7 +99,7 @@ impl Issuer {
                 .map(|server| (server.says.generation, server.says.version))
                 .collect(),
         };
-        if lock(&self.comparison).shared.as_ref() == Some(&now) || !server.has_version_0_5() {
+        if lock(&self.comparison).shared.as_ref() == Some(&now) {
             return true;
         } else if self.raft.contact().leader.is_none() {
             // The last comparison may have failed only because the others were gone.

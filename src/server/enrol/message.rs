@@ -31,22 +31,22 @@ pub(crate) struct Request {
     pub(crate) proof: Proof,
 }
 
-/// What follows a request, in this order. Earlier servers ignore what they do not know.
+/// What follows a request, in this order. A server ignores what it does not know, so a new field goes to the end.
 pub(crate) struct Additions {
-    /// The generation of the joiner's process. Since version 0.4.
+    /// The generation of the joiner's process.
     pub(crate) generation: Option<u64>,
-    /// The address that it advertises. Since version 0.5.
+    /// The address that it advertises.
     pub(crate) advertised: Option<IpAddr>,
-    /// Whether it has failed to reach the leader. Since version 0.5.
+    /// Whether it has failed to reach the leader.
     pub(crate) needs_relay: bool,
-    /// The public key with which its data directory was enrolled under another name. Since version 0.7.
+    /// The public key with which its data directory was enrolled under another name.
     pub(crate) former_key: Option<Vec<u8>>,
     /// Whether it has a new token, address or boot id, so that the leader should compare it with its rule
-    /// again. Since version 0.7.
+    /// again.
     pub(crate) wants_review: bool,
-    /// The name that belongs to `former_key`. Since version 0.8.
+    /// The name that belongs to `former_key`.
     pub(crate) former_name: Option<NodeName>,
-    /// Why it shows no token. Since version 0.8.
+    /// Why it shows no token.
     pub(crate) token_fault: Option<TokenFault>,
 }
 
@@ -75,7 +75,7 @@ pub(crate) async fn receive_request(
     Ok((request, additions))
 }
 
-/// Takes the next of the values that later versions have appended to a message, if it is there.
+/// Takes the next of the values that follow a message, if it is there.
 pub(crate) fn take_addition<T: DeserializeOwned>(bytes: &mut &[u8]) -> Option<T> {
     let (value, rest) = postcard::take_from_bytes(std::mem::take(bytes)).ok()?;
     *bytes = rest;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_api::NodeError;
 use quorate_base::tls;
 use quorate_state::Applied;
-use quorate_state::enrolment::{Change, NodeCa, SINCE_0_8};
+use quorate_state::enrolment::{Change, NodeCa};
 
 use super::{Issuer, Server};
 
@@ -32,9 +32,7 @@ impl Issuer {
         {
             self.add_ca(server, active.is_none()).await?;
         }
-        if self.raft.shared_state().recorded_version() >= Some(SINCE_0_8) {
-            self.link_cas(server).await?;
-        }
+        self.link_cas(server).await?;
         self.cas().into_iter().next().ok_or(NodeError::NoLeader)
     }
 

@@ -6,7 +6,10 @@ use data_encoding::HEXLOWER;
 use quorate_api::login::{AzureProof, Credentials, Signer};
 use quorate_base::tls::sha256;
 use quorate_config::{AZURE_AUDIENCE, Platform, SecureJoin, azure_application};
-use quorate_providers::{AwsSource, Io, aws_region, decode_text, detect_cloud, instance_metadata};
+use quorate_providers::Io;
+use quorate_providers::internal::{
+    AwsSource, aws_region, decode_text, detect_cloud, instance_metadata,
+};
 use tokio::io::AsyncReadExt as _;
 
 use super::message::Proof;
@@ -61,7 +64,7 @@ pub async fn read_token(path: &Path) -> Result<String, String> {
         let mut bytes = Vec::new();
         let file = tokio::fs::File::open(path).await?;
         file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).await?;
-        let text = decode_text(&bytes).map_err(|it| std::io::Error::other(it.why))?;
+        let text = decode_text(&bytes).map_err(std::io::Error::other)?;
         Ok(text.trim().to_owned())
     };
     read.await
@@ -161,7 +164,7 @@ pub async fn aws_credentials(
     source: AwsSource,
     region: &str,
 ) -> Result<Credentials, String> {
-    let found = quorate_providers::aws_credentials(io, source, region).await;
+    let found = quorate_providers::internal::aws_credentials(io, source, region).await;
     let found = found.map_err(|error| error.to_string())?;
     Ok(Credentials {
         access_key_id: found.access_key_id,

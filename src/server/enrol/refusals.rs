@@ -3,8 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::types::{NodeId, NodeName, join_with, short_list};
+use quorate_base::types::{NodeId, NodeName, Warning, WarningCode, join_with, short_list};
 use tokio::time::Instant;
 
 /// Anybody can ask to enrol, so the list is limited.

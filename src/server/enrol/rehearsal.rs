@@ -1,12 +1,13 @@
 //! The parts of an enrolment that can be tried alone. No proof and no token is sent to anyone.
 
 use futures_util::future::try_join_all;
-use quorate_autojoin::why::Warning;
 use quorate_base::acl::Secret;
 use quorate_base::host::Stream;
 use quorate_base::tls::Fault;
+use quorate_base::types::Warning;
 use quorate_config::{Platform, ProofKind};
-use quorate_providers::{AwsSource, Io, aws_region};
+use quorate_providers::Io;
+use quorate_providers::internal::{AwsSource, aws_region};
 
 use super::exchange::{NO_IDENTITY, NO_TOKEN};
 use super::inventory::Reader;

@@ -17,7 +17,7 @@ use super::message::Request;
 use super::response::Reply;
 use super::{Issuer, Server};
 
-/// The follower's side. Returns `None` if the leader does not answer, or is too old.
+/// The follower's side. Returns `None` if the leader does not answer.
 pub(super) async fn relay(
     server: &impl Server,
     leader: SocketAddr,
@@ -49,8 +49,5 @@ fn pack(message: &impl Serialize) -> String {
 }
 
 fn unpack<T: DeserializeOwned>(text: &str) -> Option<T> {
-    let mut bytes = BASE64.decode(text.as_bytes()).ok()?;
-    // Earlier servers lack up to five fields at the end of `Caller`. These bytes leave them unset.
-    bytes.extend([0; 5]);
-    postcard::from_bytes(&bytes).ok()
+    postcard::from_bytes(&BASE64.decode(text.as_bytes()).ok()?).ok()
 }

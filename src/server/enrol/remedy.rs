@@ -4,8 +4,7 @@ use std::net::IpAddr;
 
 use data_encoding::HEXLOWER;
 use quorate_api::login::Failure;
-use quorate_autojoin::why::Warning;
-use quorate_base::types::{JoinTokenText, NodeName};
+use quorate_base::types::{JoinTokenText, NodeName, Warning};
 use quorate_config::Platform;
 use quorate_state::enrolment::{Method, NO_RECORD, refusal};
 
@@ -253,7 +252,7 @@ pub(super) fn unlisted(group: &str, trouble: &Warning) -> Warning {
     Warning::new(line, &trouble.advice)
 }
 
-/// See [`super::Joiner::grant_advice`]. A leader of version 0.7 does not say what the `method` is.
+/// See [`super::Joiner::grant_advice`]. Credentials that version 0.7 has stored name no `method`.
 pub(super) fn add_grant(
     name: &NodeName,
     method: Option<&Method>,

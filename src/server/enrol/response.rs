@@ -28,23 +28,22 @@ pub(crate) enum Response {
     /// The proof could not be checked now.
     Unavailable(String),
     Refused(String),
-    /// Like `Refused`, with a name that a rule would admit. Since version 0.4.
+    /// A refusal, with a name that a rule would admit.
     OtherName(quorate_base::types::NodeName, String),
-    /// A heartbeat: the response is yet to come. Since version 0.5.
+    /// A heartbeat: the response is yet to come.
     Pending,
 }
 
-/// A response, with what later versions have added. Earlier versions ignore the bytes after the response.
+/// A response, and what follows it. A joiner ignores what it does not know, so a new field goes to the end.
 #[derive(Serialize)]
 pub(super) struct Reply {
     pub(super) response: Response,
-    /// The remedy for a refusal. Since version 0.6.
+    /// The remedy for a refusal.
     pub(super) remedy: Option<String>,
-    /// What a provider's list says about the admitted machine. Since version 0.7.
+    /// What a provider's list says about the admitted machine.
     pub(super) machine: Option<ListedMachine>,
-    /// The time until the leader reads that list again. Since version 0.7.
+    /// The time until the leader reads that list again.
     pub(super) retry_after: Option<Duration>,
-    /// Since version 0.8.
     pub(super) details: Option<Details>,
 }
 
@@ -97,10 +96,9 @@ pub(super) struct Grant {
     pub(crate) token: Option<String>,
 }
 
-/// Sends the response once it is decided, and until then heartbeats if the joiner can read them.
+/// Sends the response once it is decided, and until then heartbeats.
 pub(super) async fn send(
     to: &mut (impl AsyncWrite + Unpin),
-    has_heartbeats: bool,
     decision: impl Future<Output = Reply>,
 ) -> io::Result<()> {
     let mut decision = pin!(decision);
@@ -108,21 +106,13 @@ pub(super) async fn send(
         if let Ok(response) = timeout(HEARTBEAT, &mut decision).await {
             return message::send(to, &response).await;
         }
-        if has_heartbeats {
-            // The decision goes on, because its write may be under way and should be logged.
-            let _joiner_may_be_gone = message::send(to, &Response::Pending).await;
-        }
+        // The decision goes on, because its write may be under way and should be logged.
+        let _joiner_may_be_gone = message::send(to, &Response::Pending).await;
     }
 }
 
-/// Receives the response, unless a server that has promised heartbeats falls silent.
-pub(super) async fn receive(
-    from: &mut (impl AsyncRead + Unpin),
-    has_heartbeats: bool,
-) -> io::Result<Reply> {
-    if !has_heartbeats {
-        return Reply::decode(&message::receive_body(from).await?);
-    }
+/// Receives the response, unless the server falls silent.
+pub(super) async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Reply> {
     let silent = |_elapsed| io::Error::new(io::ErrorKind::TimedOut, "the server fell silent");
     loop {
         let received = timeout(SILENCE, message::receive_body(from)).await;
@@ -140,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_with_and_without_a_remedy_read_each_other() {
+    fn reply_is_pinned_and_may_end_after_any_field() {
         let reply = Reply {
             response: Response::Refused("a".to_owned()),
             remedy: Some("b".to_owned()),
@@ -171,20 +161,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_server_is_awaited_with_and_without_heartbeats() {
-        for has_heartbeats in [true, false] {
-            let (mut server, mut joiner) = tokio::io::duplex(1_024);
-            let slow = async {
-                sleep(SILENCE * 3).await;
-                Reply::from(Response::NoLeader)
-            };
-            let (sent, received) = tokio::join!(
-                send(&mut server, has_heartbeats, slow),
-                receive(&mut joiner, has_heartbeats)
-            );
-            sent.unwrap();
-            assert!(matches!(received.unwrap().response, Response::NoLeader));
-        }
+    async fn slow_server_is_awaited() {
+        let (mut server, mut joiner) = tokio::io::duplex(1_024);
+        let slow = async {
+            sleep(SILENCE * 3).await;
+            Reply::from(Response::NoLeader)
+        };
+        let (sent, received) = tokio::join!(send(&mut server, slow), receive(&mut joiner));
+        sent.unwrap();
+        assert!(matches!(received.unwrap().response, Response::NoLeader));
     }
 
     #[tokio::test(start_paused = true)]
@@ -194,7 +179,7 @@ mod tests {
             .await
             .unwrap();
         let began = Instant::now();
-        let error = receive(&mut joiner, true).await.err().unwrap();
+        let error = receive(&mut joiner).await.err().unwrap();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert!(began.elapsed() < Duration::from_secs(10));
     }

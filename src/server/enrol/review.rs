@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::NodeError;
-use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, info};
-use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, short_list};
+use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, Warning, short_list};
 use quorate_state::State;
 use quorate_state::enrolment::{
-    Admission, Change, Class, Contact, ContactStatus, Digest, Record, Replacement, SINCE_0_8,
+    Admission, Change, Class, Contact, ContactStatus, Digest, Record, Replacement,
 };
 use tokio::time::{Instant, sleep};
 
@@ -118,9 +117,7 @@ impl Issuer {
     }
 
     fn may_review(&self, policy: &Arc<Policy>) -> bool {
-        self.raft.view().borrow().is_leader
-            && self.raft.shared_state().recorded_version() >= Some(SINCE_0_8)
-            && Arc::ptr_eq(policy, &self.policy.load())
+        self.raft.view().borrow().is_leader && Arc::ptr_eq(policy, &self.policy.load())
     }
 
     /// Lets the records of groups that no longer have a rule expire, for as long as this server may review.

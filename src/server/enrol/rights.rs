@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_api::NodeError;
-use quorate_autojoin::why::Warning;
 use quorate_base::acl::{Kind, Links, NodeRights, Object};
 use quorate_base::log::info;
-use quorate_base::types::{MemberStatus, short_list};
+use quorate_base::types::{MemberStatus, Warning, short_list};
 use quorate_config::{JoinRule, PlatformRule};
 use quorate_state::State;
 use quorate_state::acl::{Acls, Change};
@@ -397,12 +396,10 @@ mod tests {
     #[test]
     fn stored_rule_id_is_pinned_and_depends_on_all_but_the_grants() {
         let plain = rule("a", &json!({}));
-        let mut method = Method::of_rule(&plain.describe(), &plain.id());
+        let method = Method::of_rule(&plain.describe(), &plain.id());
         let claims = "k8s namespace=shop service_account=pay";
         let id = "9fb15fc4adbc094712ee129170acdfcc801280cbc70e8228dfde3fc045e77a5d";
         assert_eq!(method, Method::Platform(format!("{claims} rule-id={id}")));
-        method.drop_rule_id();
-        assert_eq!(method, Method::Platform(claims.to_owned()));
         assert_eq!(rule("a", &json!({"dns": true})).id(), id);
         for field in [
             "namespace",

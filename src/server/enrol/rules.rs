@@ -7,7 +7,7 @@ use quorate_api::login::{Claims, Failure, Verifier};
 use quorate_base::tls::sha256;
 use quorate_base::types::NodeName;
 use quorate_config::{
-    AgentConfig, Authorization, EnrolmentConfig, Platform, PlatformRule, azure_application,
+    Authorization, Config, EnrolmentConfig, Platform, PlatformRule, azure_application,
 };
 use quorate_state::enrolment::{Digest, Method};
 use serde::{Deserialize, Serialize};
@@ -97,7 +97,7 @@ impl Group {
 impl Rules {
     /// # Errors
     /// A rule of `secure_join` cannot be used.
-    pub fn new(config: &AgentConfig) -> Result<Self, String> {
+    pub fn new(config: &Config) -> Result<Self, String> {
         let settings = &config.enrolment;
         let mut groups: Vec<Group> = Vec::new();
         for rule in settings.secure_join.platform_rules() {

@@ -2,13 +2,12 @@
 
 use std::sync::Mutex;
 
-use quorate_autojoin::why::Warning;
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::tls::{Issued, Tls, sha256};
-use quorate_base::types::{NodeId, NodeName};
-use quorate_config::{AgentConfig, ProofKind};
+use quorate_base::types::{NodeId, NodeName, Warning};
+use quorate_config::{Config, ProofKind};
 use quorate_gossip::{Key, Keys};
 use quorate_state::enrolment::{CAS_MAX, ListedMachine, Method};
 use rcgen::KeyPair;
@@ -97,7 +96,7 @@ pub fn has_enrolled(dir: &std::path::Path) -> bool {
 }
 
 /// The digest of the entries of `retry_join` and `start_join`; `None` if there are none.
-pub(super) fn sources_digest(config: &AgentConfig) -> Option<[u8; 32]> {
+pub(super) fn sources_digest(config: &Config) -> Option<[u8; 32]> {
     let entries = config.retry_join.iter().chain(config.start_join.iter());
     let text = entries.collect::<Vec<_>>().join("\n");
     (!text.is_empty()).then(|| sha256(text.as_bytes()))
@@ -105,7 +104,7 @@ pub(super) fn sources_digest(config: &AgentConfig) -> Option<[u8; 32]> {
 
 /// Whether this client has enrolled with the join sources that it has now. If so, it is still meant for
 /// that cluster, even if those sources no longer find it.
-pub async fn has_same_sources(dir: &DataDir, config: &AgentConfig) -> bool {
+pub async fn has_same_sources(dir: &DataDir, config: &Config) -> bool {
     let sources = config
         .enrolment
         .proof_kind()
@@ -136,7 +135,7 @@ impl StoredCredentials {
     /// # Errors
     /// The stored record cannot be read.
     pub async fn open(
-        config: &AgentConfig,
+        config: &Config,
         dir: &DataDir,
         tls: &Tls,
         https: &Tls,

@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use quorate_base::host::{Host as _, Real};
 use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::tls::{Issued, NodeCertificate, Registry, Settings, Tls, create_ca, sha256};
@@ -21,7 +20,7 @@ use super::issuer::check_form;
 use super::message::{self, Proof, Request};
 use super::proof::{aws_session_name, read_token};
 use super::response::Response;
-use crate::rpc::{Caller, Identity, Limits, Listener, Pool, Refusal, Service};
+use crate::rpc::{Caller, Dispatch, Identity, Limits, Listener, Pool, Work};
 
 const SERVER: &str = "server.dc1.consul";
 
@@ -126,9 +125,11 @@ impl Pki {
 /// Responds with whether the caller may send raft messages.
 struct Role;
 
-impl Service for Role {
-    fn call(&self, caller: Caller, _payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        std::future::ready(Ok(caller.may_be_server.to_string().into())).boxed()
+impl Dispatch for Role {
+    fn dispatch(self: Arc<Self>, caller: Caller, _payload: Bytes) -> Work {
+        std::future::ready(Ok(caller.may_be_server.to_string().into()))
+            .boxed()
+            .into()
     }
 }
 
@@ -144,14 +145,20 @@ fn identity(name: &str, tls: Tls) -> Identity {
 }
 
 fn listen(tls: Tls) -> SocketAddr {
-    let listener = Listener::bind(&Real, ([127, 0, 0, 1], 0).into(), identity("s", tls)).unwrap();
+    let listener = Listener::bind(
+        &Real,
+        ([127, 0, 0, 1], 0).into(),
+        identity("s", tls),
+        Limits::default(),
+    )
+    .unwrap();
     let addr = listener.addr();
     tokio::spawn(listener.serve(Arc::new(Role), std::future::pending()));
     addr
 }
 
 async fn call(name: &str, tls: Tls, to: SocketAddr) -> Result<Bytes, String> {
-    let pool = Pool::on(Arc::new(Real), identity(name, tls), Limits::default());
+    let pool = Pool::new(None, Arc::new(Real), identity(name, tls), Limits::default());
     let response = pool.call(to, Bytes::new(), Duration::from_secs(30)).await;
     response.map_err(|error| format!("{error:?}"))
 }
@@ -254,7 +261,6 @@ async fn joiner_opens_a_channel_only_to_a_server_of_its_ca() {
             let stream = Real.connect(listen(server)).await.unwrap();
             let channel = joiner.dial_enrolment(stream, Some(pin)).await;
             assert_eq!(channel.is_ok(), is_trusted, "{channel:?}");
-            assert_eq!(channel.is_ok_and(|it| it.has_heartbeats), is_trusted);
         }
     }
 }

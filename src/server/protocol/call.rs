@@ -16,7 +16,7 @@ use quorate_autojoin::bootstrap;
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::why::Readiness;
 use quorate_base::acl::{Grant, Object};
-use quorate_base::types::{ClusterId, NodeName, RaftId, SessionId};
+use quorate_base::types::{ClusterId, NodeId, NodeName, RaftId, SessionId};
 use quorate_state::acl::{Comparison, Offer, Piece, Primary, Pull, Question};
 use quorate_state::{Applied, Command, RemovalEntry, SessionEntry};
 
@@ -59,7 +59,7 @@ impl<T> Call<T> {
             .await
     }
 
-    /// Like [`Self::send`], on behalf of a caller. The server must know callers.
+    /// Like [`Self::send`], on behalf of a caller.
     pub async fn send_for(
         self,
         caller: &ApiCaller,
@@ -201,7 +201,7 @@ calls! {
     backups() -> quorate_api::backups::Report {
         Request::Backups, Response::Backups(report) => report
     }
-    warnings() -> Vec<quorate_autojoin::why::ListedWarning> {
+    warnings() -> Vec<quorate_base::types::ListedWarning> {
         Request::Warnings, Response::Warnings(warnings) => warnings
     }
     report(report: NodeReport) -> () {
@@ -224,6 +224,12 @@ calls! {
     }
     check_store() -> () {
         Request::CheckStore, Response::Changed => ()
+    }
+    admitted_servers() -> Vec<NodeId> {
+        Request::AdmittedServers, Response::AdmittedServers(servers) => servers
+    }
+    admit_servers(servers: Vec<NodeId>) -> () {
+        Request::AdmitServers(servers), Response::Changed => ()
     }
     hello(hello: Hello) -> Greeting {
         Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(greeting) => *greeting

@@ -6,12 +6,16 @@
 //! generation of a node is current, and raft accepts requests and responses only from that
 //! generation.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use quorate_api::NodeError;
 use quorate_base::types::{Member, MemberStatus, NodeId, RaftId};
 use quorate_gossip::Gossip;
 use quorate_gossip::members::{has_raft_id, holder};
 use tokio::sync::watch;
+
+use super::upgrade::{self, OLDEST};
 
 /// The current generation of each node, according to gossip. A generation is a number that grows
 /// with each start of an agent, and so identifies one process. Clones share the state.
@@ -102,6 +106,12 @@ impl Generations {
         generation: u64,
     ) -> Result<(), Stale> {
         check_generation(holder(&self.members()?, raft_id, Some(listed)), generation)
+    }
+
+    /// Checks that the server at `to` is not too old for raft. It would stall at the first entry that it
+    /// does not know, and a request for its vote could depose its leader.
+    pub(crate) fn check_version(&self, to: SocketAddr) -> Result<(), NodeError> {
+        upgrade::check_receiver(OLDEST, to, &*self.members().unwrap_or_default())
     }
 
     fn members(&self) -> Result<Arc<[Member]>, Stale> {

@@ -2,11 +2,12 @@
 //! sent in the frames of the `rpc` module.
 //!
 //! New variants are added at the end, and existing ones never change. A new request also gets a row
-//! in [`call`]. That row ties the request to its response.
+//! in [`table`], which says who may send it, and one in [`call`], which ties it to its response.
 
 pub mod call;
 pub mod cluster_version;
 pub mod generations;
+pub mod table;
 pub mod transport;
 pub mod upgrade;
 pub mod wan;
@@ -27,12 +28,12 @@ use quorate_autojoin::bootstrap;
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::why::Readiness;
 use quorate_base::acl::{Grant, Initiator, Object};
-use quorate_base::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};
+use quorate_base::types::{ClusterId, NodeId, NodeName, RaftId, Reason, SessionId, encode_exact};
 use quorate_state::acl::{Offer, Piece, Primary, Pull, Question};
 use quorate_state::{Applied, Command, RemovalEntry, SessionEntry};
 use serde::{Deserialize, Serialize};
 
-use wan::{Greeting, Part, Target, WanRequest};
+use wan::{Greeting, Target, WanRequest};
 
 /// Maximum wait of a blocking read: ten minutes plus up to one sixteenth as jitter.
 const WAIT_MAX: Duration = Duration::from_secs(640);
@@ -55,7 +56,7 @@ pub enum Request {
     Founding(bootstrap::Message),
     /// A write. Handled only by the leader.
     Write(Command),
-    /// A plain read. The API uses it only with servers before version 0.3.
+    /// A read without filters, as the catalog sync and the coordinates use it.
     Read(Read),
     /// Asks for the leader's address.
     Leader,
@@ -110,14 +111,14 @@ pub enum Request {
     Enrolment(quorate_api::enrolment::Operation),
     /// Asks which clusters the receiver's cluster replaces.
     Predecessors,
-    /// Asks what time it is. Servers up to version 0.3 refuse it.
+    /// Asks what time it is.
     Time,
     /// Asks the primary datacenter for its policies, roles and global tokens.
     PullAcls(Pull),
     /// Asks about a secondary datacenter's copy of the ACL objects. Handled only by its leader.
     Replication(Replication),
-    /// Asks for the gossip keys. Only a server with a certificate gets them, and since version 0.5
-    /// a node whose enrolment has included them.
+    /// Asks for the gossip keys. Only a server with a certificate gets them, and a node
+    /// whose enrolment has included them.
     GossipKeys,
     /// Names the datacenter of the request that follows in the same frame. A server that cannot
     /// decode this cannot answer for the wrong datacenter.
@@ -148,6 +149,10 @@ pub enum Request {
     SyncEpoch,
     /// Asks a server to try its store for backups.
     CheckStore,
+    /// Asks a server which servers it admits. It names none if it admits all.
+    AdmittedServers,
+    /// Tells a server to admit these servers.
+    AdmitServers(Vec<NodeId>),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -204,76 +209,6 @@ impl Request {
         self
     }
 
-    /// Whether the request changes something, so that repeating it may do harm.
-    pub const fn is_change(&self) -> bool {
-        self.how_to_verify().is_some()
-    }
-
-    /// For a change, how the caller finds out whether it was made. `None` if it is safe to repeat.
-    pub const fn how_to_verify(&self) -> Option<&'static str> {
-        match self {
-            Self::Write(command) => Some(match command {
-                Command::KvSet { .. }
-                | Command::KvDelete { .. }
-                | Command::KvDeleteTree { .. }
-                | Command::KvLock { .. } => "read the key",
-                Command::Register(_) | Command::Deregister(_) => "read the node from the catalog",
-                Command::BeginSession(_) | Command::EndSession(_) => "list the sessions",
-                Command::Prepared(_) => "list the prepared queries",
-                Command::FireEvent(_) => "list the events",
-                _ => "read what it would have changed",
-            }),
-            Self::Acl(_) => Some("list the tokens or other ACL objects that it concerns"),
-            Self::Enrolment(operation) if operation.is_change() => {
-                Some("list the join tokens, nodes or CAs with `quorate secure-join`")
-            }
-            Self::Replication(Replication::Accept) => Some("run `quorate acl replication status`"),
-            Self::RemovePeer(_) | Self::RemoveServer { .. } | Self::TransferLeader(_) => {
-                Some("check the raft configuration")
-            }
-            // Each request for a snapshot's chunk moves on to the next.
-            Self::Wan(WanRequest::Relay(relay)) if matches!(relay.1, Part::Snapshot(_)) => {
-                Some("discard the partial snapshot")
-            }
-            Self::To(_)
-            | Self::Wan(_)
-            | Self::Raft(_)
-            | Self::Founding(_)
-            | Self::Read(_)
-            | Self::Leader
-            | Self::Peers
-            | Self::RaftConfiguration { .. }
-            | Self::Removal(_)
-            | Self::Why
-            | Self::Autopilot
-            | Self::RenewSession(_)
-            | Self::SaveSnapshot(_)
-            | Self::SnapshotChunk(_)
-            | Self::From(_)
-            | Self::Select(_)
-            | Self::Chunk { .. }
-            | Self::Resolve(_)
-            | Self::PullAcls(_)
-            | Self::AskPrimary(_)
-            | Self::Limits(_)
-            | Self::Audit(_)
-            | Self::Backups
-            | Self::Warnings
-            | Self::Fleet(_)
-            | Self::BackupView
-            | Self::CheckStore
-            | Self::OwnAddresses(_)
-            | Self::Stopping(_)
-            | Self::Report(_)
-            | Self::SyncEpoch
-            | Self::Replication(Replication::Status | Replication::Setting)
-            | Self::Enrolment(_)
-            | Self::Predecessors
-            | Self::Time
-            | Self::GossipKeys => None,
-        }
-    }
-
     /// Limits the time that a read blocks. A retry uses this to wait only for the time that is left.
     pub fn limit_wait(&mut self, max: Duration) {
         if let Self::Read(Read { wait, .. })
@@ -324,71 +259,6 @@ impl Request {
     pub const fn is_bulk(&self) -> bool {
         let is_pull = matches!(self, Self::PullAcls(Pull { known: None, .. }));
         is_pull || self.is_relay() || matches!(self, Self::AskPrimary(_))
-    }
-
-    /// Whether the response depends on what users have stored.
-    pub const fn needs_data(&self) -> bool {
-        matches!(
-            self,
-            Self::Write(_)
-                | Self::Read(_)
-                | Self::Select(_)
-                | Self::RenewSession(_)
-                | Self::SaveSnapshot(_)
-                | Self::Acl(_)
-                | Self::PullAcls(_)
-                | Self::AskPrimary(_)
-        )
-    }
-
-    /// Whether only the agents of the receiver's own cluster may send this.
-    pub const fn is_internal(&self) -> bool {
-        match self {
-            // Datacenters that share a secret file rotate it together.
-            Self::Enrolment(operation) => {
-                !matches!(operation, quorate_api::enrolment::Operation::Status)
-            }
-            Self::Raft(_)
-            | Self::Founding(_)
-            | Self::GossipKeys
-            | Self::Removal(_)
-            | Self::Why
-            | Self::Predecessors
-            | Self::BackupView
-            | Self::CheckStore
-            | Self::OwnAddresses(_)
-            | Self::Stopping(_)
-            | Self::Report(_)
-            | Self::SyncEpoch
-            | Self::Time => true,
-            Self::Write(_)
-            | Self::Read(_)
-            | Self::Leader
-            | Self::Peers
-            | Self::RaftConfiguration { .. }
-            | Self::RemovePeer(_)
-            | Self::TransferLeader(_)
-            | Self::RemoveServer { .. }
-            | Self::Autopilot
-            | Self::RenewSession(_)
-            | Self::SaveSnapshot(_)
-            | Self::SnapshotChunk(_)
-            | Self::From(_)
-            | Self::Select(_)
-            | Self::Chunk { .. }
-            | Self::Resolve(_)
-            | Self::Acl(_)
-            | Self::PullAcls(_)
-            | Self::AskPrimary(_)
-            | Self::Limits(_)
-            | Self::Audit(_)
-            | Self::Backups
-            | Self::Warnings
-            | Self::Fleet(_)
-            | Self::Replication(_)
-            | Self::To(_)
-            | Self::Wan(_) => false,
-        }
     }
 }
 
@@ -483,11 +353,13 @@ pub enum Response {
     /// The response to `OwnAddresses`.
     OwnAddresses(Addresses),
     /// The response to `Warnings`.
-    Warnings(Vec<quorate_autojoin::why::ListedWarning>),
+    Warnings(Vec<quorate_base::types::ListedWarning>),
     /// The response to `Fleet`.
     Fleet(Box<Fleet>),
     /// The response to `SyncEpoch`.
     SyncEpoch(u64),
+    /// The response to `AdmittedServers`.
+    AdmittedServers(Vec<NodeId>),
 }
 
 /// The result of a `Select`.
@@ -607,12 +479,12 @@ pub fn encode_request_to(
 }
 
 /// What follows a request: the node that a server forwards it for, its initiator, the epoch of a
-/// catalog sync, and whether default deny is forced. Earlier versions skip what they do not know.
+/// catalog sync, and whether default deny is forced. A reader skips what it does not know.
 struct Trailer<'a>(&'a ApiCaller);
 
 impl Serialize for Trailer<'_> {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        /// Invalid UTF-8, because version 0.5 would take an empty string for a node's name.
+        /// Invalid UTF-8, because a reader would take an empty string for a node's name.
         const NO_ORIGIN: &[u8] = &[0xff];
         let caller = self.0;
         let origin = caller.origin.as_deref().map_or(NO_ORIGIN, str::as_bytes);
@@ -678,30 +550,21 @@ mod tests {
     }
 
     #[test]
-    fn initiator_does_not_change_the_origin_that_an_older_server_reads() {
-        for origin in [None, Some("n1")] {
-            let mut caller = ApiCaller::default().initiated_by(Initiator::CatalogSync);
+    fn trailer_has_the_bytes_that_the_previous_release_sends() {
+        let mut caller = ApiCaller::default().initiated_by(Initiator::CatalogSync);
+        caller.sync_epoch = Some(7);
+        let initiator = encode(&Initiator::CatalogSync).unwrap();
+        for (origin, written) in [(None, &b"\x01\xff"[..]), (Some("n1"), b"\x02n1")] {
             caller.origin = origin.map(Into::into);
             let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
             assert_eq!(decode_request(&bytes).unwrap().1, caller);
             let (_, trailer) = postcard::take_from_bytes::<Envelope>(&bytes).unwrap();
-            assert_eq!(decode::<&str>(trailer).ok(), origin);
+            assert_eq!(trailer, [written, &initiator, &[1, 7]].concat());
         }
     }
 
     #[test]
-    fn sync_epoch_follows_all_that_an_older_server_reads() {
-        let mut caller = ApiCaller::default().initiated_by(Initiator::CatalogSync);
-        caller.sync_epoch = Some(7);
-        let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
-        assert_eq!(decode_request(&bytes).unwrap().1, caller);
-        let of_0_7 = bytes.strip_suffix(&[1, 7]).unwrap();
-        caller.sync_epoch = None;
-        assert_eq!(decode_request(of_0_7).unwrap().1, caller);
-    }
-
-    #[test]
-    fn datacenter_comes_first_so_that_an_older_server_cannot_overlook_it() {
+    fn datacenter_comes_first_so_that_no_server_can_overlook_it() {
         let caller = ApiCaller::with_token("t");
         let remote = caller.clone().in_datacenter("dc2");
         let bytes = encode_request(false, &remote, &Request::Leader).unwrap();

@@ -51,6 +51,9 @@ impl Transport for RpcTransport {
             else {
                 return Err(unreachable("this server has no cluster id yet".to_owned()));
             };
+            if let Err(too_old) = self.generations.check_version(to.rpc_addr) {
+                return Err(translate(too_old.into()));
+            }
             let is_small = payload.len() <= SMALL_BYTES_MAX;
             let pool = if is_small { &self.pool } else { &self.bulk };
             let message = RaftMessage {
@@ -97,7 +100,7 @@ mod tests {
     use quorate_base::types::{ClusterId, NodeId};
 
     use super::*;
-    use crate::rpc::Identity;
+    use crate::rpc::{Identity, testing};
 
     #[tokio::test]
     async fn heartbeat_and_large_message_use_different_connections() {
@@ -105,7 +108,7 @@ mod tests {
         let name = "s1".parse().unwrap();
         let datacenter = "dc1".parse().unwrap();
         let (_cluster, cluster) = watch::channel(None);
-        let pool = Pool::new(Identity::new(NodeId::new(1), name, datacenter, cluster));
+        let pool = testing::pool(Identity::new(NodeId::new(1), name, datacenter, cluster));
         let (_speech, sender) = watch::channel(Some(SenderCluster {
             cluster: ClusterId::new(1),
             has_committed: true,

@@ -1,218 +1,115 @@
-//! Which release added each request, and what to send to an older server.
+//! Which agents are too old to talk to (ADR 57).
 //!
-//! Whether a command may enter the log depends on the [cluster version](super::cluster_version). The
-//! functions here serve agents that send requests. A client has no log, so they go by the versions
-//! that servers announce in gossip.
+//! An agent talks to the previous release and to no older one. Only a process that runs is judged,
+//! by the version that it announces in gossip. A member that is down may return with another program,
+//! and stored data of any release opens.
+//!
+//! Whether a command may enter the log depends on the [cluster version](super::cluster_version).
 
 use std::net::SocketAddr;
 
-use quorate_api::Replication;
-use quorate_api::enrolment::Operation;
-use quorate_base::types::{Announcement, Member};
-use quorate_gossip::members::alive_servers;
+use quorate_api::{ErrorKind, NodeError};
+use quorate_base::types::{Announcement, Member, MemberStatus};
+use quorate_state::Version;
+pub use quorate_state::releases::OLDEST;
 
-use super::Request;
-pub use quorate_state::releases::{V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8};
-use quorate_state::releases::{command_since, query_since};
-use quorate_state::{Answer, CatalogNode, Command, LockedEntry, Query, Version};
-
-/// The first version that understands a request. What it carries may need a later one.
-pub fn request_since(request: &Request) -> Version {
-    if let Request::Enrolment(Operation::CreateGrantingToken { .. }) = request {
-        return V0_4;
-    }
-    match request {
-        Request::Select(select) if select.selection.omits_outputs() => V0_6,
-        Request::Select(select) => {
-            let query = select.selection.plain_query();
-            query.map_or(V0_3, query_since).max(V0_3)
-        }
-        Request::SyncEpoch | Request::CheckStore | Request::Enrolment(Operation::RevokeName(_)) => {
-            V0_8
-        }
-        Request::Report(_) | Request::Fleet(_) => V0_7,
-        Request::OwnAddresses(_) | Request::Stopping(_) | Request::Warnings | Request::Audit(_) => {
-            V0_6
-        }
-        Request::AskPrimary(_)
-        | Request::Limits(_)
-        | Request::Backups
-        | Request::BackupView
-        | Request::Write(Command::SetLimits(_))
-        | Request::Replication(Replication::Setting)
-        | Request::Enrolment(
-            Operation::GettingKeys(_)
-            | Operation::Status
-            | Operation::Stage
-            | Operation::Digests
-            | Operation::Verify { .. }
-            | Operation::Relay(_)
-            | Operation::ForgetGone
-            | Operation::FreeName(_),
-        ) => V0_5,
-        Request::Raft(_)
-        | Request::Founding(_)
-        | Request::Write(_)
-        | Request::Read(_)
-        | Request::Leader
-        | Request::Peers
-        | Request::RaftConfiguration { .. }
-        | Request::RemovePeer(_)
-        | Request::TransferLeader(_)
-        | Request::RemoveServer { .. }
-        | Request::Removal(_)
-        | Request::Why
-        | Request::Autopilot => V0_1,
-        Request::RenewSession(_) | Request::SaveSnapshot(_) | Request::SnapshotChunk(_) => V0_2,
-        Request::From(_)
-        | Request::Chunk { .. }
-        | Request::Resolve(_)
-        | Request::Acl(_)
-        | Request::Enrolment(_)
-        | Request::Predecessors => V0_3,
-        Request::PullAcls(_)
-        | Request::Replication(_)
-        | Request::Time
-        | Request::GossipKeys
-        | Request::To(_)
-        | Request::Wan(_) => V0_4,
-    }
+/// The version of an agent. A build that names none is no reason for a refusal.
+pub fn announced(says: &Announcement) -> Version {
+    Version::of_build(&says.build).unwrap_or(OLDEST)
 }
 
-/// Whether servers of every version can apply a command, so that it needs no check.
-pub(crate) fn is_universal(command: &Command) -> bool {
-    command_since(command) == V0_1
+/// Whether a member is alive, and runs a version before `needed`.
+pub fn is_before(needed: Version, member: &Member) -> bool {
+    member.status == MemberStatus::Alive && announced(&member.says) < needed
 }
 
-/// Rewrites a query into a form that older servers understand. Returns `None` if every
-/// live server can answer it, or if the query has no older form.
+/// Checks the sender of a request, which is the process of `member` that has this `generation`.
 ///
-/// The older forms return less data. For example, results show no locks until all servers are
-/// upgraded.
-pub fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
-    if !has_server_before(query_since(query), members) {
-        return None;
+/// # Errors
+/// A plain `Failed`, which every release decodes. It is no `TooOld`, because older agents answer that
+/// by trying older requests.
+pub fn check_sender(member: &Member, generation: u64) -> Result<(), NodeError> {
+    let Announcement { name, build, .. } = &*member.says;
+    if member.says.generation != generation || announced(&member.says) >= OLDEST {
+        return Ok(());
     }
-    match query {
-        Query::Key { key } => Some(Query::KvGet { key: key.clone() }),
-        Query::Tree { prefix } => Some(Query::KvList {
-            prefix: prefix.clone(),
-        }),
-        Query::CatalogNodes => Some(Query::Nodes),
-        Query::EventsNamed(_) => Some(Query::Events),
-        _ => None,
-    }
+    Err(NodeError::Failed(format!(
+        "{name} runs version {build}, but this server works only with {OLDEST} or later; upgrade {name}"
+    )))
 }
 
-/// Whether a live server that may get a request runs a version before `version`.
+/// Checks that the server at `to` is not known to run a version before `needed`. Raft can name a
+/// leader's address before gossip does, so an unknown server passes.
 ///
-/// Once there is a cluster, only its servers count. One that the leader has refused as too old is a
-/// member in gossip, but announces no cluster.
-pub fn has_server_before(version: Version, members: &[Member]) -> bool {
-    let has_formed = members.iter().any(|member| member.says.cluster.is_some());
-    alive_servers(members)
-        .filter(|(member, _)| member.says.cluster.is_some() || !has_formed)
-        .any(|(member, _)| !runs(version, &member.says))
-}
-
-/// Whether the server with this address is known to run at least `version`.
-pub fn server_runs(version: Version, addr: SocketAddr, members: &[Member]) -> bool {
-    server_at(addr, members).is_some_and(|says| runs(version, says))
-}
-
-/// Whether the server with this address is known to run a version before `version`.
-pub fn server_lacks(version: Version, addr: SocketAddr, members: &[Member]) -> bool {
-    server_at(addr, members).is_some_and(|says| !runs(version, says))
-}
-
-fn server_at(addr: SocketAddr, members: &[Member]) -> Option<&Announcement> {
-    let all = members.iter().map(|member| &*member.says);
-    let there = all.filter(|says| says.server().is_some_and(|role| role.rpc_addr == addr));
-    there.max_by_key(|says| (says.generation, says.version))
-}
-
-/// Whether an agent announces at least the version `wanted`.
-pub fn runs(wanted: Version, says: &Announcement) -> bool {
-    announced(says) >= wanted
-}
-
-/// The version of an agent. A build that names none counts as the first release.
-pub(super) fn announced(says: &Announcement) -> Version {
-    Version::of_build(&says.build).unwrap_or(V0_1)
-}
-
-/// Converts an answer from the format of version 0.1 to the current format. Use this for queries
-/// that were rewritten by [`for_older`].
-pub fn from_older(answer: Answer) -> Answer {
-    let free = |entry| LockedEntry {
-        entry,
-        lock_index: 0,
-        session: None,
+/// # Errors
+/// `TooOld`, with the server's name.
+pub fn check_receiver<'a>(
+    needed: Version,
+    to: SocketAddr,
+    servers: impl IntoIterator<Item = &'a Member>,
+) -> Result<(), NodeError> {
+    // Another datacenter's servers are listed with the address at which they are called.
+    let is_there = |says: &Announcement| {
+        says.gossip_addr == to || says.server().is_some_and(|role| role.rpc_addr == to)
     };
-    match answer {
-        Answer::Entry(entry) => Answer::Locked(entry.map(free).into_iter().collect()),
-        Answer::Entries(entries) => Answer::Locked(entries.into_iter().map(free).collect()),
-        Answer::Nodes(nodes) => {
-            Answer::CatalogNodes(nodes.into_iter().map(CatalogNode::from).collect())
-        }
-        other => other,
-    }
+    let there = servers.into_iter().filter(|server| is_there(&server.says));
+    let latest = there.max_by_key(|server| (server.says.generation, server.says.version));
+    let Some(old) = latest.filter(|server| is_before(needed, server)) else {
+        return Ok(());
+    };
+    let Announcement { name, build, .. } = &*old.says;
+    let advice = format!("; upgrade {name} at {to} from {build} to {needed} or later");
+    Err(NodeError::of_kind(ErrorKind::TooOld, &advice))
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use quorate_base::types::{ClusterId, MemberStatus};
+    use MemberStatus::{Alive, Failed, Left};
 
     use super::*;
     use crate::protocol::cluster_version::tests::running;
 
     #[test]
-    fn query_is_downgraded_for_old_server() {
-        let alive = MemberStatus::Alive;
-        let new = running(1, "0.2.0", alive);
-        let query = Query::Key { key: "a".into() };
-        assert_eq!(for_older(&query, std::slice::from_ref(&new)), None);
-        assert!(!has_server_before(
-            V0_2,
-            &[running(2, "0.1.0", MemberStatus::Failed)]
-        ));
-        let mixed = [new, running(2, "0.1.0", alive)];
-        assert!(has_server_before(V0_2, &mixed));
-        assert_eq!(
-            for_older(&query, &mixed),
-            Some(Query::KvGet { key: "a".into() })
-        );
-        assert_eq!(for_older(&Query::Events, &mixed), None);
-        let named = Query::EventsNamed("a".into());
-        assert_eq!(for_older(&named, &mixed), Some(Query::Events));
-        assert_eq!(from_older(Answer::Entry(None)), Answer::Locked(Vec::new()));
+    fn sender_is_refused_by_name_only_if_it_is_the_process_that_announced_an_old_version() {
+        for status in [Alive, Failed] {
+            let old = running(2, "0.7.3", status);
+            let refusal = check_sender(&old, old.says.generation).unwrap_err();
+            let text =
+                "s2 runs version 0.7.3, but this server works only with 0.8 or later; upgrade s2";
+            assert_eq!(refusal, NodeError::Failed(text.to_owned()));
+            assert_ne!(refusal.kind(), ErrorKind::TooOld);
+            check_sender(&old, old.says.generation + 1).unwrap();
+        }
+        for build in ["0.8.0", "0.10.0", "1.0.0-rc1", "unknown"] {
+            let member = running(2, build, Alive);
+            check_sender(&member, member.says.generation).unwrap();
+        }
     }
 
     #[test]
-    fn old_server_outside_the_cluster_does_not_count() {
-        let server = |number, build, cluster| {
-            let mut member = running(number, build, MemberStatus::Alive);
-            Arc::make_mut(&mut member.says).cluster = cluster;
-            member
-        };
-        let counts =
-            |new, old| has_server_before(V0_5, &[server(1, "0.6.0", new), server(2, "0.4.0", old)]);
-        let cluster = Some(ClusterId::new(1));
-        assert!(counts(None, None));
-        assert!(counts(cluster, cluster));
-        assert!(!counts(cluster, None));
+    fn nothing_is_sent_to_a_live_old_server() {
+        let old = running(2, "0.7.0", Alive);
+        let to = old.says.server().unwrap().rpc_addr;
+        let refusal = check_receiver(OLDEST, to, [&old]).unwrap_err();
+        assert_eq!(refusal.kind(), ErrorKind::TooOld);
+        let advice = format!("upgrade s2 at {to} from 0.7.0 to 0.8 or later");
+        assert!(refusal.to_string().ends_with(&advice), "{refusal}");
+
+        let mut successor = running(2, "0.8.0", Alive);
+        Arc::make_mut(&mut successor.says).generation += 1;
+        check_receiver(OLDEST, to, [&old, &successor]).unwrap();
+        check_receiver(Version::new(0, 9), to, [&successor]).unwrap_err();
+        check_receiver(OLDEST, to, [&running(3, "0.7.0", Alive)]).unwrap();
     }
 
     #[test]
-    fn no_command_needs_a_later_version_than_this_build() {
-        let own = Version::of_build(env!("CARGO_PKG_VERSION")).unwrap();
-        for (label, mut command) in quorate_formats::samples::<Command>() {
-            if let Command::RaiseVersion(version) = &mut command {
-                *version = own;
-            }
-            assert!(command_since(&command) <= own, "{label}");
+    fn last_announcement_of_a_server_that_is_down_does_not_count() {
+        for status in [Failed, Left] {
+            let down = running(2, "0.7.0", status);
+            let to = down.says.server().unwrap().rpc_addr;
+            check_receiver(OLDEST, to, [&down]).unwrap();
         }
     }
 }

@@ -37,8 +37,7 @@ pub(super) enum Kind {
     /// The agent that accepted the connection is shutting down. It still answers requests whose id
     /// is below this frame's id, but will not run any others.
     Closing,
-    /// Nobody awaits the response to the request with this id any more. Sent only to a listener
-    /// whose hello allows it, because earlier releases close the connection.
+    /// Nobody awaits the response to the request with this id any more.
     Cancel,
 }
 

@@ -23,25 +23,15 @@ const VERSION: u16 = 1;
 /// Maximum size of a handshake message's body. This is enough for two names of 128 bytes and two
 /// ids of up to 19 bytes, with room for future fields.
 const BODY_BYTES_MAX: u16 = 1_024;
-/// A bit of the byte that may follow the listener's identity: it takes `Cancel` frames. Every
-/// release ignores the bytes after those that it knows.
+/// A bit of the byte that follows the listener's identity: it takes `Cancel` frames. An agent of 0.8
+/// sends them only if it sees this bit. Every release ignores the bytes after those that it knows.
 const TAKES_CANCEL: u8 = 1;
 
-/// The whole body of the hello by which a full port turns a client away. Earlier releases take it
-/// for a malformed hello, so they too know that no request has run.
+/// The whole body of the hello by which a full port turns a client away.
 const FULL: [u8; 1] = [0];
-
-/// A received hello.
-#[derive(Debug)]
-pub(super) struct Hello {
-    pub(super) party: PeerIdentity,
-    /// Whether the sender is a listener that takes `Cancel` frames.
-    pub(super) takes_cancel: bool,
-}
 
 /// Why the handshake failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum HelloError {
     /// The magic bytes do not match, so the peer is not a Quorate agent.
     #[error("the other end is not a quorate agent's server port")]
@@ -84,7 +74,7 @@ pub(super) async fn send(
     send_with(to, own, &[]).await
 }
 
-/// Like [`send`], for the listener, which also says what it supports.
+/// Sends the listener's hello, which also says what it supports.
 ///
 /// # Errors
 ///
@@ -168,7 +158,7 @@ pub(super) async fn first(from: &mut (impl AsyncRead + Unpin)) -> Result<u8, Hel
 pub(super) async fn receive(
     first: u8,
     from: &mut (impl AsyncRead + Unpin),
-) -> Result<Hello, HelloError> {
+) -> Result<PeerIdentity, HelloError> {
     if tls::is_alert(first) {
         return Err(HelloError::Tls(Fault::WantsTls));
     }
@@ -202,16 +192,8 @@ pub(super) async fn receive(
     if body == FULL {
         return Err(HelloError::Full);
     }
-    let (party, features) =
-        postcard::take_from_bytes(&body).map_err(|_unreadable| HelloError::Malformed {
-            why: "its fields cannot be decoded",
-        })?;
-    let takes_cancel = features
-        .first()
-        .is_some_and(|bits| bits & TAKES_CANCEL != 0);
-    Ok(Hello {
-        party,
-        takes_cancel,
+    postcard::from_bytes(&body).map_err(|_unreadable| HelloError::Malformed {
+        why: "its fields cannot be decoded",
     })
 }
 
@@ -256,7 +238,6 @@ mod tests {
         quorate_formats::pin_as("rpc-listener-hello", |party: PeerIdentity| {
             let (mut bytes, own) = (Vec::new(), identity(party.clone()));
             answer(&mut bytes, &own).now_or_never().unwrap().unwrap();
-            // This is how earlier releases read it.
             assert_eq!(postcard::from_bytes(&bytes[8..]), Ok(party));
             bytes
         });

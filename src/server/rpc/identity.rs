@@ -61,6 +61,17 @@ pub struct Caller {
     /// Whether the caller may act as a server. This is true if the caller presented a server
     /// certificate, or if this agent does not require such a certificate.
     pub may_be_server: bool,
+    pub certified: Certified,
+}
+
+/// What a caller's certificate proves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Certified {
+    /// A server of the datacenter that the caller names, which may be another one.
+    Server,
+    /// The enrolled node whose name the caller gives.
+    Node,
+    Nothing,
 }
 
 /// A connection or request between agents that have different cluster ids.

@@ -23,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::listener::Shared;
 use super::outbox::{BATCH_MAX, Outbox, let_others_queue};
-use super::{Caller, Certified, Dispatch, Refusal, Remote, Work};
+use super::{Caller, Dispatch, Refusal, Work};
 
 /// Maximum length of a [`Refusal`] reason on the wire, in bytes. Longer reasons are truncated.
 const REASON_BYTES_MAX: usize = 4 << 10;
@@ -40,9 +40,8 @@ struct Done {
 /// An inbound connection that has completed the handshake.
 pub(super) struct Inbound<S> {
     shared: Arc<Shared<S>>,
-    remote: Arc<Remote>,
-    may_be_server: bool,
-    certified: Certified,
+    /// The peer as of the handshake.
+    caller: Caller,
     /// Set if the peer has shown a node certificate.
     node: Option<NodePeer>,
     /// Exempt from tokio's budget. Once that is used up, each request would be polled in vain.
@@ -58,18 +57,10 @@ pub(super) struct Inbound<S> {
 }
 
 impl<S: Dispatch> Inbound<S> {
-    pub(super) fn new(
-        shared: Arc<Shared<S>>,
-        remote: Arc<Remote>,
-        may_be_server: bool,
-        certified: Certified,
-        node: Option<NodePeer>,
-    ) -> Self {
+    pub(super) fn new(shared: Arc<Shared<S>>, caller: Caller, node: Option<NodePeer>) -> Self {
         Self {
             shared,
-            remote,
-            may_be_server,
-            certified,
+            caller,
             node,
             running: FuturesUnordered::new(),
             cancellable: HashMap::new(),
@@ -148,7 +139,7 @@ impl<S: Dispatch> Inbound<S> {
 
     /// Whether the peer is a node that is revoked, unknown here, or without a valid certificate.
     fn is_shut_out(&self) -> bool {
-        let name = self.remote.party.name.as_str();
+        let name = self.caller.remote.party.name.as_str();
         self.node.as_ref().is_some_and(|node| !node.is(name))
     }
 
@@ -208,7 +199,12 @@ impl<S: Dispatch> Inbound<S> {
             ..
         } = frame;
         self.next_id = id.wrapping_add(1);
-        if self.shared.identity.admit(&self.remote, cluster).is_err() {
+        if self
+            .shared
+            .identity
+            .admit(&self.caller.remote, cluster)
+            .is_err()
+        {
             self.send(Kind::Conflict, id, Bytes::new());
             return;
         }
@@ -219,7 +215,10 @@ impl<S: Dispatch> Inbound<S> {
         }
         let permit = Arc::clone(&self.shared.running_total).try_acquire_owned();
         let permit = permit.ok();
-        let has_room = permit.is_some() || self.shared.is_server(&self.remote, self.may_be_server);
+        let has_room = permit.is_some()
+            || self
+                .shared
+                .is_server(&self.caller.remote, self.caller.may_be_server);
         if !has_room || self.running.len() >= self.shared.limits.running {
             self.send(Kind::Busy, id, Bytes::new());
             return;
@@ -227,15 +226,14 @@ impl<S: Dispatch> Inbound<S> {
         let bytes = payload.len();
         self.running_bytes = self.running_bytes.saturating_add(bytes);
         let caller = Caller {
-            remote: Arc::clone(&self.remote),
             cluster,
-            may_be_server: self.may_be_server,
+            ..self.caller.clone()
         };
         let Work {
             mut reply,
             runtime,
             is_cancellable,
-        } = Arc::clone(&self.shared.service).dispatch(caller, self.certified, payload);
+        } = Arc::clone(&self.shared.service).dispatch(caller, payload);
         if is_cancellable {
             let (work, handle) = abortable(reply);
             self.cancellable.insert(id, handle);

@@ -35,8 +35,6 @@ pub(super) struct Link<'a> {
     pub(super) remote: Remote,
     waiting: HashMap<u64, Waiter>,
     next_id: u64,
-    /// Whether the peer takes `Cancel` frames.
-    takes_cancel: bool,
     /// Whether the connection is draining: it sends no new requests and waits for pending
     /// responses.
     is_closing: bool,
@@ -46,13 +44,12 @@ pub(super) struct Link<'a> {
 }
 
 impl<'a> Link<'a> {
-    pub(super) fn new(dialler: &'a Dialler, remote: Remote, takes_cancel: bool) -> Self {
+    pub(super) fn new(dialler: &'a Dialler, remote: Remote) -> Self {
         Self {
             dialler,
             remote,
             waiting: HashMap::new(),
             next_id: 0,
-            takes_cancel,
             is_closing: false,
             has_succeeded: false,
             outbox: Outbox::default(),
@@ -164,7 +161,7 @@ impl<'a> Link<'a> {
     /// Forgets requests whose callers have gone, and tells the peer.
     fn cancel(&mut self, ids: Vec<u64>) {
         for id in ids {
-            if self.waiting.remove(&id).is_some() && self.takes_cancel {
+            if self.waiting.remove(&id).is_some() {
                 self.outbox.push(Frame {
                     kind: Kind::Cancel,
                     id,

@@ -17,13 +17,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::inbound::Inbound;
 use super::slots::{self, Handshakes, Slots};
-use super::{Certified, Dispatch, HelloError, Identity, Limits, Remote, RpcError, Service, hello};
+use super::{Caller, Certified, Dispatch, HelloError, Identity, Limits, Remote, RpcError, hello};
 
 /// Backoff after a failed accept. Such a failure usually means that file descriptors ran out. The
 /// backoff avoids a busy loop without noticeably delaying connections.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Serves the connections on which clients enrol. They never reach the [`Service`].
+/// Serves the connections on which clients enrol. They never reach the [`Dispatch`].
 pub trait Enrolments: std::fmt::Debug + Send + Sync {
     fn serve(&self, channel: Channel, from: SocketAddr) -> BoxFuture<'_, ()>;
 }
@@ -31,11 +31,10 @@ pub trait Enrolments: std::fmt::Debug + Send + Sync {
 /// A connection after its handshake.
 enum Opened {
     Agent {
-        accepted: Accepted,
+        stream: Stream,
+        caller: Caller,
         node: Option<tls::NodePeer>,
-        remote: Arc<Remote>,
         is_plain: bool,
-        certified: Certified,
     },
     Enrolment(Channel),
     /// The peer is in another cluster. `Identity::admit` has counted and logged that.
@@ -53,7 +52,6 @@ pub struct Listener {
 }
 
 impl Listener {
-    #[doc(hidden)]
     pub fn with_enrolments(mut self, enrolments: Arc<dyn Enrolments>) -> Self {
         self.enrolments = Some(enrolments);
         self
@@ -65,16 +63,7 @@ impl Listener {
     /// # Errors
     ///
     /// [`RpcError::AddressInUse`], and [`RpcError::Bind`] for anything else.
-    pub fn bind(host: &dyn Host, addr: SocketAddr, identity: Identity) -> Result<Self, RpcError> {
-        Self::with_limits(host, addr, identity, Limits::default())
-    }
-
-    /// Like [`Listener::bind`], with custom limits.
-    ///
-    /// # Errors
-    ///
-    /// As [`Listener::bind`].
-    pub fn with_limits(
+    pub fn bind(
         host: &dyn Host,
         addr: SocketAddr,
         identity: Identity,
@@ -113,13 +102,7 @@ impl Listener {
     /// # Cancel safety
     ///
     /// Dropping the future closes the port and every connection at once.
-    pub async fn serve<S: Service>(self, service: Arc<S>, shutdown: impl Future<Output = ()>) {
-        self.dispatch(service, shutdown).await;
-    }
-
-    /// Like [`Self::serve`], for a service that chooses where its requests run.
-    #[doc(hidden)]
-    pub async fn dispatch<S: Dispatch>(self, service: Arc<S>, shutdown: impl Future<Output = ()>) {
+    pub async fn serve<S: Dispatch>(self, service: Arc<S>, shutdown: impl Future<Output = ()>) {
         let Self {
             socket,
             identity,
@@ -241,22 +224,15 @@ impl<S: Dispatch> Shared<S> {
         match handshake.unwrap_or(Err(HelloError::Slow)) {
             Ok((
                 Opened::Agent {
-                    accepted,
+                    stream,
+                    caller,
                     node,
-                    remote,
                     is_plain,
-                    certified,
                 },
                 _slot,
             )) => {
-                let inbound = Inbound::new(
-                    Arc::clone(&self),
-                    remote,
-                    accepted.may_be_server,
-                    certified,
-                    node,
-                );
-                let result = inbound.run(accepted.stream, is_plain).await;
+                let inbound = Inbound::new(Arc::clone(&self), caller, node);
+                let result = inbound.run(stream, is_plain).await;
                 let error = result.err().map(tracing::field::display);
                 quorate_base::log::debug!(addr = %from, error, "connection ended");
             }
@@ -302,7 +278,7 @@ impl<S: Dispatch> Shared<S> {
             first => first,
         };
         let party = match hello::receive(first, stream).await {
-            Ok(hello) => hello.party,
+            Ok(party) => party,
             Err(error) => {
                 if matches!(error, HelloError::Version { .. }) {
                     hello::answer(stream, &self.identity).await?;
@@ -324,12 +300,17 @@ impl<S: Dispatch> Shared<S> {
             Some(leaf) if tls.certifies(&leaf, &remote.party.datacenter) => Certified::Server,
             _ => Certified::Nothing,
         };
-        let opened = admitted.map_or(Opened::Foreign, |()| Opened::Agent {
-            accepted,
-            node,
+        let caller = Caller {
+            cluster: remote.party.cluster,
             remote: Arc::new(remote),
-            is_plain,
+            may_be_server: accepted.may_be_server,
             certified,
+        };
+        let opened = admitted.map_or(Opened::Foreign, |()| Opened::Agent {
+            stream: accepted.stream,
+            caller,
+            node,
+            is_plain,
         });
         Ok((opened, slot))
     }

@@ -11,14 +11,14 @@
 //!  caller                                                                        listener
 //!  Pool::call --> outbound (one task per address) --- hello, frames ---> inbound (one per
 //!      ^              | waiting: id -> caller                              | connection)
-//!      +--------------+                                                    +--> Service::call
+//!      +--------------+                                                    +--> Dispatch::dispatch
 //!
 //!  hello   "qrte" | version u16 | length u16 | the sender's `PeerIdentity`, in postcard | features u8
 //!  frame   length u32 | kind u8 | request id u64 | cluster id u128, 0 if none yet | payload
 //! ```
 //!
 //! Numbers are big-endian; `length` counts what follows it. Both sides send a hello, the caller
-//! first. Only the listener's hello has features, and earlier releases send none. See [`Limits`] for the limits.
+//! first. Only the listener's hello has features. See [`Limits`] for the limits.
 
 mod error;
 mod frame;
@@ -32,12 +32,13 @@ mod outbound;
 mod outbox;
 mod pool;
 mod slots;
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
 pub use error::{Outcome, RpcError};
 pub use hello::HelloError;
-pub use identity::{Caller, Conflict, Conflicts, Identity, PeerIdentity, Remote};
+pub use identity::{Caller, Certified, Conflict, Conflicts, Identity, PeerIdentity, Remote};
 pub use limits::Limits;
 pub use listener::{Enrolments, Listener};
 pub use pool::Pool;
@@ -67,22 +68,7 @@ impl Refusal {
     }
 }
 
-/// Handles the requests that a [`Listener`] receives.
-///
-/// Calls run concurrently, even those of one caller. A call runs to completion even if the caller
-/// disconnects, unless the listener stops. So a service need not be cancel-safe, but it needs its
-/// own time limit. A panic ends [`Listener::serve`] with the same panic.
-pub trait Service: Send + Sync + 'static {
-    /// Handles one request. The listener has checked that both agents have the same cluster id, or
-    /// that at least one of them has not joined a cluster yet.
-    ///
-    /// # Errors
-    ///
-    /// A [`Refusal`] reaches the caller as [`RpcError::Refused`].
-    fn call(&self, caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>>;
-}
-
-/// The encoded response to a request.
+/// The encoded response to a request. A [`Refusal`] reaches the caller as [`RpcError::Refused`].
 pub type Reply = BoxFuture<'static, Result<Bytes, Refusal>>;
 
 /// The work for a request.
@@ -105,35 +91,20 @@ impl From<Reply> for Work {
     }
 }
 
-/// What a caller's certificate proves. [`Caller`] is released, so it cannot gain this as a field.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Certified {
-    /// A server of the datacenter that the caller names, which may be another one.
-    Server,
-    /// The enrolled node whose name the caller gives.
-    Node,
-    Nothing,
-}
-
-/// Like [`Service`], but chooses how each request runs.
+/// Handles the requests that a [`Listener`] receives.
+///
+/// Requests run concurrently, even those of one caller. Work that is not cancellable runs to
+/// completion even if the caller disconnects, unless the listener stops. So it need not be
+/// cancel-safe, but it needs its own time limit. A panic ends [`Listener::serve`] with the same panic.
 pub trait Dispatch: Send + Sync + 'static {
     /// Returns the work for a request. The connection waits meanwhile, so this should do little
-    /// more than decode the request.
-    fn dispatch(self: Arc<Self>, caller: Caller, certified: Certified, payload: Bytes) -> Work;
+    /// more than decode the request. The listener has checked that both agents have the same cluster
+    /// id, or that at least one of them has not joined a cluster yet.
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work;
 
     /// The names and addresses of the servers, for which the port keeps room. Asked only when a
     /// limit is reached.
     fn servers(&self) -> Vec<(String, IpAddr)> {
         Vec::new()
-    }
-}
-
-impl<S: Service> Dispatch for S {
-    fn dispatch(self: Arc<Self>, caller: Caller, _certified: Certified, payload: Bytes) -> Work {
-        let reply: Reply = Box::pin(async move { self.call(caller, payload).await });
-        Work {
-            runtime: Some(Handle::current()),
-            ..reply.into()
-        }
     }
 }

@@ -16,10 +16,9 @@ use tokio::sync::mpsc::error::{SendError, TrySendError};
 use tokio::sync::{Notify, broadcast, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::hello::Hello;
 use super::identity::Peers;
 use super::link::Link;
-use super::{HelloError, Identity, Limits, Outcome, Remote, RpcError, hello};
+use super::{HelloError, Identity, Limits, Outcome, PeerIdentity, Remote, RpcError, hello};
 
 /// A request queued for a connection.
 #[derive(Debug)]
@@ -221,21 +220,18 @@ impl Dialler {
         if let (Err(HelloError::Tls(fault)), Peers::Own) = (&handshake, &self.identity.peers) {
             self.identity.tls().note(addr, false, fault);
         }
-        let (stream, hello) = handshake.map_err(|source| RpcError::Hello { addr, source })?;
-        let remote = Remote {
-            party: hello.party,
-            addr,
-        };
+        let (stream, party) = handshake.map_err(|source| RpcError::Hello { addr, source })?;
+        let remote = Remote { party, addr };
         let admitted = self.identity.admit(&remote, remote.party.cluster);
         admitted.map_err(|conflict| RpcError::ClusterConflict {
             conflict,
             outcome: Outcome::NotSent,
         })?;
-        Ok((stream, Link::new(self, remote, hello.takes_cancel)))
+        Ok((stream, Link::new(self, remote)))
     }
 
     /// Starts TLS, if configured, and exchanges hellos.
-    async fn handshake(&self, stream: Stream) -> Result<(Stream, Hello), HelloError> {
+    async fn handshake(&self, stream: Stream) -> Result<(Stream, PeerIdentity), HelloError> {
         let tls = self.identity.tls();
         let encrypted = match &self.identity.peers {
             Peers::Own => tls.dial(stream).await,
@@ -244,7 +240,7 @@ impl Dialler {
         let mut stream = encrypted.map_err(HelloError::Tls)?;
         hello::send(&mut stream, &self.identity).await?;
         let first = hello::first(&mut stream).await?;
-        let hello = hello::receive(first, &mut stream).await?;
-        Ok((stream, hello))
+        let party = hello::receive(first, &mut stream).await?;
+        Ok((stream, party))
     }
 }

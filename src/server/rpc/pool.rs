@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_base::host::{Host, Real, lock};
+use quorate_base::host::{Host, lock};
 use quorate_base::types::Datacenter;
 use tokio::runtime::Handle;
 use tokio::sync::{broadcast, oneshot};
@@ -44,24 +44,9 @@ struct Shared {
 
 impl Pool {
     /// Creates an empty pool. A connection is opened on the first request to its address.
-    pub fn new(identity: Identity) -> Self {
-        Self::with_limits(identity, Limits::default())
-    }
-
-    /// Like [`Pool::new`], with custom limits.
-    pub fn with_limits(identity: Identity, limits: Limits) -> Self {
-        Self::on(Arc::new(Real), identity, limits)
-    }
-
-    /// Creates an empty pool that opens its connections through `host`. Unlike
-    /// [`Pool::with_limits`], this allows a simulated network.
-    pub fn on(host: Arc<dyn Host>, identity: Identity, limits: Limits) -> Self {
-        Self::running_on(None, host, identity, limits)
-    }
-
-    /// Like [`Pool::on`], with the runtime that runs the connections.
-    #[doc(hidden)]
-    pub fn running_on(
+    ///
+    /// The connections run on `runtime`, or else on that of the first request.
+    pub fn new(
         runtime: Option<Handle>,
         host: Arc<dyn Host>,
         identity: Identity,
@@ -80,7 +65,6 @@ impl Pool {
     }
 
     /// Creates an empty pool with the same settings, for traffic that must not delay this pool's.
-    #[doc(hidden)]
     pub fn sibling(&self) -> Self {
         self.with_identity(self.shared.identity.clone())
     }
@@ -88,18 +72,16 @@ impl Pool {
     fn with_identity(&self, identity: Identity) -> Self {
         let shared = &self.shared;
         let host = Arc::clone(&shared.host);
-        Self::running_on(shared.runtime.clone(), host, identity, shared.limits)
+        Self::new(shared.runtime.clone(), host, identity, shared.limits)
     }
 
     /// Creates an empty pool that names no cluster, so that servers of any cluster answer. It must
     /// carry no request of a user.
-    #[doc(hidden)]
     pub fn without_cluster(&self) -> Self {
         self.with_identity(self.shared.identity.without_cluster())
     }
 
     /// Closes the connections on which no request waits, except that to `addr`.
-    #[doc(hidden)]
     pub fn close_others(&self, addr: SocketAddr) {
         let mut connections = self.shared.connections();
         connections.retain(|to, connection| *to == addr || connection.is_in_use());
@@ -107,7 +89,6 @@ impl Pool {
 
     /// Closes the connections to a peer that has failed. Their requests end at once, each with its
     /// true [`Outcome`]. A later request connects again.
-    #[doc(hidden)]
     pub fn close(&self, addr: SocketAddr) {
         self.shared.connections().remove(&addr);
         let _none_is_open = self.shared.failed.send(addr);
@@ -115,7 +96,6 @@ impl Pool {
 
     /// Creates an empty pool for the servers of a datacenter, or of any. Its frames name no cluster,
     /// so each request of a user must.
-    #[doc(hidden)]
     pub fn to_datacenter(&self, name: Option<&Datacenter>) -> Self {
         let mut identity = self.shared.identity.without_cluster();
         identity.peers = Peers::Datacenter(name.cloned());
@@ -233,7 +213,6 @@ impl Pool {
     }
 
     /// Who answers at `addr`, as a handshake on a connection of its own shows.
-    #[doc(hidden)]
     pub async fn party_at(&self, addr: SocketAddr) -> Option<PeerIdentity> {
         let dialler = self.dialler(addr);
         let (_stream, link) = dialler.dial().await.ok()?;

@@ -21,7 +21,7 @@ use super::audit::Outcome;
 use super::local::Local;
 use super::majority;
 use crate::enrol::{Digests, Issuer, Server, Status};
-use crate::protocol::{Request, Response, call, upgrade};
+use crate::protocol::{Request, Response, call};
 use crate::rpc::Enrolments;
 
 /// How long the leader waits for a server's stage. It allows one lost packet.
@@ -34,10 +34,6 @@ impl Server for Local {
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
         self.replica().fetch_soon(caller);
         self.guard().authorizer(caller)
-    }
-
-    fn has_version_0_4(&self) -> bool {
-        self.writes.cluster_version() >= upgrade::V0_4
     }
 
     async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
@@ -67,10 +63,6 @@ impl Server for Local {
         self.writes.reach_live_servers().await
     }
 
-    fn has_version_0_5(&self) -> bool {
-        self.writes.cluster_version() >= upgrade::V0_5
-    }
-
     async fn digests_of_majority(&self, own: Digests) -> Option<(Digests, RaftId)> {
         let ask = |to| async move {
             let json = majority::ask(call::enrolment(Operation::Digests), &self.pool, to).await?;
@@ -82,8 +74,7 @@ impl Server for Local {
     async fn ask_another(&self, operation: Operation) -> Option<Secret> {
         let members = self.gossip.servers();
         let others = other_servers(&members, self.gossip.own().node_id);
-        let able = others.filter(|member| upgrade::runs(upgrade::V0_5, &member.says));
-        let to = able.choose(&mut rand::rng())?.says.server()?.rpc_addr;
+        let to = others.choose(&mut rand::rng())?.says.server()?.rpc_addr;
         self.ask_server(to, operation).await
     }
 
@@ -145,13 +136,9 @@ impl Local {
             asked.push(call.send_for(caller, &self.pool, server.address, STAGE_TIMEOUT));
         }
         let answers = join_all(asked).await;
-        let members = self.gossip.servers();
         for (server, answer) in status.servers.iter_mut().zip(answers) {
             match answer {
                 Ok(json) => server.stage = serde_json::from_str(json.expose()).unwrap_or_default(),
-                Err(_) if upgrade::server_lacks(upgrade::V0_5, server.address, &members) => {
-                    server.error = Some("it runs a version before 0.5; upgrade it".to_owned());
-                }
                 Err(error) => server.error = Some(chain(&error)),
             }
         }

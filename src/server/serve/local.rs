@@ -1,4 +1,4 @@
-//! Handles requests using this server's own raft node and state, without forwarding them.
+//! This server's own raft node and state, and the small handlers that need nothing else.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use quorate_base::host::Clock;
 use quorate_base::telemetry::AuditLog;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{NodeName, RaftId, SessionId};
-use quorate_config::AgentConfig;
+use quorate_config::Config;
 use quorate_gossip::Gossip;
 use quorate_raft::{Freshness, Raft, ServerState, Status};
 use quorate_state::acl::{Pull, Question, View};
@@ -24,10 +24,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
-use super::audit::{Entry, Outcome};
+use super::acl::{AclAdmin, Guard, Logins, Replica};
 use super::limits::{Limiter, Links};
-use super::reads::{Admitted, Reads, Rejection, barrier};
+use super::reads::{Reads, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
 use super::stopping::StoppingServers;
@@ -37,7 +36,7 @@ use super::voters;
 use super::warnings::Reports;
 use super::writes::Writes;
 use crate::enrol::Issuer;
-use crate::protocol::{Payload, Request, Response, call};
+use crate::protocol::{Payload, Response, Time, call};
 use crate::rpc::Pool;
 use crate::serve::backups::BackupStatus;
 
@@ -52,14 +51,14 @@ pub struct Local {
     report: Arc<watch::Sender<AutopilotReport>>,
     /// When sessions expire, while this server leads.
     timers: Arc<SessionTimers>,
-    snapshots: Arc<Snapshots>,
+    pub(super) snapshots: Arc<Snapshots>,
     workers: Workers,
-    reads: Arc<Reads>,
+    pub(super) reads: Arc<Reads>,
     pub(super) writes: Arc<Writes>,
     pub(super) issuer: Arc<Issuer>,
     pub(super) pool: Pool,
     guard: Arc<Guard>,
-    acls: Arc<AclAdmin>,
+    pub(super) acls: Arc<AclAdmin>,
     transfers: Transfers,
     session_ttl_min: Duration,
     pub limiter: Arc<Limiter>,
@@ -67,8 +66,9 @@ pub struct Local {
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub backups: Arc<BackupStatus>,
     pub stopping_servers: Arc<StoppingServers>,
+    pub admitted_servers: Arc<super::admitted::AdmittedServers>,
     pub(super) reports: Arc<Reports>,
-    sync_epochs: Arc<SyncEpochs>,
+    pub(super) sync_epochs: Arc<SyncEpochs>,
 }
 
 impl Local {
@@ -81,7 +81,7 @@ impl Local {
         gossip: Gossip,
         clock: Arc<Clock>,
         stopping: CancellationToken,
-        config: &AgentConfig,
+        config: &Config,
     ) -> Self {
         let workers = Workers::of(clock.host());
         let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&clock)));
@@ -128,6 +128,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             links: Arc::default(),
             stopping_servers: Arc::default(),
+            admitted_servers: Arc::default(),
             reports: Arc::default(),
             sync_epochs: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
@@ -215,24 +216,15 @@ impl Local {
     /// Returns once the leader differs from `from`.
     pub async fn leader_changed(&self, from: Option<SocketAddr>) {
         let mut changes = self.raft.view();
-        while self.leader() == from && changes.changed().await.is_ok() {}
-    }
-
-    /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
-    pub async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
-        match (request, caller.sync_epoch) {
-            // No limit or missing right may suppress a line of the audit log.
-            (Request::Audit(change), _) => self.audit_agent_change(caller, change),
-            // It needs no right, because it affects only the writes of the node that asks.
-            (Request::SyncEpoch, _) => Box::pin(self.issue_sync_epoch(caller)).await,
-            (Request::Write(_), Some(epoch)) => {
-                Box::pin(self.write_in_epoch(caller, request, epoch)).await
+        while self.leader() == from {
+            if changes.changed().await.is_err() {
+                // Raft has stopped. Returning would make a caller's retries spin.
+                std::future::pending::<()>().await;
             }
-            _ => self.admit_and_run(caller, request).await,
         }
     }
 
-    async fn issue_sync_epoch(&self, caller: &ApiCaller) -> Response {
+    pub(super) async fn issue_sync_epoch(&self, caller: &ApiCaller) -> Response {
         // A deposed leader's epoch would not end the one that the real leader has issued.
         if let Err(rejection) = barrier(&self.raft, Freshness::Lease).await {
             return rejection;
@@ -242,159 +234,23 @@ impl Local {
         Response::SyncEpoch(self.sync_epochs.issue(node, term, members).await)
     }
 
-    /// Handles a write of an agent's catalog sync. Responds with `Mismatch` if its epoch has ended.
-    async fn write_in_epoch(&self, caller: &ApiCaller, request: &Request, epoch: u64) -> Response {
-        if !self.is_leader() {
+    pub(super) fn time(&self) -> Response {
+        Response::Time(Time {
+            wall_ms: self.clock.wall_ms(),
+            agreed_ms: self.clock.now_ms(),
+        })
+    }
+
+    /// Notes that the process of `server` that has this generation is about to stop.
+    pub(super) async fn note_stop(&self, server: RaftId, generation: u64) -> Response {
+        if self.raft.read_barrier(Freshness::Quorum).await.is_err() {
             return Response::NotLeader;
         }
-        let (node, term) = (caller.origin.clone(), self.raft.status().term);
-        // The server port does not cancel a write, so this is held until raft has handled it.
-        let Some(_admitted) = self.sync_epochs.admit(node, term, epoch).await else {
-            return Response::Written(Applied::Mismatch);
-        };
-        self.admit_and_run(caller, request).await
+        self.stopping_servers.announce(server, generation).await;
+        Response::Changed
     }
 
-    async fn admit_and_run(&self, caller: &ApiCaller, request: &Request) -> Response {
-        let authorizer = match self.admit(caller, request).await {
-            Ok(authorizer) => authorizer,
-            Err(response) => {
-                self.note_refusal(caller, request, &response);
-                return response;
-            }
-        };
-        let sender = self.sender(caller, Some(&authorizer));
-        let is_audited = request.is_change() || matches!(request, Request::SaveSnapshot(_));
-        let mut entry = is_audited
-            .then(|| self.audit(sender, caller.initiator, request))
-            .flatten();
-        let response = self
-            .run(
-                caller,
-                sender,
-                request,
-                Arc::clone(&authorizer),
-                entry.as_deref_mut(),
-            )
-            .await;
-        let outcome = Outcome::of(&response);
-        if let Some(outcome) = outcome.filter(|_| !caller.is_server || caller.token.is_some()) {
-            self.count(sender, request, &response, outcome);
-        }
-        if let Some(mut entry) = entry {
-            entry.finish(&response, outcome);
-        }
-        response
-    }
-
-    #[expect(clippy::cognitive_complexity, reason = "one arm for each request")]
-    async fn run(
-        &self,
-        caller: &ApiCaller,
-        sender: Caller<'_>,
-        request: &Request,
-        authorizer: Arc<Authorizer>,
-        entry: Option<&mut Entry<'_>>,
-    ) -> Response {
-        // Box the futures of the large match arms. Otherwise they would enlarge this function's
-        // future, and every read would pay for allocating and moving it.
-        match request {
-            Request::Write(command) => Box::pin(self.write(command, sender, &authorizer)).await,
-            Request::Select(select) => {
-                let selected = self
-                    .reads
-                    .select(Admitted { caller, authorizer }, select)
-                    .await;
-                selected.unwrap_or_else(|rejection| rejection)
-            }
-            Request::Read(read) => Box::pin(self.reads.read(Admitted { caller, authorizer }, read))
-                .await
-                .unwrap_or_else(|rejection| rejection),
-            Request::Resolve(accessor) => {
-                let grant = self.guard.resolve(caller, accessor.as_deref());
-                grant.map_or_else(Response::Failed, |grant| Response::Grant(Box::new(grant)))
-            }
-            Request::Enrolment(operation) => Box::pin(self.enrolment(caller, operation)).await,
-            Request::Acl(edit) => {
-                let edited = Box::pin(self.acls.edit(caller, sender, edit.clone(), entry)).await;
-                edited.map_or_else(
-                    |rejection| rejection,
-                    |object| Response::Acl(object.map(Box::new)),
-                )
-            }
-            Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
-            Request::AskPrimary(question) => Box::pin(self.answer_secondary(question)).await,
-            Request::Replication(what) => Box::pin(self.replica().operate(*what)).await,
-            Request::Chunk { id, offset } => self.chunk(*id, *offset),
-            Request::Leader => Response::Leader(self.leader()),
-            Request::Peers => Response::Peers(addresses(&self.raft.status())),
-            Request::RaftConfiguration { stale } => self.configuration(caller, *stale),
-            Request::RemovePeer(peer) => Box::pin(self.remove(peer, None)).await,
-            Request::RemoveServer { peer, through } => {
-                Box::pin(self.remove(peer, Some(through.clone()))).await
-            }
-            Request::Removal(raft_id) => self.removal(*raft_id),
-            Request::Limits(scope) => Box::pin(self.limits_for(*scope, &authorizer)).await,
-            Request::Autopilot => self.autopilot(),
-            Request::Backups if self.is_leader() => Response::Backups(self.backups.report()),
-            Request::Backups => Response::NotLeader,
-            Request::Warnings => self.list_warnings(&authorizer),
-            Request::Fleet(node) => self.show_fleet(node.as_deref(), &authorizer),
-            Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
-            Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
-                .await
-                .map_or_else(Response::Failed, Response::SnapshotChunk),
-            Request::RenewSession(id) => Box::pin(self.renew(*id)).await,
-            Request::TransferLeader(to) => {
-                Box::pin(voters::transfer(&self.raft, to.as_deref())).await
-            }
-            Request::Raft(_)
-            | Request::Founding(_)
-            | Request::Why
-            | Request::Predecessors
-            | Request::Time
-            | Request::BackupView
-            | Request::CheckStore
-            | Request::OwnAddresses(_)
-            | Request::Stopping(_)
-            | Request::Report(_)
-            | Request::Audit(_)
-            | Request::SyncEpoch
-            | Request::GossipKeys
-            | Request::To(_)
-            | Request::Wan(_)
-            | Request::From(_) => {
-                Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
-            }
-        }
-    }
-
-    /// Checks the caller's rights and rates. A secondary first fetches the tokens that it lacks.
-    async fn admit(
-        &self,
-        caller: &ApiCaller,
-        request: &Request,
-    ) -> Result<Arc<Authorizer>, Rejection> {
-        if self.backups.awaits_restore(&self.raft) || self.backups.may_be_replaced() {
-            // The caller waits as for an election. The backup may have a token that is unknown now.
-            let is_unknown = !is_open(caller, request) && self.guard.authorizer(caller).is_err();
-            if request.needs_data() || is_unknown {
-                return Err(Response::NotLeader);
-            }
-        }
-        if let Some(fetching) = self.replica().fetch(caller, request) {
-            fetching.await;
-            // A server that stops no longer asks the primary, so it cannot tell that a token is unknown.
-            if self.stopping.is_cancelled() {
-                return Err(Response::NotLeader);
-            }
-        }
-        let authorizer = self.guard.admit(caller, request).await?;
-        self.check_rates(self.sender(caller, Some(&authorizer)), request)?;
-        Ok(authorizer)
-    }
-
-    async fn offer_acls(&self, pull: &Pull) -> Response {
+    pub(super) async fn offer_acls(&self, pull: &Pull) -> Response {
         let offering = self.replica().offer(self.gossip.own().cluster, pull);
         match self.stopping.run_until_cancelled(offering).await {
             Some(Ok(offer)) => Response::AclOffer(Box::new(offer)),
@@ -403,12 +259,12 @@ impl Local {
         }
     }
 
-    async fn answer_secondary(&self, question: &Question) -> Response {
+    pub(super) async fn answer_secondary(&self, question: &Question) -> Response {
         let answering = self.replica().answer(self.gossip.own().cluster, question);
         answering.await.unwrap_or_else(|rejection| rejection)
     }
 
-    fn chunk(&self, id: u64, offset: usize) -> Response {
+    pub(super) fn chunk(&self, id: u64, offset: usize) -> Response {
         match self.transfers.chunk(id, offset) {
             Some(chunk) => Response::Chunk(chunk),
             None if !self.is_leader() => Response::NotLeader,
@@ -434,7 +290,7 @@ impl Local {
         Ok(())
     }
 
-    async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
+    pub(super) async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
         let at_ms = self.clock.now_ms();
         let removal = |raft_id| Removal {
             raft_id,
@@ -446,14 +302,14 @@ impl Local {
 
     /// Looks up whether an operator removed the server `raft_id`. The removal is reported only once
     /// that server is out of the raft configuration.
-    fn removal(&self, raft_id: RaftId) -> Response {
+    pub(super) fn removal(&self, raft_id: RaftId) -> Response {
         let is_in = self.raft.status().peer(raft_id).is_some();
         let state = self.raft.state();
         let said = state.removals().get(raft_id).cloned();
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    async fn write(
+    pub(super) async fn write(
         &self,
         command: &Command,
         sender: Caller<'_>,
@@ -538,7 +394,7 @@ impl Local {
         self.gossip.own().server().map(|server| server.rpc_addr)
     }
 
-    async fn save_snapshot(&self, consistency: Consistency) -> Response {
+    pub(super) async fn save_snapshot(&self, consistency: Consistency) -> Response {
         if consistency != Consistency::Stale
             && let Err(response) = barrier(&self.raft, Freshness::Quorum).await
         {
@@ -562,7 +418,7 @@ impl Local {
     }
 
     /// Renews a session, if it still exists.
-    async fn renew(&self, id: SessionId) -> Response {
+    pub(super) async fn renew(&self, id: SessionId) -> Response {
         if let Err(response) = barrier(&self.raft, Freshness::Lease).await {
             return response;
         }
@@ -577,7 +433,7 @@ impl Local {
         Response::Session(entry.map(Box::new))
     }
 
-    fn autopilot(&self) -> Response {
+    pub(super) fn autopilot(&self) -> Response {
         if self.raft.status().is_leader() {
             Response::Autopilot(self.report.borrow().clone())
         } else {
@@ -585,7 +441,7 @@ impl Local {
         }
     }
 
-    fn configuration(&self, caller: &ApiCaller, stale: bool) -> Response {
+    pub(super) fn configuration(&self, caller: &ApiCaller, stale: bool) -> Response {
         let status = self.raft.status();
         // A leaving server exits once it is not listed, so it must not see an uncommitted removal.
         let may_answer = status.is_leader() && (status.is_membership_settled || !caller.is_server);
@@ -597,7 +453,7 @@ impl Local {
 }
 
 /// Addresses of the voters, sorted.
-fn addresses(status: &Status) -> Vec<SocketAddr> {
+pub(super) fn addresses(status: &Status) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = status.voters().map(|voter| voter.peer.rpc_addr).collect();
     addresses.sort_unstable();
     addresses

@@ -1,11 +1,12 @@
 //! Answers the requests that reach a server, from that server's own raft node and state.
 //!
-//! A request enters at [`local::Local::answer`] and takes this path:
+//! A request enters at `dispatch.rs`, and takes this path. If the [table](crate::protocol::table)
+//! marks it as an agent's own work, such as a raft message, it takes only step 3.
 //!
 //! 1. `acl/guard.rs` checks the caller's rights. In a secondary datacenter, `acl/replica.rs` first
 //!    fetches unknown tokens from the primary.
 //! 2. `limits/account.rs` applies the rate limits (`limits/rates.rs`).
-//! 3. `local.rs` passes the request to its handler, which the table below lists.
+//! 3. `dispatch.rs` passes the request to its handler, which the table below lists.
 //! 4. `limits/account.rs` counts the request. If there is an audit log, `audit.rs` writes a line for
 //!    a change, a snapshot, or a request that the guard or a rate limit has refused.
 //!
@@ -21,15 +22,19 @@
 //! | Status of backups | `backups/`, which also takes them |
 //! | Notice of a server's stop | `stopping.rs` |
 //! | Removal of a server, or transfer of leadership | `voters.rs` |
+//! | Admission of servers | `admitted.rs` |
 //! | The agents' warnings | `warnings.rs` |
 //! | Enrolment | `enrolment.rs` |
+//! | Raft, bootstrap, and questions about this process | the agent's [`dispatch::Connection`] |
 //!
 //! If another server has to handle the request, the response is `NotLeader`. Finding that server is
 //! the job of `agent::route`.
 
 pub mod acl;
+pub mod admitted;
 mod audit;
 pub mod backups;
+pub mod dispatch;
 mod enrolment;
 pub mod limits;
 pub mod local;

@@ -213,7 +213,7 @@ impl Reads {
         match query.and_then(|name| self.raft.shared_state().token_of_query(name)) {
             Some(token) => self
                 .guard
-                .stored_rights(&ApiCaller::with_token(token.expose())),
+                .stored_rights(&caller.with_other_token(token.expose())),
             None => Ok(authorizer),
         }
     }

@@ -5,14 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_api::fleet::{Fleet, NodeReport, REPORT_INTERVAL, WarningGroup};
-use quorate_autojoin::why::{ListedWarning, WarningCode};
 use quorate_base::acl::{Authorizer, Level, Resource};
 use quorate_base::host::lock;
-use quorate_base::types::{MemberStatus, NodeId};
+use quorate_base::types::{ListedWarning, MemberStatus, NodeId, WarningCode};
 use tokio::time::Instant;
 
 use super::local::Local;
-use crate::protocol::{Response, call, upgrade};
+use crate::protocol::{Response, call};
 
 /// How long a follower waits for the leader to take a report.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,6 +27,8 @@ type Summary = (Arc<Fleet>, Instant);
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     by_node: Mutex<BTreeMap<NodeId, StoredReport>>,
+    /// When each agent has last reported without saying that it cannot write.
+    writable_at: Mutex<BTreeMap<NodeId, Instant>>,
     summary: Mutex<Option<Summary>>,
 }
 
@@ -38,12 +39,12 @@ impl Local {
             return self.store_report(report);
         }
         lock(&self.reports.by_node).clear();
+        lock(&self.reports.writable_at).clear();
         let Some(leader) = self.leader() else {
             return false;
         };
         let call = call::report(report.bounded());
-        !upgrade::server_lacks(upgrade::V0_7, leader, &self.gossip.servers())
-            && call.send(&self.pool, leader, FORWARD_TIMEOUT).await.is_ok()
+        call.send(&self.pool, leader, FORWARD_TIMEOUT).await.is_ok()
     }
 
     /// Keeps the report of a member, if this server leads.
@@ -58,11 +59,24 @@ impl Local {
         let mut reports = lock(&self.reports.by_node);
         if is_own {
             reports.retain(|_, (_, expires)| *expires > now);
+            lock(&self.reports.writable_at).retain(|id, _| roster.get(*id).is_some());
+        }
+        if !report
+            .warnings
+            .iter()
+            .any(|it| it.code == WarningCode::CatalogNotWritable.as_str())
+        {
+            lock(&self.reports.writable_at).insert(report.node_id, now);
         }
         // This allows for one lost report.
         let expires = now + REPORT_INTERVAL.at(roster.alive()) * 5 / 2;
         reports.insert(report.node_id, (report.bounded(), expires));
         true
+    }
+
+    /// When an agent has last told this leader that it can write to the catalog.
+    pub fn writable_at(&self, node: NodeId) -> Option<Instant> {
+        lock(&self.reports.writable_at).get(&node).copied()
     }
 
     /// The summary of all agents without their notes, while this server leads.

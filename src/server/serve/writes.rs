@@ -11,14 +11,14 @@ use quorate_raft::{Freshness, Raft, ServerState, Status, WriteError};
 use quorate_state::acl::Change;
 use quorate_state::limits::Caller;
 use quorate_state::parts::Growth;
-use quorate_state::{Applied, Command, KvVerb, TxnOp, Version};
+use quorate_state::{Applied, Command, KvVerb, TxnOp};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
 use super::limits::Quota;
 use super::reads::{Rejection, barrier, failed};
-use crate::protocol::cluster_version::{self, cluster_version};
-use crate::protocol::{Response, upgrade};
+use crate::protocol::Response;
+use crate::protocol::cluster_version;
 
 /// How long a revocation waits for the servers that its quorum did not need. Gossip notices a server
 /// that has just died within this time, and the caller waits longer.
@@ -49,10 +49,6 @@ impl Writes {
         }
     }
 
-    pub(super) fn cluster_version(&self) -> Version {
-        cluster_version(&self.raft, &self.gossip)
-    }
-
     /// Writes a command if the quota has room for it, and responds when it is applied.
     /// Without a sender, the write is this server's own.
     pub(super) async fn write(&self, command: &Command, sender: Option<Caller<'_>>) -> Response {
@@ -60,7 +56,13 @@ impl Writes {
         if self.raft.role() == ServerState::Follower {
             return Response::NotLeader;
         }
-        let newer = self.in_newer_form(command);
+        // Agents send the plain command, and the leader chooses the form that enters the log.
+        let newer = match command {
+            Command::FireEvent(event) => {
+                Some(Box::new(Command::FireEventKeepingOlder(event.clone())))
+            }
+            _ => None,
+        };
         let command = newer.as_deref().unwrap_or(command);
         let delays = if command.locks().is_empty() {
             0
@@ -79,16 +81,6 @@ impl Writes {
         }
     }
 
-    /// Returns the newer, improved variant of a command, if there is one and all servers can apply
-    /// it.
-    fn in_newer_form(&self, command: &Command) -> Option<Box<Command>> {
-        let Command::FireEvent(event) = command else {
-            return None;
-        };
-        let newer = || Box::new(Command::FireEventKeepingOlder(event.clone()));
-        (self.cluster_version() >= upgrade::V0_5).then(newer)
-    }
-
     /// Like [`Self::write`], but skips the quota. It is for writes that an operator cannot do
     /// without.
     pub(super) async fn write_beyond_quota(&self, command: &Command) -> Response {
@@ -96,7 +88,12 @@ impl Writes {
     }
 
     async fn commit(&self, command: &Command, on_applied: impl FnOnce(Growth)) -> Response {
-        let _turns = if upgrade::is_universal(command) {
+        // These are the most frequent writes, and `admit` has nothing to check for them.
+        let is_plain = matches!(
+            command,
+            Command::KvSet { .. } | Command::KvDelete { .. } | Command::KvDeleteTree { .. }
+        );
+        let _turns = if is_plain {
             Vec::new()
         } else {
             match Box::pin(self.admit(command)).await {

@@ -17,21 +17,12 @@ use super::{Outcome, http};
 /// Maximum number of bytes of a handler's output that are kept.
 const OUTPUT_MAX: usize = 4 << 10;
 
-/// Passes the new result of a watched query to `handler`, which is a program or an HTTP endpoint.
-/// Returns the handler's output.
-///
-/// # Errors
-/// The handler could not be invoked, or it failed. The message includes any output.
-pub async fn hand_over(handler: &Handler, index: u64, answer: &Value) -> Result<String, String> {
-    let result = run_handler(handler, index, answer).await;
-    result.map_err(|error| error.message)
-}
-
 /// Why a handler has failed.
 #[derive(Debug)]
 pub struct HandlerError {
     /// Without the handler's output, which may quote the watched values.
     pub cause: String,
+    /// With any output.
     pub message: String,
 }
 
@@ -42,7 +33,8 @@ impl From<String> for HandlerError {
     }
 }
 
-/// Like [`hand_over`], with an error that can also be shown without the output.
+/// Passes the new result of a watched query to `handler`, which is a program or an HTTP endpoint.
+/// Returns the handler's output.
 pub async fn run_handler(
     handler: &Handler,
     index: u64,
@@ -120,6 +112,7 @@ async fn send(
     request.body = answer.to_string();
     let tls = Connector::default();
     let Outcome { health, output } = http::run(&request, &tls, within, OUTPUT_MAX).await;
+    let output = output.replace(&http::shown(&request.url), &http::origin(&request.url));
     if health == Health::Passing {
         Ok(output)
     } else {
@@ -148,10 +141,10 @@ mod tests {
             Handler::Program(args.into())
         };
         let long = json!("x".repeat(1 << 20));
-        let output = hand_over(&program("wc -c; echo $CONSUL_INDEX"), 7, &long).await;
+        let output = run_handler(&program("wc -c; echo $CONSUL_INDEX"), 7, &long).await;
         assert_eq!(output.unwrap().trim(), format!("{}\n7", (1 << 20) + 3));
-        let result = hand_over(&program("echo no; exit 3"), 7, &json!(1)).await;
-        let why = result.unwrap_err();
+        let result = run_handler(&program("echo no; exit 3"), 7, &json!(1)).await;
+        let why = result.unwrap_err().message;
         assert!(
             why.contains("exit status: 3") && why.contains("no"),
             "{why}"

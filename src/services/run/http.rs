@@ -1,6 +1,5 @@
 //! HTTP checks: status 2xx is passing, 429 a warning, anything else critical.
 
-use std::error::Error;
 use std::time::Duration;
 
 use quorate_base::definition::HttpProbe;
@@ -195,25 +194,34 @@ async fn request(
     Ok(request.body(http.body.clone()))
 }
 
-/// The URL without its password.
-fn shown(url: &str) -> String {
+/// The URL without its password and its query, which often holds a key. Whoever may read the service
+/// can read a check's output.
+pub(super) fn shown(url: &str) -> String {
+    let (url, query) = url
+        .split_once('?')
+        .map_or((url, ""), |(url, _)| (url, "?***"));
     match parse_url(url) {
         Ok((mut url, _)) if url.password().is_some() => {
             // `set_password` fails only for URLs that cannot hold a password, and this URL already
             // has one.
             let _masked = url.set_password(Some("***"));
-            url.to_string()
+            format!("{url}{query}")
         }
-        _ => url.to_owned(),
+        _ => format!("{url}{query}"),
     }
+}
+
+/// The scheme, host and port of a URL. The path of a webhook is its secret.
+pub(super) fn origin(url: &str) -> String {
+    parse_url(url).map_or_else(
+        |_| "***".to_owned(),
+        |(url, _)| format!("{}/***", url.origin().ascii_serialization()),
+    )
 }
 
 /// The innermost error.
 pub(super) fn cause(error: &reqwest::Error) -> String {
-    let mut inner: &dyn Error = error;
-    while let Some(source) = inner.source() {
-        inner = source;
-    }
+    let inner = quorate_base::types::root_cause(error);
     match inner.downcast_ref::<std::io::Error>() {
         Some(error) => describe_error(error),
         None => inner.to_string(),

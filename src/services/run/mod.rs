@@ -29,7 +29,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use super::{CatalogFor, Services};
 pub(crate) use address::is_on_loopback;
-pub use handler::{HandlerError, hand_over, run_handler, shell};
+pub use handler::{HandlerError, run_handler, shell};
 use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::host::propagate_panic;
 use quorate_base::types::Health;

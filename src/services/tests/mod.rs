@@ -35,7 +35,11 @@ impl World {
         services.restore().await;
         let running = tokio::spawn({
             let (services, catalog) = (services.clone(), Arc::clone(&catalog));
-            async move { services.run(catalog).await }
+            async move {
+                services
+                    .run(Arc::new(move |_caller| Arc::<FakeCatalog>::clone(&catalog)))
+                    .await;
+            }
         });
         let mut listed = services.listed();
         listed.wait_for(|is_listed| *is_listed).await.unwrap();

@@ -151,7 +151,7 @@ async fn with_refused_token(file_store: Arc<MemoryFiles>, refusing: &Arc<FakeCat
         Arc::<FakeCatalog>::clone(if is_refused { &refusing } else { &allowing })
     });
     let running = services.clone();
-    let running = tokio::spawn(async move { running.run_for(catalog_for).await });
+    let running = tokio::spawn(async move { running.run(catalog_for).await });
     World {
         services,
         catalog,

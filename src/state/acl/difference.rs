@@ -77,7 +77,6 @@ fn grouped(objects: Vec<&Object>) -> BTreeMap<u16, Vec<&Object>> {
 
 impl State {
     /// The next piece of what [`Self::offer`] would return.
-    #[doc(hidden)]
     pub fn piece(&self, cluster: ClusterId, scope: Scope, asked: &Comparison) -> Piece {
         let offered = self.acls.offered(scope, &asked.pull.secrets);
         let mut piece = Piece {

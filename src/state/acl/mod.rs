@@ -28,7 +28,7 @@ pub use visible::View;
 
 /// A change of ACL objects. Only the leader creates one, after checking it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AclCommand(#[doc(hidden)] pub Box<Change>);
+pub struct AclCommand(pub Box<Change>);
 
 /// A read of ACL objects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub struct AclQuery(pub(crate) Box<Lookup>);
 
 /// The result of an [`AclQuery`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AclObjects(#[doc(hidden)] pub Vec<Object>);
+pub struct AclObjects(pub Vec<Object>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
@@ -568,7 +568,6 @@ impl Acls {
 impl super::State {
     /// Adds a cluster's ACL objects to a backup from before ACLs, whose restore would otherwise let
     /// anyone bootstrap them again. Returns whether it was such a backup.
-    #[doc(hidden)]
     pub fn keep_acls(&mut self, current: Vec<Object>) -> bool {
         let acls = &mut self.acls;
         let is_blank = acls.all(Kind::Token).all(|it| it.id == ANONYMOUS_ID);

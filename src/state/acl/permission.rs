@@ -19,7 +19,6 @@ const TRIED_ROWS_MAX: usize = 256;
 
 impl State {
     /// Checks that `authorizer` may send a command. A transaction gives its first denial.
-    #[doc(hidden)]
     pub fn permit(&self, command: &Command, authorizer: &Authorizer) -> Decision {
         match command {
             Command::KvSet { key, .. }
@@ -69,7 +68,6 @@ impl State {
 
     /// Whether a caller without any write access may send this command. Most such commands change
     /// nothing.
-    #[doc(hidden)]
     pub fn needs_no_write_access(&self, command: &Command) -> bool {
         static READER: LazyLock<Authorizer> = LazyLock::new(|| {
             let mut grant = Grant::new(Holder::Unresolved, Some(DefaultPolicy::Deny));
@@ -81,7 +79,6 @@ impl State {
     }
 
     /// Checks that `authorizer` may renew or destroy a session. An absent one needs no permission.
-    #[doc(hidden)]
     pub fn permit_session(&self, id: SessionId, authorizer: &Authorizer) -> Decision {
         let entry = self.tables.sessions.get(id);
         entry.map_or(Ok(()), |entry| {

@@ -185,7 +185,6 @@ fn id_digest(key: &Key) -> u64 {
 
 impl State {
     /// What this primary offers. `scope` is what the token of the pull allows.
-    #[doc(hidden)]
     pub fn offer(&self, cluster: ClusterId, scope: Scope, pull: &Pull) -> Offer {
         let offered = self.acls.offered(scope, &pull.secrets);
         let sent = offered.iter().filter(|_| pull.known.is_none());

@@ -21,7 +21,6 @@ type Filter<'a> = (Resource, Option<&'a str>);
 
 impl Query {
     /// Checks that `authorizer` may run this query. `guards_lists` is `acl.enable_key_list_policy`.
-    #[doc(hidden)]
     pub fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
         match self {
             Self::KvGet { key } | Self::Key { key } => authorizer.require(Key, Read, key),
@@ -43,7 +42,6 @@ impl Query {
     }
 
     /// The resources whose rules filter the result.
-    #[doc(hidden)]
     pub fn filters(&self) -> [Option<Filter<'_>>; 2] {
         let any = |resource| Some((resource, None));
         match self {
@@ -78,7 +76,6 @@ impl Query {
     }
 
     /// Whether the result for `authorizer` can differ from that without ACLs.
-    #[doc(hidden)]
     pub fn is_filtered_for(&self, authorizer: &Authorizer) -> bool {
         match self {
             Self::Txn(_) => authorizer.is_enforced(),
@@ -262,7 +259,6 @@ impl<'a> View<'a> {
 
 impl State {
     /// Runs a query for one caller.
-    #[doc(hidden)]
     pub fn answer_for(&self, query: &Query, view: &View<'_>) -> Answer {
         let Some(authorizer) = view.authorizer else {
             return self.answer(query);
@@ -316,7 +312,6 @@ impl State {
 
     /// The result of a transaction that `authorizer` may not run. Getting a hidden node, service or check
     /// fails as if there were none.
-    #[doc(hidden)]
     pub fn refuse_txn(&self, ops: &[TxnOp], authorizer: &Authorizer) -> Option<Applied> {
         let denials = self.denials(ops, authorizer).into_iter();
         let mut errors: Vec<_> = denials.map(|(at, why)| (at, why.to_string())).collect();

@@ -1,8 +1,8 @@
 //! Writes the state to a stream and reads it back, for raft's snapshots and for backups.
 //!
 //! The state is stored as sections, one per table, each in postcard. A [`Layout`] says which
-//! sections follow: the released formats have fixed lists, and the tagged layout starts with the
-//! tags of its sections.
+//! sections follow: the tagged layout starts with the tags of its sections, and older files have
+//! fixed lists.
 //!
 //! To store a new table, add it to `sections!` and to no fixed list. Never change the encoding of a
 //! released section; add a section beside it.
@@ -108,6 +108,11 @@ pub enum Layout {
 }
 
 impl Layout {
+    /// The version of the snapshots that are written, whose layout is tagged.
+    pub const SNAPSHOT_VERSION: u8 = 5;
+    /// The same for backups.
+    pub(super) const BACKUP_VERSION: u8 = 2;
+
     /// The layouts of raft's snapshots, from version 1.
     pub const SNAPSHOTS: &[Self] = {
         use Section::{
@@ -153,21 +158,6 @@ impl Layout {
             Self::Tagged,
         ]
     };
-
-    /// Returns the oldest of `versions` that has room for the state, and its number.
-    ///
-    /// Every server of the cluster can read that version, because a table stays unused until all
-    /// servers know the commands that fill it.
-    pub fn oldest(versions: &[Self], state: &State) -> (u8, Self) {
-        let used = used(state);
-        let fits = |(_, layout): &(u8, Self)| match layout {
-            Self::Fixed(sections) => used.iter().all(|section| sections.contains(section)),
-            Self::Tagged => true,
-        };
-        let mut numbered = (1..).zip(versions.iter().copied());
-        // The last version is always tagged, so one fits.
-        numbered.find(fits).unwrap_or((u8::MAX, Self::Tagged))
-    }
 
     /// Returns the layout of a version, if this build knows it.
     pub fn of(versions: &[Self], version: u16) -> Option<Self> {
@@ -258,10 +248,11 @@ mod tests {
     }
 
     #[test]
-    fn state_that_fits_no_fixed_layout_is_tagged_and_reads_back() {
+    fn written_versions_are_tagged_and_read_back() {
+        let layout = Layout::of(Layout::BACKUPS, Layout::BACKUP_VERSION.into()).unwrap();
+        let of_snapshots = Layout::of(Layout::SNAPSHOTS, Layout::SNAPSHOT_VERSION.into());
+        assert_eq!(of_snapshots, Some(layout));
         for state in states() {
-            let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
-            assert_eq!((version, layout), (2, Layout::Tagged), "it has removals");
             let bytes = encode(layout, &state);
             assert!(bytes.starts_with(b"\x0a\x02kv\x05nodes\x08removals\x09autopilot"));
             // A tiny buffer makes values span refills.

@@ -21,13 +21,11 @@ pub struct Expired {
 }
 
 impl State {
-    #[doc(hidden)]
     pub const fn enrolment(&self) -> &Enrolment {
         &self.enrolment
     }
 
     /// The digests of the operator's CAs that a node was given, if that is known.
-    #[doc(hidden)]
     pub fn server_cas_of(&self, name: &str) -> Option<&[Digest]> {
         self.given_cas
             .0
@@ -36,20 +34,17 @@ impl State {
     }
 
     /// The id of the node that has enrolled with this name, if that is known.
-    #[doc(hidden)]
     pub fn enrolled_id(&self, name: &str) -> Option<NodeId> {
         self.enrolled_ids.0.get(&name.to_lowercase()).copied()
     }
 
     /// The links between node CAs by the time of their signer's creation, the latest first.
-    #[doc(hidden)]
     pub fn ca_links(&self) -> impl Iterator<Item = (&u64, &Vec<u8>)> {
         self.ca_links.0.iter().rev()
     }
 
     /// Whether a member is a client whose name was revoked, or has passed to another machine. One that
     /// is in the catalog may be the enrolled machine with a new id, which only its key could register.
-    #[doc(hidden)]
     pub fn has_lost_name(&self, says: &Announcement) -> bool {
         let (name, id) = (says.name.as_str(), says.node_id);
         let is_taken = || self.enrolled_id(name).is_some_and(|it| it != id);
@@ -61,7 +56,7 @@ impl State {
     /// that was already on its way can follow the revocation in the log.
     pub(crate) fn check_not_revoked(&self, node: &NodeInfo) -> Result<(), String> {
         let name = node.name.as_str();
-        // Servers before 0.6 lack this rule, and only a cluster without them records its version.
+        // Entries that precede the first recorded version were applied without this rule, and must be again.
         if self.version.is_none() || self.has_node(name) {
             return Ok(());
         }
@@ -76,7 +71,6 @@ impl State {
     }
 
     /// A state with these records, for tests.
-    #[doc(hidden)]
     pub fn with_records(records: impl IntoIterator<Item = Record>) -> Self {
         let mut state = Self::default();
         for record in records {
@@ -236,7 +230,6 @@ impl State {
     }
 
     /// What has expired by `now_ms`. The record of a node in the catalog stays.
-    #[doc(hidden)]
     pub fn expired_enrolment(&self, now_ms: u64) -> Expired {
         let it = &self.enrolment;
         let stale = |class| it.oldest(class).take_while(|it| it.is_stale(now_ms));

@@ -39,7 +39,6 @@ pub enum ContactStatus {
 pub(crate) struct Contacts(#[serde(with = "crate::map")] pub(super) OrdMap<String, Contact>);
 
 impl State {
-    #[doc(hidden)]
     pub fn contact(&self, name: &str) -> Option<&Contact> {
         self.contacts.0.get(&name.to_lowercase())
     }

@@ -45,12 +45,10 @@ pub const CAS_MAX: usize = 8;
 /// How many proofs a record remembers. A node renews every two days, and proofs last one at most.
 const PROOFS_MAX: usize = 8;
 
-/// From this cluster version on, the record of a node that renews by its key does not expire, and a new
-/// join token can change a node's grants.
-pub const SINCE_0_7: Version = Version::new(0, 7);
+/// From this recorded version on, the record of a node that renews by its key does not expire.
+const SINCE_0_7: Version = Version::new(0, 7);
 
-/// From this cluster version on, the state holds each node's last [`Contact`] and the [`CaLinks`], and the
-/// leader decides when the record of a lasting token expires.
+/// From this recorded version on, the leader decides when the record of a lasting token expires.
 pub const SINCE_0_8: Version = Version::new(0, 8);
 
 /// The refusal of a node that has only its key, and no record.
@@ -129,18 +127,17 @@ pub enum Change {
     DeleteToken(Digest),
     Revoke(String),
     Forget(String),
-    /// Since version 0.4.
+    /// An admission that also deletes the records that it replaces.
     Replace(Box<Replacement>),
-    /// Like `AddToken`, with rights for the nodes that it admits. Since version 0.4.
+    /// Like `AddToken`, with rights for the nodes that it admits.
     AddGrantingToken(Digest, JoinToken, NodeRights),
-    /// Like `Replace`, with the node's id. Since version 0.5.
+    /// Like `Replace`, with the node's id.
     ReplaceWithId(Box<Replacement>, NodeId),
-    /// Like `Forget`, unless the record is revoked, or has passed to a node with another id. Since
-    /// version 0.5.
+    /// Like `Forget`, unless the record is revoked, or has passed to a node with another id.
     ForgetWithId(String, NodeId),
-    /// Like `ReplaceWithId`, with what the leader has seen of the node. Since version 0.8.
+    /// Like `ReplaceWithId`, with what the leader has seen of the node.
     ReplaceWithContact(Box<Replacement>, NodeId, Contact),
-    /// Adds one of the [`CaLinks`]. Since version 0.8.
+    /// Adds one of the [`CaLinks`].
     LinkCa {
         signer_created_ms: u64,
         certificate: Vec<u8>,
@@ -151,15 +148,12 @@ pub enum Change {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnrolmentCommand {
     /// A time that has certainly passed. Whatever had expired by then is deleted.
-    #[doc(hidden)]
     pub now_ms: u64,
-    #[doc(hidden)]
     pub change: Box<Change>,
 }
 
 impl EnrolmentCommand {
     /// The node that this admits or renews, if it does.
-    #[doc(hidden)]
     pub fn admitted(&self) -> Option<&NodeName> {
         let record = &self.change.admission()?.record;
         (!record.is_revoked).then_some(&record.name)

@@ -51,13 +51,6 @@ impl Method {
         self.rule()?.0.strip_prefix(GROUP)?.split(ZONE).next()
     }
 
-    /// Version 0.3 lets a new key take a name over only if the methods are equal, and writes no id.
-    pub fn drop_rule_id(&mut self) {
-        if let Some((claims, _)) = self.rule() {
-            *self = Self::Platform(claims.to_owned());
-        }
-    }
-
     /// How `secure-join list` shows it.
     pub fn describe(&self) -> &str {
         match self {

@@ -19,7 +19,6 @@ pub(crate) struct Granted {
 
 impl State {
     /// The rights that join tokens give the node of a record, which `basis` is about to write.
-    #[doc(hidden)]
     pub fn granted(&self, record: &Record, basis: Basis) -> Option<&NodeRights> {
         let former = self.enrolment.record(record.name.as_str());
         let former = former.filter(|_| !matches!(basis, Basis::JoinToken(_)));
@@ -27,7 +26,6 @@ impl State {
     }
 
     /// The rights that a join token grants.
-    #[doc(hidden)]
     pub fn granted_by(&self, digest: &Digest) -> Option<&NodeRights> {
         self.granted.tokens.get(digest)
     }

@@ -27,7 +27,6 @@ impl State {
     }
 
     /// The token of the query that serves this name, if it has one.
-    #[doc(hidden)]
     pub fn token_of_query(&self, name: &str) -> Option<Secret> {
         let token = self.resolve_query(name)?.token;
         (!token.expose().is_empty()).then_some(token)

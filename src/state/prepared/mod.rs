@@ -22,15 +22,15 @@ use quorate_base::types::SessionId;
 
 /// A change of the prepared queries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PreparedCommand(#[doc(hidden)] pub PreparedWrite);
+pub struct PreparedCommand(pub PreparedWrite);
 
 /// A read of the prepared queries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PreparedRequest(#[doc(hidden)] pub PreparedRead);
+pub struct PreparedRequest(pub PreparedRead);
 
 /// The result of a [`PreparedRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PreparedAnswer(#[doc(hidden)] pub Result<PreparedFound, String>);
+pub struct PreparedAnswer(pub Result<PreparedFound, String>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PreparedWrite {
@@ -176,7 +176,6 @@ impl State {
     }
 
     /// The query that serves this id or name. A template is filled in.
-    #[doc(hidden)]
     pub fn resolve_query(&self, name: &str) -> Option<PreparedQuery> {
         self.prepared.resolve(name).ok()?
     }
@@ -233,7 +232,6 @@ impl State {
         }
     }
 
-    #[doc(hidden)]
     pub fn read_prepared(&self, read: &PreparedRead) -> Result<PreparedFound, String> {
         let mut found = PreparedFound::default();
         match read {

@@ -111,11 +111,11 @@ async fn waiting_query_with_an_unknown_token_is_not_retried() {
     let world = World::new();
     let _server = server(&world, "deny").await;
     let client = client(&world, 2, &[]).await;
-    let before = client.requests_to_servers().await;
+    let before = client.requests_to_servers_with(ROOT).await;
     let reply = get(&client, "unknown", "kv/k?index=99999&wait=10m").await;
     assert_eq!((reply.status, reply.text.as_str()), (403, "ACL not found"));
     // The agent's own work may add a few requests.
-    let requests = client.requests_to_servers().await - before;
+    let requests = client.requests_to_servers_with(ROOT).await - before;
     assert!(requests < 10, "{requests}");
 }
 

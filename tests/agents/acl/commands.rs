@@ -11,7 +11,7 @@ use super::{ROOT, Token, acl, get, put, send, server};
 use crate::support::{Agent, Output, World, quorate_with};
 
 /// Runs a command whose arguments are separated by `|`.
-pub(super) async fn run(agent: &Agent, token: &str, line: &str) -> Output {
+pub(crate) async fn run(agent: &Agent, token: &str, line: &str) -> Output {
     let env = [
         ("CONSUL_HTTP_ADDR", agent.url("")),
         ("CONSUL_HTTP_TOKEN", token.to_owned()),
@@ -20,7 +20,7 @@ pub(super) async fn run(agent: &Agent, token: &str, line: &str) -> Output {
     quorate_with(&line.split('|').collect::<Vec<_>>(), env.into()).await
 }
 
-pub(super) async fn output(agent: &Agent, token: &str, line: &str) -> String {
+pub(crate) async fn output(agent: &Agent, token: &str, line: &str) -> String {
     let output = run(agent, token, line).await;
     assert_eq!(output.code, Some(0), "{line}: {}", output.stderr);
     output.stdout

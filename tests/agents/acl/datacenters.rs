@@ -306,6 +306,7 @@ async fn leader_without_the_settings_uses_the_primary_and_down_policy_of_its_clu
     let kept = Token::create(&right, "key_prefix * write").await;
     let join = format!("-retry-join={}", world.addr(2));
     let wrong = world.agent(3, &["-server", "-datacenter=dc2", &join, &acl("deny", "")]);
+    super::admit(&right, &wrong).await;
     wrong.led().await;
     warns(&wrong, "its cluster uses dc1 with down_policy deny").await;
     eventually("the other server is made the leader", || async {
@@ -331,8 +332,10 @@ async fn leader_with_a_misspelt_primary_passes_revocations_on_while_a_voter_is_d
     let revoked = Token::create(&secondary, "key_prefix * write").await;
     let (join, acl) = (format!("-retry-join={}", world.addr(1)), acl("deny", ""));
     let mut second = world.agent(2, &["-server", &join, &acl]);
+    super::admit(&first, &second).await;
     let misspelt = "-hcl=primary_datacenter = \"dcx\"";
     let wrong = world.agent(3, &["-server", &join, &acl, misspelt]);
+    super::admit(&first, &wrong).await;
     let id = eventually("all three vote", || async {
         let listed = get(&first, ROOT, "operator/raft/configuration").await.text;
         let listed: Value = serde_json::from_str(&listed).ok()?;

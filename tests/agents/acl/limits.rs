@@ -208,7 +208,8 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     ];
     let [first, second] = [1, 2].map(|n| start(n, 1_500_000_000, &founding));
     ready(&first).await;
-    let _third = start(3, 1_000_000_000, &[]);
+    let third = start(3, 1_000_000_000, &[]);
+    admit(&first, &third).await;
     let small = || warning(&first, ROOT, "quota-above-memory");
     let unaudited = eventually("a warning", || warning(&first, ROOT, "audit-lines-lost")).await;
     assert!(
@@ -255,7 +256,7 @@ async fn restore_that_deletes_its_own_token_warns_of_the_quota_only() {
     }
     let file = world.path("backup.snap").display().to_string();
     run(&server, &["snapshot", "save", &file]).await;
-    run(&server, &["kv", "delete", "-recurse", ""]).await;
+    run(&server, &["kv", "delete", "-recurse", "/"]).await;
     let rights = json!({"Policies": [{"Name": "global-management"}]});
     let later = send(&server, ROOT, "PUT", "acl/token", &rights)
         .await

@@ -2,7 +2,7 @@
 
 mod agents;
 mod audit;
-pub(super) mod commands;
+pub(crate) mod commands;
 mod datacenters;
 mod elections;
 mod gaps;
@@ -12,6 +12,7 @@ mod objects;
 mod queries;
 mod reads;
 mod replay;
+mod strangers;
 mod upgrade;
 
 use serde_json::{Value, json};
@@ -45,6 +46,15 @@ async fn client(world: &World, n: u8, flags: &[&str]) -> Agent {
     let client = world.agent(n, &[&[world.list([1])[0].as_str()], flags].concat());
     client.led().await;
     client
+}
+
+/// Lets a new server into the cluster of `server`, as an operator does.
+async fn admit(server: &Agent, new: &Agent) {
+    let path = format!("agent/join/{}", new.addr());
+    eventually("the new server has started", || async {
+        (send(server, ROOT, "PUT", &path, &Value::Null).await.status == 200).then_some(())
+    })
+    .await;
 }
 
 #[derive(Debug)]

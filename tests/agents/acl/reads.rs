@@ -134,10 +134,10 @@ async fn dns_uses_its_token_and_fails_with_an_unknown_one() {
     register(&server, "ext", "web", "web").await;
     let token = Token::create(&server, "node ext read; service web read").await;
     for (secret, code) in [
-        ("", ResponseCode::NXDomain),
+        ("", ResponseCode::Refused),
         (&token.secret, ResponseCode::NoError),
-        ("unknown", ResponseCode::ServFail),
-        ("", ResponseCode::NXDomain),
+        ("unknown", ResponseCode::Refused),
+        ("", ResponseCode::Refused),
     ] {
         put(&server, "agent/token/dns", json!({"Token": secret})).await;
         for name in ["web.service.consul.", "ext.node.consul."] {

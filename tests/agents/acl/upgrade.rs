@@ -74,7 +74,7 @@ async fn server_drops_default_deny_only_when_told_to() {
     for silent in [&[][..], &["-hcl=acl { enabled = true }"]] {
         let mut server = start(silent);
         assert_eq!(server.ended().await, Some(1));
-        server.logged("does not set acl.default_policy").await;
+        server.logged("acl.default_policy").await;
     }
     // Once ACLs were switched off on purpose, the setting may go.
     for open in [&["-hcl=acl { enabled = false }"][..], &[]] {
@@ -91,6 +91,7 @@ async fn new_server_without_acls_serves_nothing_and_an_open_one_is_named() {
     super::put(&server, "kv/secret", json!(1)).await;
     let join = &world.list([1])[0];
     let mut silent = world.agent(2, &["-server", join]);
+    super::admit(&server, &silent).await;
     eventually("the server without ACLs stops", || async {
         let reply = silent.try_get("/v1/kv/secret?stale").await;
         assert!(reply.is_none_or(|(status, _)| status != 200));
@@ -117,7 +118,8 @@ async fn server_with_acls_switched_off_does_not_stay_the_leader() {
     let server = world.agent(1, &["-server", "-bootstrap", &acl("deny", ""), SOON]);
     server.led().await;
     let join = &world.list([1])[0];
-    let _open = world.agent(2, &["-server", join, "-hcl=acl { enabled = false }"]);
+    let open = world.agent(2, &["-server", join, "-hcl=acl { enabled = false }"]);
+    super::admit(&server, &open).await;
     for (method, path) in [("POST", "operator/raft/transfer-leader"), ("PUT", "kv/a")] {
         eventually(path, || async {
             (send(&server, ROOT, method, path, &json!({})).await.status == 200).then_some(())

@@ -6,9 +6,9 @@ use super::{WEB, warns, web_is};
 use crate::support::imds::Imds;
 use crate::support::{Agent, World, eventually, quorate, throughout};
 
-pub(in crate::agents) const IN_AWS: &str = r#"-hcl=cloud { enabled = true provider = "aws" }"#;
+pub(crate) const IN_AWS: &str = r#"-hcl=cloud { enabled = true provider = "aws" }"#;
 
-pub(in crate::agents) fn env(imds: &Imds) -> Vec<(String, String)> {
+pub(crate) fn env(imds: &Imds) -> Vec<(String, String)> {
     let (name, value) = imds.variable();
     vec![(name.to_owned(), value.to_owned())]
 }

@@ -1,7 +1,7 @@
 //! Agents that know their place, and providers that are programs.
 
 #[cfg(feature = "aws")]
-pub(super) mod aws;
+pub(crate) mod aws;
 mod plugin_calls;
 mod plugins;
 mod protocol;
@@ -15,7 +15,7 @@ use crate::support::{Agent, STEADY, World, eventually, ready, vote};
 const WEB: &str = r#"-hcl=service { name = "web" }"#;
 
 /// The addresses of the service `web`; `None` without an answer.
-pub(super) async fn web_at(agent: &Agent) -> Option<BTreeSet<String>> {
+pub(crate) async fn web_at(agent: &Agent) -> Option<BTreeSet<String>> {
     let answer = ask(agent.addr(), "web.service.consul.").await?;
     Some(
         answer
@@ -27,7 +27,7 @@ pub(super) async fn web_at(agent: &Agent) -> Option<BTreeSet<String>> {
 }
 
 /// Waits until `web` resolves to exactly these agents.
-pub(super) async fn web_is(at: &Agent, agents: &[&Agent]) {
+pub(crate) async fn web_is(at: &Agent, agents: &[&Agent]) {
     let expected: BTreeSet<_> = agents.iter().map(|it| it.addr().to_string()).collect();
     eventually(&format!("web resolves to {expected:?}"), || async {
         (web_at(at).await? == expected).then_some(())

@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use quorate_providers::plugins::{check, load, names};
+use quorate_providers::internal::plugins::{check, load, names};
+use quorate_providers::internal::{FakeDns, SystemExec, redact};
 use quorate_providers::{
-    Answer, Environment, FakeDns, Io, Kind, Limits, Query, ResolveError, Retry, SystemExec, redact,
-    resolve,
+    Answer, Environment, Io, Kind, Limits, Query, ResolveError, Retry, resolve,
 };
 
 const QUERY: &str = r#"provider=scripted site=a pin="hu\"sh-7""#;
@@ -51,7 +51,7 @@ fn described_keys_are_checked_and_their_secrets_hidden() {
     ] {
         load(&folder(), text).unwrap();
     }
-    let all = quorate_providers::providers();
+    let all = quorate_providers::internal::providers();
     assert_eq!(all.last().unwrap().name(), "scripted");
 }
 

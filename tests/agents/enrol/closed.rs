@@ -51,7 +51,7 @@ async fn new_client_without_the_right_to_dns_never_answers_with_its_token() {
     eventually("the name is hidden", || async {
         let answer = dns::ask(client.addr(), "consul.service.consul.").await?;
         assert!(answer.answers.is_empty(), "{answer:?}");
-        (answer.metadata.response_code == hickory_proto::op::ResponseCode::NXDomain).then_some(())
+        (answer.metadata.response_code == hickory_proto::op::ResponseCode::Refused).then_some(())
     })
     .await;
 }

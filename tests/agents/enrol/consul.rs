@@ -167,7 +167,7 @@ async fn login_writes_a_token_that_logout_deletes() {
 
 impl Secured {
     /// Creates an auth method that gives a service identity.
-    pub(super) async fn bind(&self, kind: &str, config: Value, name: &str) {
+    pub(crate) async fn bind(&self, kind: &str, config: Value, name: &str) {
         let method = json!({"Name": "method", "Type": kind, "Config": config});
         self.put("/v1/acl/auth-method", &method).await;
         let rule = json!({"AuthMethod": "method", "BindType": "service", "BindName": name});
@@ -175,7 +175,7 @@ impl Secured {
     }
 
     /// Logs in, and returns the service of the token, or the error.
-    pub(super) async fn login(&self, more: &[&str]) -> Result<String, String> {
+    pub(crate) async fn login(&self, more: &[&str]) -> Result<String, String> {
         let sink = self.world.path("sink");
         let words = [
             "login",

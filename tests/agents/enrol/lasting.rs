@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use super::secret::init;
 use super::*;
-use crate::support::{Clock, our_program, quorate_with, within};
+use crate::support::{Clock, quorate_with, within};
 
-pub(super) const CLOUD: &str = "-hcl=cloud { enabled = true }";
+pub(crate) const CLOUD: &str = "-hcl=cloud { enabled = true }";
 const API_TOKEN: &str = "never-shown";
 
 /// A secret file and the rules of its groups. Its agents run a year after the tokens were created.
-pub(super) struct Site {
+pub(crate) struct Site {
     server: Option<Agent>,
-    pub(super) world: World,
+    pub(crate) world: World,
     secret: String,
-    pub(super) root: String,
+    pub(crate) root: String,
     /// The environment of the agents, with their clock.
-    pub(super) env: Env,
+    pub(crate) env: Env,
 }
 
 impl Site {
-    pub(super) async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let world = World::new();
         let (secret, _) = init(&world, "cluster.secret").await;
         std::fs::create_dir(world.path("rules")).unwrap();
@@ -36,7 +36,7 @@ impl Site {
     }
 
     /// Creates or replaces a group's token and rule, and returns the flag for its clients.
-    pub(super) async fn group(&self, name: &str, condition: &str) -> String {
+    pub(crate) async fn group(&self, name: &str, condition: &str) -> String {
         let path = self.world.path(&format!("{name}.token"));
         let words = [
             "secure-join",
@@ -61,11 +61,11 @@ impl Site {
     }
 
     /// The condition that admits all of this test's addresses.
-    pub(super) fn network(&self) -> String {
+    pub(crate) fn network(&self) -> String {
         format!("-network={}/24", self.world.addr(1))
     }
 
-    pub(super) async fn start(&mut self, more: &[&str]) {
+    pub(crate) async fn start(&mut self, more: &[&str]) {
         let show = ["secure-join", "show", "management-token", &self.secret];
         self.root = quorate(&show, None).await.stdout.trim().into();
         let rules = self.world.path("rules");
@@ -82,7 +82,7 @@ impl Site {
     }
 
     /// Restarts the server with a clock that has gone on for some days, as have those of later agents.
-    pub(super) async fn skip_days(&mut self, days: i64) {
+    pub(crate) async fn skip_days(&mut self, days: i64) {
         self.server.take().unwrap().kill().await;
         // Otherwise the server would doubt the jump for a day.
         std::fs::remove_file(self.world.path("data-1/last-seen.record")).unwrap();
@@ -90,26 +90,26 @@ impl Site {
         self.start(&[]).await;
     }
 
-    pub(super) const fn server(&self) -> &Agent {
+    pub(crate) const fn server(&self) -> &Agent {
         self.server.as_ref().unwrap()
     }
 
-    pub(super) fn agent(&self, n: u8, flags: &[&str]) -> Agent {
+    pub(crate) fn agent(&self, n: u8, flags: &[&str]) -> Agent {
         self.world.agent_in(n, flags, self.env.clone())
     }
 
-    pub(super) fn client(&self, n: u8, more: &[&str]) -> Agent {
+    pub(crate) fn client(&self, n: u8, more: &[&str]) -> Agent {
         let join = self.world.list([1]).concat();
         self.agent(n, &[&[join.as_str()], more].concat())
     }
 
-    pub(super) async fn get(&self, path: &str) -> Value {
+    pub(crate) async fn get(&self, path: &str) -> Value {
         self.server()
             .get_json(&format!("/v1/{path}?token={}", self.root))
             .await
     }
 
-    pub(super) async fn try_run(&self, words: &[&str]) -> Output {
+    pub(crate) async fn try_run(&self, words: &[&str]) -> Output {
         let variables = [
             env("CONSUL_HTTP_ADDR", &self.server().url("")),
             env("CONSUL_HTTP_TOKEN", &self.root),
@@ -117,14 +117,14 @@ impl Site {
         quorate_with(words, variables.concat()).await
     }
 
-    pub(super) async fn run(&self, words: &[&str]) -> Output {
+    pub(crate) async fn run(&self, words: &[&str]) -> Output {
         let output = self.try_run(words).await;
         assert_eq!(output.code, Some(0), "{output:?}");
         output
     }
 
     /// Waits until the server has a warning, or no longer has it.
-    pub(super) async fn warns(&self, code: &str, is_raised: bool) {
+    pub(crate) async fn warns(&self, code: &str, is_raised: bool) {
         eventually(&format!("{code} is raised: {is_raised}"), || async {
             let warnings = self.get("agent/why").await["Warnings"].to_string();
             (warnings.contains(code) == is_raised).then_some(())
@@ -133,7 +133,7 @@ impl Site {
     }
 
     /// Waits until the server has a warning with this code and these words, and returns it.
-    pub(super) async fn warning(&self, code: &str, words: &str) -> String {
+    pub(crate) async fn warning(&self, code: &str, words: &str) -> String {
         eventually(&format!("{code} says {words:?}"), || async {
             let why = self.get("agent/why").await;
             let mut warnings = why["Warnings"].as_array()?.iter();
@@ -146,7 +146,7 @@ impl Site {
     }
 
     /// Starts a client, and waits until the server gives this cause for refusing it.
-    pub(super) async fn refuses(&self, n: u8, flags: &[&str], cause: &str) -> Agent {
+    pub(crate) async fn refuses(&self, n: u8, flags: &[&str], cause: &str) -> Agent {
         let client = self.client(n, flags);
         eventually(&format!("the server says {cause:?}"), || async {
             let why = self.get("agent/why").await.to_string();
@@ -156,7 +156,7 @@ impl Site {
         client
     }
 
-    pub(super) async fn places(&self, node: &str, instance: &str, zone: &str) {
+    pub(crate) async fn places(&self, node: &str, instance: &str, zone: &str) {
         eventually(&format!("{node} is {instance} in {zone}"), || async {
             let node = self.get(&format!("catalog/node/{node}")).await;
             let meta = &node["Node"]["Meta"];
@@ -166,7 +166,7 @@ impl Site {
     }
 
     /// Checks that the client `n2`, which was just listed, gets in and learns its place.
-    pub(super) async fn admits(&self, client: &Agent, instance: &str, zone: &str) {
+    pub(crate) async fn admits(&self, client: &Agent, instance: &str, zone: &str) {
         let enrolled =
             tokio::time::timeout(Duration::from_secs(10), client.logged("agent: enrolled"));
         enrolled.await.expect("an enrolment within 10 s");
@@ -174,7 +174,7 @@ impl Site {
     }
 
     /// Checks that the client `n2`, which was just terminated, leaves the catalog.
-    pub(super) async fn removes(&self) {
+    pub(crate) async fn removes(&self) {
         within(Duration::from_secs(90), "n2 is removed", || async {
             self.get("catalog/node/n2").await.is_null().then_some(())
         })
@@ -184,16 +184,16 @@ impl Site {
 
 /// A stand-in for Hetzner's API.
 #[derive(Default)]
-pub(super) struct Hetzner {
+pub(crate) struct Hetzner {
     /// By their label.
-    pub(super) servers: Vec<(&'static str, Value)>,
+    pub(crate) servers: Vec<(&'static str, Value)>,
     calls: usize,
-    pub(super) is_down: bool,
+    pub(crate) is_down: bool,
 }
 
 impl Hetzner {
     /// Also returns its provider string, which ends before the label.
-    pub(super) async fn start() -> (Arc<Mutex<Self>>, String) {
+    pub(crate) async fn start() -> (Arc<Mutex<Self>>, String) {
         let shared = Arc::new(Mutex::new(Self::default()));
         let api = Arc::clone(&shared);
         let addr = mock(move |_, _, query| api.lock().unwrap().list(query)).await;
@@ -217,7 +217,7 @@ impl Hetzner {
     }
 
     /// Lists the machine with the id and address `n`, in place of an earlier entry.
-    pub(super) fn set(&mut self, world: &World, n: u8, label: &'static str, status: &str) {
+    pub(crate) fn set(&mut self, world: &World, n: u8, label: &'static str, status: &str) {
         self.servers.retain(|(_, server)| server["id"] != n);
         let server = json!({
             "id": n, "name": format!("vm-{n}"), "status": status, "location": {"name": format!("fsn{n}")},
@@ -431,45 +431,6 @@ async fn records_follow_two_disks_that_swap_their_machines() {
     });
     site.places("n2", "3", "fsn3").await;
     site.places("n3", "2", "fsn2").await;
-}
-
-#[tokio::test]
-#[ignore = "needs root to give the agent another boot id"]
-async fn record_follows_a_disk_to_a_new_machine_at_the_same_address_by_root() {
-    let mut site = Site::new().await;
-    let (api, query) = Hetzner::start().await;
-    api.lock().unwrap().set(&site.world, 2, "web", "running");
-    let token = site.group("web", &format!("-machines={query}web")).await;
-    site.start(&[]).await;
-    let mut client = site.client(2, &[&token, CLOUD]);
-    site.places("n2", "2", "fsn2").await;
-    client.kill().await;
-
-    api.lock().unwrap().servers[0].1["id"] = json!(77);
-    let boot_id = site.world.write("boot_id", "another");
-    let script = r#"mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@""#;
-    let words = [
-        "unshare",
-        "-m",
-        "sh",
-        "-c",
-        script,
-        boot_id.to_str().unwrap(),
-        our_program(),
-    ];
-    let flags = [
-        site.world.flags(2),
-        site.world.list([1]),
-        vec![token, CLOUD.to_owned()],
-    ]
-    .concat();
-    let _client = Agent::launch(
-        words.map(String::from).into(),
-        site.world.addr(2),
-        flags,
-        site.env.clone(),
-    );
-    site.places("n2", "77", "fsn2").await;
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ mod disaster;
 mod first_requests;
 mod grants;
 mod keys;
-mod lasting;
+pub(crate) mod lasting;
 mod life;
 mod mistakes;
 mod pages;
@@ -22,8 +22,7 @@ mod returning;
 mod reviews;
 mod rights;
 mod rotation;
-pub(super) mod secret;
-mod stand_ins;
+pub(crate) mod secret;
 #[cfg(feature = "aws")]
 mod terminated;
 mod tokens;
@@ -40,25 +39,25 @@ use serde_json::{Value, json};
 use crate::agents::tls::{Pki, flag};
 use crate::support::{Agent, Output, STEADY, World, eventually, quorate};
 
-const ROOT: &str = "0f0e0d0c-0b0a-4908-8706-050403020100";
+pub(crate) const ROOT: &str = "0f0e0d0c-0b0a-4908-8706-050403020100";
 const GOSSIP_KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 /// Retries soon, so that a test does not wait for the backoff.
-const EAGER: &str = "-retry-interval=500ms";
+pub(crate) const EAGER: &str = "-retry-interval=500ms";
 
-type Env = Vec<(String, String)>;
+pub(crate) type Env = Vec<(String, String)>;
 
-fn env(name: &str, value: &str) -> Env {
+pub(crate) fn env(name: &str, value: &str) -> Env {
     vec![(name.to_owned(), value.to_owned())]
 }
 
-struct Secured {
-    servers: Vec<Agent>,
-    world: World,
+pub(crate) struct Secured {
+    pub(crate) servers: Vec<Agent>,
+    pub(crate) world: World,
 }
 
 impl Secured {
     /// Starts servers with these further settings, and waits until they are ready.
-    async fn start(world: World, count: u8, settings: &str) -> Self {
+    pub(crate) async fn start(world: World, count: u8, settings: &str) -> Self {
         let pki = Pki::new(&world, "pki");
         let common = format!(
             "encrypt = \"{GOSSIP_KEY}\"\n{settings}\nacl {{\n enabled = true\n \
@@ -81,13 +80,13 @@ impl Secured {
     }
 
     /// The setting with the public CA certificate.
-    fn trust(&self) -> String {
+    pub(crate) fn trust(&self) -> String {
         let ca = self.ca().display().to_string();
         format!("-hcl=tls {{ defaults {{ ca_file = {ca:?} }} }}")
     }
 
     /// Starts the n-th agent as a client that knows the addresses of the servers.
-    fn client(&self, n: u8, more: &[&str], env: Env) -> Agent {
+    pub(crate) fn client(&self, n: u8, more: &[&str], env: Env) -> Agent {
         let join = |server: &Agent| format!("-retry-join={}", server.addr());
         let join: Vec<String> = self.servers.iter().map(join).collect();
         let flags = join.iter().map(String::as_str).chain([EAGER]);
@@ -108,19 +107,19 @@ impl Secured {
     }
 
     /// Runs a command with the management token, and returns its output.
-    async fn run(&self, words: &[&str]) -> String {
+    pub(crate) async fn run(&self, words: &[&str]) -> String {
         let output = self.try_run(words).await;
         assert_eq!(output.code, Some(0), "{output:?}");
         output.stdout.trim().to_owned()
     }
 
-    async fn get(&self, path: &str) -> Value {
+    pub(crate) async fn get(&self, path: &str) -> Value {
         self.servers[0]
             .get_json(&format!("{path}?token={ROOT}"))
             .await
     }
 
-    async fn put(&self, path: &str, body: &Value) -> Value {
+    pub(crate) async fn put(&self, path: &str, body: &Value) -> Value {
         let path = format!("{path}?token={ROOT}");
         let (status, text) = self.servers[0].put(&path, &body.to_string()).await;
         assert_eq!(status, 200, "{text}");
@@ -129,7 +128,7 @@ impl Secured {
 
     /// Waits until the client has registered itself, which takes all that it got. Only the client
     /// writes `consul-version` into its node's metadata.
-    async fn admits(&self, client: &Agent, name: &str) {
+    pub(crate) async fn admits(&self, client: &Agent, name: &str) {
         says(client, "ready", "").await;
         let path = format!("/v1/catalog/node/{name}");
         eventually(&format!("{name} has registered itself"), || async {
@@ -139,7 +138,7 @@ impl Secured {
         .await;
     }
 
-    async fn records(&self) -> Vec<Value> {
+    pub(crate) async fn records(&self) -> Vec<Value> {
         self.get("/v1/secure-join/nodes")
             .await
             .as_array()
@@ -149,7 +148,7 @@ impl Secured {
 }
 
 /// Waits until the agent gives this code, and has logged these words.
-async fn says(agent: &Agent, code: &str, words: &str) {
+pub(crate) async fn says(agent: &Agent, code: &str, words: &str) {
     eventually(&format!("{} says {code}", agent.addr()), || async {
         let (_, body) = agent.try_get("/v1/agent/why").await?;
         (serde_json::from_str::<Value>(&body).ok()?["Code"] == code).then_some(())
@@ -187,7 +186,7 @@ impl Signer {
 
 /// Serves HTTP on loopback, and returns the address. `respond` gets that address, the path and the
 /// query's parameters. The responses carry the headers of Google's and Amazon's metadata services.
-async fn mock(
+pub(crate) async fn mock(
     respond: impl Fn(&str, &str, &Value) -> Option<String> + Clone + Send + Sync + 'static,
 ) -> String {
     use axum::extract::Query;

@@ -103,9 +103,9 @@ async fn step_that_comes_too_early_is_refused_and_steps_can_be_undone() {
     refuses(&cluster, "add", &other, "no server runs with this file").await;
     let first = cluster.run(&["secure-join", "status"]).await;
     let needs_restart = async |cluster: &Secured| {
-        cluster.run(&["reload"]).await;
-        let why = cluster.get("/v1/agent/why").await;
-        why.to_string().contains("restart-needed")
+        let path = format!("/v1/agent/reload?token={ROOT}");
+        let (_, error) = cluster.servers[0].put(&path, "").await;
+        error.contains("restart the agent")
     };
     assert!(!needs_restart(&cluster).await);
     cluster.run(&["secure-join", "rotate", "add", &file]).await;

@@ -247,7 +247,7 @@ async fn page_leads_from_one_secret_to_a_service_in_dns() {
 }
 
 #[tokio::test]
-async fn client_that_was_open_before_warns_and_stays_open() {
+async fn client_that_was_open_before_takes_the_servers_policy() {
     let cluster = Secured::start(World::new(), 1, "secure_join { allow_tokens = true }").await;
     let token = cluster.run(&["secure-join", "token", "create"]).await;
     let mut client = cluster.client(2, &[&format!("-join-token={token}")], Env::new());
@@ -263,8 +263,10 @@ async fn client_that_was_open_before_warns_and_stays_open() {
         std::fs::remove_file(cluster.world.path("data-2").join(name)).unwrap();
     }
     client.restart();
-    client.logged("acl-api-open").await;
-    assert_eq!(client.get("/v1/agent/self").await.0, 200);
+    eventually("the API needs a token", || async {
+        (client.try_get("/v1/agent/self").await?.0 == 403).then_some(())
+    })
+    .await;
 }
 
 /// Creates a secret file, and returns its path and the digest of its CA.
@@ -334,6 +336,9 @@ async fn server_with_another_secret_file_is_told_to_compare_the_files() {
 async fn restart_with_file(world: &World, server: &mut Agent, path: &str) -> String {
     server.kill().await;
     std::fs::copy(path, world.path("cluster.secret")).unwrap();
+    // The server would refuse an unrelated file, and name this way out.
+    let n = server.addr().octets()[3];
+    std::fs::remove_file(world.path(&format!("data-{n}/secret-history.record"))).unwrap();
     server.restart();
     let shown = quorate(&["secure-join", "show", "management-token", path], None).await;
     shown.stdout.trim().to_owned()

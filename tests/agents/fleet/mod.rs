@@ -16,7 +16,7 @@ use crate::agents::serving::dns;
 use crate::support::{Agent, Net, Output, SOON, World, eventually, quorate, quorate_with, ready};
 
 /// The number of machines. Each datacenter has half of them.
-pub(super) const HOSTS: u8 = 100;
+pub(crate) const HOSTS: u8 = 100;
 /// Within a datacenter, the client that stays. The numbers below it are for servers.
 const STEADY_CLIENT: u8 = 7;
 /// Within a datacenter, the clients that come and go. Their names and addresses are reused.
@@ -33,7 +33,7 @@ struct Template {
 
 /// The machines of the datacenters 0 and 1, which are called `dc1` and `dc2`.
 #[derive(Debug)]
-pub(super) struct Fleet {
+pub(crate) struct Fleet {
     world: World,
     /// Without a network of their own, the machines share loopback and cannot vanish.
     net: Option<Net>,
@@ -43,11 +43,11 @@ pub(super) struct Fleet {
 }
 
 /// The servers of each datacenter, the oldest first.
-pub(super) type Servers = [Vec<Agent>; 2];
+pub(crate) type Servers = [Vec<Agent>; 2];
 
 /// The client of a datacenter that nobody touches. It has the service `web`, and a session.
 #[derive(Debug)]
-pub(super) struct Steady {
+pub(crate) struct Steady {
     client: Agent,
     session: String,
 }
@@ -64,7 +64,7 @@ fn other_service(dc: usize) -> String {
 
 impl Fleet {
     /// Starts both datacenters, and waits until each resolves the service of the other.
-    pub(super) async fn start(net: Option<Net>) -> (Self, Servers, [Steady; 2]) {
+    pub(crate) async fn start(net: Option<Net>) -> (Self, Servers, [Steady; 2]) {
         let world = World::new();
         let file = world.path("cluster.secret").display().to_string();
         quorate(&["secure-join", "init", &file], None).await;
@@ -261,7 +261,7 @@ impl Fleet {
     }
 
     /// Does some work while clients are replaced, and while the steady ones are asked for names.
-    pub(super) async fn during_churn<T>(
+    pub(crate) async fn during_churn<T>(
         &self,
         steady: &[Steady; 2],
         work: impl Future<Output = T>,
@@ -288,7 +288,7 @@ impl Fleet {
     }
 
     /// Checks that the steady clients still have their sessions.
-    pub(super) async fn have_sessions(&self, servers: &Servers, steady: &[Steady; 2]) {
+    pub(crate) async fn have_sessions(&self, servers: &Servers, steady: &[Steady; 2]) {
         for (servers, Steady { session, .. }) in servers.iter().zip(steady) {
             let path = format!("/v1/session/info/{session}?token={}", self.root());
             assert_eq!(servers[0].get_json(&path).await[0]["ID"], *session);

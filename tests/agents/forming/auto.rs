@@ -9,12 +9,10 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate::agent::Agent;
-use quorate::config;
-use quorate::host::Real;
-use quorate_providers::{
-    BoxFuture, Environment, FakeDns, FakeFiles, Http, HttpError, Io, Reply, Request,
-};
+use quorate_agent::Agent;
+use quorate_base::host::Real;
+use quorate_providers::internal::{FakeDns, FakeFiles, Http, HttpError, Request};
+use quorate_providers::{BoxFuture, Environment, Io, Reply};
 use reqwest::header::{HeaderMap, HeaderValue};
 use serde_json::{Value, json};
 
@@ -71,9 +69,11 @@ async fn server(world: &World, n: u8, join: &str, io: Io) -> Agent {
         format!("-retry-join={join}"),
     ]);
     let matches =
-        config::command().try_get_matches_from(flags.iter().map(|flag| format!("-{flag}")));
-    let config = config::load(&matches.unwrap(), |_| Ok(())).unwrap().config;
-    Box::pin(Agent::start_on(Arc::new(Real), io, config))
+        quorate_config::command().try_get_matches_from(flags.iter().map(|flag| format!("-{flag}")));
+    let config = quorate_config::load(&matches.unwrap(), |_| Ok(()))
+        .unwrap()
+        .config;
+    Box::pin(Agent::start_with(Arc::new(Real), io, config))
         .await
         .unwrap()
 }
@@ -95,7 +95,10 @@ async fn forms(join: &str, machine: impl Fn(&World, u8) -> Io) {
     eventually("all three have the same leader", || async {
         // These agents have no log, so their reasons are all that a failure can show.
         for (n, agent) in (1..).zip(&agents) {
-            println!("n{n}: {}", agent.node().why().line());
+            println!(
+                "n{n}: {}",
+                quorate_agent::Internals::of(agent).node("").why().line()
+            );
         }
         let first = agents[0].leader().await?;
         (agents[1].leader().await? == first && agents[2].leader().await? == first).then_some(())
@@ -301,7 +304,14 @@ async fn lone_server_names_the_group_that_auto_searched() {
         .with_files(FakeFiles::default().with("/etc/hosts", hosts.as_str()));
     let agent = server(&world, 1, "provider=auto", io).await;
     let line = eventually("the agent names its search", || async {
-        Some(agent.node().why().said.line).filter(|line| line.contains("searched only"))
+        Some(
+            quorate_agent::Internals::of(&agent)
+                .node("")
+                .why()
+                .said
+                .line,
+        )
+        .filter(|line| line.contains("searched only"))
     })
     .await;
     assert!(

@@ -142,7 +142,7 @@ impl Pair {
             .collect();
         let polling = tokio::spawn(async move {
             let client = reqwest::Client::builder()
-                .tls_backend_preconfigured(quorate::http::plain_http().unwrap())
+                .tls_backend_preconfigured(quorate_http::plain_http().unwrap())
                 .no_proxy()
                 .build()
                 .unwrap();

@@ -1,4 +1,4 @@
-//! New servers beside a pod that exists, but whose agent has not started.
+//! New servers beside a machine that exists, but whose agent does not answer.
 
 use std::sync::{Arc, Mutex};
 
@@ -124,4 +124,54 @@ async fn lone_server_names_the_pending_pods_as_its_reason() {
     let server = world.agent(3, &["-server", "-bootstrap-expect=3", &api.source]);
     let status = status_with(&server, "Wait for default/pod-1").await;
     assert!(!status.contains("only-self"), "{status}");
+}
+
+#[tokio::test]
+async fn new_server_waits_for_a_pod_that_is_being_deleted_but_still_runs() {
+    let world = World::new();
+    let mut deleted = running(&world, 1);
+    deleted["metadata"]["deletionTimestamp"] = "2027-01-01T00:00:00Z".into();
+    let api = Kubernetes::start(vec![deleted, running(&world, 2)]).await;
+    let server = api.server(&world, 2);
+    status_with(&server, "default/pod-1 is being deleted, but may still run").await;
+    assert_eq!(server.leader().await, "");
+    api.pods.lock().unwrap().remove(0);
+    server.led().await;
+}
+
+#[tokio::test]
+async fn lone_founder_waits_until_its_provider_lists_it() {
+    let world = World::new();
+    let api = Kubernetes::start(Vec::new()).await;
+    let server = world.agent(1, &["-server", "-bootstrap", &api.source]);
+    status_with(&server, "does not list this server").await;
+    assert_eq!(server.leader().await, "");
+    api.pods.lock().unwrap().push(running(&world, 1));
+    server.led().await;
+}
+
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn new_server_waits_for_a_stopped_machine() {
+    use crate::support::ec2::{Instance, StandIn};
+
+    let world = World::new();
+    let machine = |n| Instance::running(&format!("i-{n}"), world.addr(n)).tag("role", "server");
+    let in_state = |state: &str| Instance {
+        state: state.to_owned(),
+        ..machine(1)
+    };
+    let cloud = StandIn::start(vec![in_state("stopped"), machine(2)]);
+    let cloud = cloud.await.unwrap();
+    let source = format!(
+        "-retry-join=provider=aws region=eu-west-1 tag_key=role tag_value=server endpoint={} \
+         access_key_id=AKIDEXAMPLE secret_access_key=example",
+        cloud.url()
+    );
+    let server = world.agent(2, &["-server", "-bootstrap-expect=1", &source]);
+    let status = status_with(&server, "i-1 is stopped").await;
+    assert!(status.contains("start it if it is stopped"), "{status}");
+    assert_eq!(server.leader().await, "");
+    cloud.set_instances(vec![in_state("terminated"), machine(2)]);
+    server.led().await;
 }

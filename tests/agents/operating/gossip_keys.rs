@@ -105,7 +105,7 @@ async fn a_bad_key_changes_nothing(world: &World, agent: &Agent) {
 async fn no_key_at_all_needs_a_restart(world: &World, agent: &Agent) {
     let before = shown(agent).await;
     world.write("n1.hcl", "");
-    reload(agent).await;
+    assert_eq!(agent.put("/v1/agent/reload", "").await.0, 500);
     let line = agent.logged("changed settings need a restart").await;
     assert!(line.ends_with("settings=encrypt"), "{line}");
     assert_eq!(shown(agent).await, before);

@@ -58,7 +58,7 @@ async fn rotated_key_survives_restarts_and_reloads_until_the_configuration_chang
     let primary = keyring(&client, &["-list-primary"], 0).await;
     assert!(primary.contains(NEW) && !primary.contains(OLD), "{primary}");
     let removed = keyring(&client, &["-remove", OLD], 0).await;
-    assert!(removed.contains("restore a backup"), "{removed}");
+    assert!(removed.contains("`encrypt`"), "{removed}");
 
     assert_eq!(server.put("/v1/agent/reload", "").await.0, 200);
     restart(&mut client).await;

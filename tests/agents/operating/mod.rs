@@ -12,7 +12,7 @@ mod operator;
 mod refusals;
 mod remedies;
 mod removed;
-pub(super) mod rounds;
+pub(crate) mod rounds;
 mod service_manager;
 mod settings;
 mod stopping;

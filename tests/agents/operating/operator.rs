@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::bootstrap::{self, Ballot, Message, Proposal, Server};
-use quorate::datadir::DataDir;
-use quorate::types::{ClusterId, MemberStatus, NodeId, RaftId};
+use quorate_autojoin::bootstrap;
+use quorate_autojoin::bootstrap::{Ballot, Message, Proposal, Server};
+use quorate_base::datadir::DataDir;
+use quorate_base::host::Location;
+use quorate_base::types::{ClusterId, MemberStatus, NodeId, RaftId};
 
 use crate::support::{Agent, Output, STEADY, World, eventually, quorate};
 
@@ -132,7 +134,7 @@ fn with_raft(
     ledger: &bootstrap::Ledger,
     cluster: ClusterId,
 ) -> bootstrap::Ledger {
-    let speech = bootstrap::Speech {
+    let speech = bootstrap::SenderCluster {
         cluster,
         has_committed: false,
     };
@@ -151,7 +153,7 @@ fn known(server: Server) -> bootstrap::Peer {
         announced: None,
         status: MemberStatus::Alive,
         contact: bootstrap::Contact::Answered,
-        last_said: Some(bootstrap::Standing::Blank),
+        last_said: Some(bootstrap::BootstrapState::Blank),
     }
 }
 
@@ -167,7 +169,7 @@ fn bound_to_the_lost(world: &World) -> ClusterId {
     let mut members = Vec::new();
     let mut dirs = Vec::new();
     for n in [1, 2] {
-        let dir = DataDir::open(&world.path(&format!("data-{n}"))).unwrap();
+        let dir = DataDir::open(Location::real(world.path(&format!("data-{n}")))).unwrap();
         let ids = (dir.node_id(None).unwrap(), dir.raft_id().unwrap());
         members.push(server(n, ids.0, ids.1));
         dirs.push(dir);
@@ -198,6 +200,10 @@ fn bound_to_the_lost(world: &World) -> ClusterId {
             peers: BTreeMap::from([(proposer.server.node_id, proposer.clone())]),
             unreached: BTreeSet::new(),
             open_sources: BTreeSet::new(),
+            partial_sources: BTreeSet::new(),
+            awaited: BTreeSet::new(),
+            unlisted_by: None,
+            admitted: None,
             called: BTreeSet::new(),
             fates: BTreeMap::new(),
             is_overdue: false,

@@ -1,6 +1,7 @@
 //! Invalid input: one line that says what is wrong and where, exit code 1, and no written files.
 
-use quorate::datadir::DataDir;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::Location;
 
 use crate::support::{Output, World, eventually, quorate};
 
@@ -110,7 +111,7 @@ async fn member_that_stopped_before_raft_wrote_anything_starts_again() {
     assert_eq!(second.ended().await, Some(1));
     second.logged("raft log is gone").await;
 
-    let dir = DataDir::open(&data).unwrap();
+    let dir = DataDir::open(Location::real(&data)).unwrap();
     dir.store("raft-unspoken", &()).unwrap();
     drop(dir);
     second.restart();

@@ -37,7 +37,10 @@ async fn unit_files_match_shipped_configs() {
         ("quorate-client.service", "client.hcl"),
     ] {
         assert_eq!(unit(file, "Type"), "notify");
-        assert_eq!(unit(file, "ExecReload"), "/bin/kill -HUP $MAINPID");
+        assert_eq!(
+            unit(file, "ExecReload"),
+            "/usr/bin/quorate reload -pid=${MAINPID}"
+        );
         assert!(unit(file, "WatchdogSec").parse::<u64>().unwrap() >= 10);
         // Consul's exit code for a stop without a leave. After a failure, the agent is still
         // restarted.
@@ -55,6 +58,7 @@ async fn unit_files_match_shipped_configs() {
         let start = unit(file, "ExecStart");
         let flag = format!("-config-file=/etc/quorate/{config}");
         assert_eq!(start, format!("/usr/bin/quorate agent {flag}"));
+        assert_eq!(unit(file, "RestartKillSignal"), "SIGALRM");
     }
 }
 
@@ -303,5 +307,58 @@ async fn removed_server_reports_to_systemd_probes_and_log() {
         "agent failed: error=\"removed: ",
     ] {
         servers[out].logged(line).await;
+    }
+}
+
+#[tokio::test]
+async fn restart_of_the_unit_keeps_a_clients_session_and_a_stop_ends_it() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    let mut client = world.agent(2, &[&world.list([1])[0]]);
+    eventually("the client has a session", || async {
+        (client.try_put("/v1/session/create", "{}").await? == 200).then_some(())
+    })
+    .await;
+    let sessions = async || server.get_json("/v1/session/list").await;
+    let before = sessions().await;
+    let signal = unit("quorate-client.service", "RestartKillSignal");
+    client.signal(signal.trim_start_matches("SIG")).await;
+    assert_eq!(client.ended().await, Some(1), "it stops in order");
+    client.restart();
+    client.led().await;
+    assert_eq!(sessions().await, before);
+    client.signal("TERM").await;
+    eventually("the session has ended", || async {
+        sessions().await.as_array()?.is_empty().then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn reload_fails_unless_it_has_applied_every_change() {
+    let world = World::new();
+    let file = world.write("agent.hcl", "");
+    let flag = format!("-config-file={}", file.display());
+    let runtime = world.path("").display().to_string();
+    let env = vec![("RUNTIME_DIRECTORY".to_owned(), runtime)];
+    let agent = world.agent_in(1, &["-server", "-bootstrap", &flag], env.clone());
+    agent.led().await;
+    let pid = format!("-pid={}", agent.pid());
+    let denies = r#"acl { enabled = true default_policy = "deny" }"#;
+    for (settings, code, words) in [
+        (r#"node_meta { rack = "a" }"#, 0, ""),
+        ("no_such_setting = 1", 1, "no_such_setting"),
+        (denies, 1, "restart the agent"),
+    ] {
+        world.write("agent.hcl", settings);
+        let by_signal = crate::support::quorate_with(&["reload", &pid], env.clone()).await;
+        // The units take 1 for a success.
+        for (output, code) in [
+            (by_signal, 2 * code),
+            (quorate(&["reload"], Some(agent.url(""))).await, code),
+        ] {
+            assert_eq!(output.code, Some(code), "{settings}: {output:?}");
+            assert!(output.stderr.contains(words), "{settings}: {output:?}");
+        }
     }
 }

@@ -7,14 +7,14 @@ use super::lost_quorum::{copy, data, files, has_data, three_with_data, voted_by}
 use crate::support::{Agent, Errno, FaultyDisk, Output, World, quorate_with};
 
 /// Runs the command with a simulated disk fault.
-async fn recover(disk: &FaultyDisk, dir: &Path, how: &str) -> Output {
+pub(crate) async fn recover(disk: &FaultyDisk, dir: &Path, how: &str) -> Output {
     let dir = format!("-data-dir={}", dir.display());
     quorate_with(&["operator", "raft", "recover", &dir, how], disk.env()).await
 }
 
 /// Three servers with data, which are killed. The first one's data directory is moved aside, to be
 /// copied back for each case.
-async fn lost_quorum(world: &World) -> (Agent, std::path::PathBuf) {
+pub(crate) async fn lost_quorum(world: &World) -> (Agent, std::path::PathBuf) {
     let mut servers = three_with_data(world).await;
     for server in &mut servers {
         server.kill().await;
@@ -159,36 +159,4 @@ async fn recovery_abandoned_early_leaves_server_unchanged() {
     let plan = recover(&disk, &here, "--plan").await;
     assert!(plan.stdout.contains("What --apply will do"), "{plan:?}");
     is_as_it_was(&origin, &here);
-}
-
-#[tokio::test]
-#[ignore = "needs root: just netns"]
-async fn recovery_by_root_keeps_file_ownership() {
-    use std::os::unix::fs::{MetadataExt as _, chown};
-
-    let world = World::new();
-    let (_server, here) = lost_quorum(&world).await;
-    let other = 65_533;
-    chown(&here, Some(other), Some(other)).expect("this test needs root");
-    let disk = FaultyDisk::new(&world);
-    for (class, part) in [
-        ("open", ".partial/"),
-        ("write", "founding.record.tmp"),
-        ("write", ".writing"),
-    ] {
-        disk.fail(class, Errno::Full, part);
-        let said = recover(&disk, &here, "--apply").await;
-        assert_eq!(said.code, Some(1), "{said:?}");
-        disk.mend();
-        let written = ["record", "tmp", "partial"];
-        for entry in std::fs::read_dir(&here).unwrap() {
-            let path = entry.unwrap().path();
-            if path
-                .extension()
-                .is_some_and(|end| written.iter().any(|extension| end == *extension))
-            {
-                assert_eq!(path.metadata().unwrap().uid(), other, "{}", path.display());
-            }
-        }
-    }
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quorate::agent::recover::{Recovery, Step};
+use quorate_agent::recover::{Recovery, Step};
 
 use crate::support::{Agent, Output, World, assert_time, eventually, quorate};
 

@@ -2,13 +2,13 @@
 
 pub(crate) mod backups;
 mod damaged_snapshots;
-mod failing_disk;
-pub(super) mod failures;
+pub(crate) mod failing_disk;
+pub(crate) mod failures;
 mod kept;
-pub(super) mod lost_quorum;
-pub(super) mod moved;
+pub(crate) mod lost_quorum;
+pub(crate) mod moved;
 mod peers_json;
-pub(super) mod replacement;
+pub(crate) mod replacement;
 mod reverted;
 mod slow_disks;
 mod snapshots;

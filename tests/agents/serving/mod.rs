@@ -2,7 +2,7 @@
 
 mod coordinates;
 mod datacenters;
-pub(super) mod dns;
+pub(crate) mod dns;
 mod hostile;
 mod late_writes;
 mod reads;

@@ -147,7 +147,7 @@ async fn list_of_services_keeps_its_index_when_only_a_check_changes() {
     let agent = world.agent(1, &["-server", "-bootstrap"]);
     eventually("the server's own service", || instance(&agent, "consul")).await;
     register(&agent, "web").await;
-    let client = quorate::http::Client::new(Some(&agent.url("")), None).unwrap();
+    let client = quorate_http::Client::new(Some(&agent.url("")), None).unwrap();
     let index = async || {
         client
             .get("/v1/catalog/services", "", &[])

@@ -121,9 +121,9 @@ async fn first_of_800_dns_connections_stays_open() {
         assert_eq!(Message::from_vec(&answer).unwrap().answers.len(), 1);
     };
     let mut streams = Vec::new();
-    quorate::host::raise_descriptor_limit();
+    quorate_base::host::raise_descriptor_limit();
     // DNS may use a twelfth of the file descriptors, and some machines allow only a few thousand.
-    for _ in 0..800.min(quorate::host::descriptor_share() / 4) {
+    for _ in 0..800.min(quorate_base::host::descriptor_share() / 4) {
         streams.push(TcpStream::connect((client.addr(), 8600)).await.unwrap());
         ask(&mut streams[0]).await;
     }

@@ -16,12 +16,12 @@ use tokio::net::TcpStream;
 use crate::support::{Agent, STEADY, World, eventually, our_program};
 
 /// Files made by `quorate tls`, in their own directory.
-pub(super) struct Pki {
+pub(crate) struct Pki {
     dir: PathBuf,
 }
 
 impl Pki {
-    pub(super) fn new(world: &World, name: &str) -> Self {
+    pub(crate) fn new(world: &World, name: &str) -> Self {
         let dir = world.path(name);
         std::fs::create_dir(&dir).unwrap();
         let pki = Self { dir };
@@ -61,14 +61,14 @@ impl Pki {
     }
 
     /// Like [`Self::mutual`], for a server of this datacenter.
-    pub(super) fn server_of(&self, world: &World, name: &str, datacenter: &str) -> PathBuf {
+    pub(crate) fn server_of(&self, world: &World, name: &str, datacenter: &str) -> PathBuf {
         let own = self.make_in("server", datacenter);
         let strict = ["verify_incoming = true", "true"];
         write(world, name, &self.ca(), &own, strict)
     }
 
     /// A configuration file with the strictest settings and a new certificate for a role.
-    pub(super) fn mutual(&self, world: &World, name: &str, role: &str) -> PathBuf {
+    pub(crate) fn mutual(&self, world: &World, name: &str, role: &str) -> PathBuf {
         let own = self.make(role);
         write(
             world,
@@ -96,7 +96,7 @@ fn write(
     world.write(name, &text)
 }
 
-pub(super) fn flag(file: &Path) -> String {
+pub(crate) fn flag(file: &Path) -> String {
     format!("-config-file={}", file.display())
 }
 

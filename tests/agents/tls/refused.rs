@@ -87,7 +87,8 @@ async fn invalid_certificates_are_reported_on_both_sides() {
     stays_out(&mut foreign, &servers, here, there).await;
     let mut disguised = server(&world, 7, &[&a_clients]);
     let there = "it must be valid for server.dc1.consul, but is for client.dc1.consul";
-    stays_out(&mut disguised, &servers, "it has the wrong name", there).await;
+    // A failure of either direction says which name the certificate needs.
+    stays_out(&mut disguised, &servers, " for server.", there).await;
 
     for server in &servers {
         assert_eq!(server.leader().await, leader);

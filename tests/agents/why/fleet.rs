@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 
-use quorate::rpc::{Identity, Pool};
-use quorate::types::{ClusterId, NodeId};
+use quorate_base::types::{ClusterId, NodeId};
+use quorate_server::protocol::{self, Response};
+use quorate_server::rpc::{self, Identity};
 use serde_json::json;
 
 use super::*;
@@ -146,11 +147,12 @@ async fn node_cannot_report_for_another() {
     );
     let server_id: NodeId = server.node_id().await.parse().unwrap();
     let report = crate::support::report(server_id, "n1", 1, &[]);
-    let pool = Pool::new(identity);
-    let error = Box::pin(pool.call((server.addr(), 8300).into(), report, BOUND))
-        .await
-        .unwrap_err();
-    assert!(format!("{error:?}").contains("only its own"), "{error:?}");
+    let pool = rpc::testing::pool(identity);
+    let answer = Box::pin(pool.call((server.addr(), 8300).into(), report, BOUND)).await;
+    let response: Response = protocol::decode(&answer.unwrap()).unwrap();
+    let is_refused =
+        matches!(&response, Response::Failed(error) if error.to_string().contains("only its own"));
+    assert!(is_refused, "{response:?}");
 }
 
 #[tokio::test]
@@ -200,7 +202,7 @@ async fn dead_recursor_and_unknown_default_token_are_reported_until_a_reload_rem
 #[ignore = "waits for a check of the token"]
 async fn deleted_token_of_a_check_is_reported_before_the_check_changes() {
     let world = World::new();
-    let acl = r#"-hcl=acl { enabled = true tokens { initial_management = "root" } }"#;
+    let acl = r#"-hcl=acl { enabled = true default_policy = "allow" tokens { initial_management = "root" } }"#;
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl]);
     let flags = ["-token=root", "-node=n1"];
     shows(&server, &flags, &["reports no warning"]).await;
@@ -333,7 +335,7 @@ async fn name_with_a_dot_and_watch_without_a_token_are_reported() {
 #[ignore = "waits for a check of the token"]
 async fn unknown_token_of_a_service_without_checks_is_reported() {
     let world = World::new();
-    let acl = r#"-hcl=acl { enabled = true tokens { initial_management = "root" } }"#;
+    let acl = r#"-hcl=acl { enabled = true default_policy = "allow" tokens { initial_management = "root" } }"#;
     let service = r#"-hcl=service { name = "shop" token = "gone" }"#;
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, service]);
     let line = "do not know the token of the service shop";

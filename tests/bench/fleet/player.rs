@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use foca::{Header, Message, State};
-use quorate::rpc::{Identity, Pool};
-use quorate::types::{Announcement, ClusterId, NodeId, Role};
+use quorate_base::types::{Announcement, ClusterId, NodeId, Role};
+use quorate_server::rpc::{self, Identity};
+use serde::{Deserialize, Serialize};
 use tokio::io::{self, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::watch;
@@ -32,6 +32,7 @@ const PLAIN: &[u8] = b"QG\x01\x00";
 const DATAGRAM_HEADER_BYTES: usize = 12;
 const CHUNK_BYTES: usize = 16 * 1_024;
 const LAST_CHUNK: u32 = 1 << 31;
+const ALIVE: u8 = 0;
 const KIND_LIST: u8 = 1;
 const KIND_LIST_FOR: u8 = 5;
 const KIND_ASK_PREDECESSORS: u8 = 10;
@@ -40,6 +41,30 @@ const WHY: Bytes = Bytes::from_static(&[1, 11]);
 
 /// A member in a datagram: node id, address, generation and renewal.
 type Peer = (NodeId, SocketAddr, u64, u32);
+
+/// The start of a datagram's payload, as in `src/gossip/wire/swim.rs`.
+#[derive(Serialize, Deserialize)]
+struct Header {
+    src: Peer,
+    src_incarnation: u16,
+    dst: Peer,
+    message: Message,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Message {
+    Ping(u8),
+    Ack(u8),
+    PingReq { target: Peer, probe_number: u8 },
+    IndirectPing { origin: Peer, probe_number: u8 },
+    IndirectAck { target: Peer, probe_number: u8 },
+    ForwardedAck { origin: Peer, probe_number: u8 },
+    Announce,
+    Feed,
+    Gossip,
+    Broadcast,
+    TurnUndead,
+}
 
 #[derive(Debug)]
 struct Shared {
@@ -137,7 +162,7 @@ impl Shared {
         let others = self.members.iter().filter(|it| it.node_id != from.node_id);
         let mut bytes = vec![KIND_LIST];
         for says in std::iter::once(from).chain(others) {
-            let record = (says, 0_u32, 0_u16, State::Alive, None::<()>, 0_u32);
+            let record = (says, 0_u32, 0_u16, ALIVE, None::<()>, 0_u32);
             postcard::to_io(&record, &mut bytes).unwrap();
         }
         bytes
@@ -148,7 +173,7 @@ async fn answer_datagrams(socket: UdpSocket) {
     let mut buffer = vec![0; 2_048];
     while let Ok((len, from)) = socket.recv_from(&mut buffer).await {
         let (front, payload) = buffer[..len].split_at(DATAGRAM_HEADER_BYTES);
-        let (header, _): (Header<Peer>, _) = postcard::take_from_bytes(payload).unwrap();
+        let (header, _): (Header, _) = postcard::take_from_bytes(payload).unwrap();
         let answers = match header.message {
             Message::Ping(number) => vec![Message::Ack(number), Message::Ping(number)],
             Message::PingReq {
@@ -201,7 +226,7 @@ async fn probe_servers(n: usize, shared: Arc<Shared>) {
         says.datacenter.clone(),
         cluster,
     );
-    let pool = Pool::new(identity.in_life(says.generation));
+    let pool = rpc::testing::pool(identity.in_life(says.generation));
     let (mut server, mut was_served) = (n, false);
     sleep(shared.interval().mul_f64(rand::random())).await;
     loop {

@@ -50,7 +50,7 @@ static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn main() {
-    quorate::host::raise_descriptor_limit();
+    quorate_base::host::raise_descriptor_limit();
     let options = Options::of_command_line(3);
     let one = async |program: &Program| measure(&options, program).await;
     if std::env::args().any(|word| word == "--alternate") {

@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_mins(15);
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn main() {
-    quorate::host::raise_descriptor_limit();
+    quorate_base::host::raise_descriptor_limit();
     let options = Options::of_command_line(1);
     let sizes = number("--size").map_or_else(|| SIZES.to_vec(), |size| vec![size]);
     let has_catalog = ["reads", "change", "watchers"].map(|part| options.takes(part));

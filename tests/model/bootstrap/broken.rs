@@ -15,7 +15,11 @@ pub(super) fn sight(lie: Lie, sight: &Sight) -> Sight {
     sight.map(|seen| match (lie, seen) {
         (Lie::PartialListCounted, Seen::Unlisted) => Seen::Unresolved,
         (Lie::RestoreIgnoresCluster, Seen::Down(_)) => Seen::Down(None),
-        (Lie::StartingLeftOut, Seen::Starting) => Seen::Not,
+        (Lie::StartingLeftOut, Seen::Starting)
+        | (Lie::StoppedLeftOut, Seen::Stopped)
+        | (Lie::DeletedLeftOut, Seen::Deleted)
+        | (Lie::EmptyListBelieved, Seen::Lagging)
+        | (Lie::BootstrapLooksNot, Seen::Address) => Seen::Not,
         (Lie::StartingOutvoted, Seen::Starting) => Seen::Address,
         _ => seen,
     })
@@ -29,7 +33,6 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
         (Lie::TooFewFound, Expectation::Servers(told)) if here < told => {
             view.own.expectation = Expectation::Servers(here);
         }
-        (Lie::BootstrapLooksNot, Expectation::Alone) => view.peers.clear(),
         _ => {}
     }
     let asked = view.own.expectation;
@@ -158,4 +161,13 @@ pub(super) fn tally(lie: Lie, mut tally: Tally) -> Tally {
         }
     }
     tally
+}
+
+/// How a machine appears that rule 12 waits for. The kinds count alike, unless a lie leaves one out.
+pub(super) const fn awaited(lie: Lie) -> Seen {
+    match lie {
+        Lie::StoppedLeftOut => Seen::Stopped,
+        Lie::DeletedLeftOut => Seen::Deleted,
+        _ => Seen::Starting,
+    }
 }

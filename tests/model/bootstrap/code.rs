@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_autojoin::bootstrap::{
     Admission, Answer, BootstrapState, Contact, Decision, Draft, Expectation, Ledger, Message, Own,
     Peer, Proposal, Raft, Safety, SenderCluster, Server, Tally, Verdict, View, admit, answer,
+    decide, is_ignored_by_restore,
 };
 use quorate_base::types::{Address, ClusterId, MemberStatus};
 
@@ -15,7 +16,6 @@ use super::terms::{
     Act, Begun, Count, Door, Map, NOBODY, Numbers, ProposalStatuses, SERVERS, Seen, Sight, UNTOLD,
     index, raft_id, server,
 };
-use super::unseen::{Unseen, is_ignored_by_restore};
 use super::world::{Lie, Setup};
 use super::{broken, seen};
 
@@ -56,7 +56,7 @@ fn check_draft(view: &View, draft: &Draft) {
     assert!(view.clusters().is_empty(), "I3: {view:?}");
     let wanted = match view.own.expectation {
         Expectation::Servers(expect) => usize::try_from(expect).unwrap(),
-        Expectation::Alone | Expectation::Nothing => 1,
+        Expectation::Nothing => 1,
     };
     assert_eq!(draft.members.len(), wanted, "I2: {view:?}");
 }
@@ -87,7 +87,7 @@ impl Code {
         }
         let lie = self.setup.lie;
         let view = broken::view(lie, self.view(key));
-        let decision = broken::decision(lie, &view, self.unseen(&key.3).decide(&view));
+        let decision = broken::decision(lie, &view, decide(&view));
         let code = seen::decision(&view, &decision);
         self.seen.insert(code);
         let act = match decision {
@@ -109,9 +109,9 @@ impl Code {
     /// Whether server `own` may promise while it sees that the machine of `starting` starts.
     pub(super) fn allows_promise_beside(&self, own: usize, starting: usize) -> bool {
         let mut sight = NOBODY;
-        sight[starting] = Seen::Starting;
+        sight[starting] = broken::awaited(self.setup.lie);
         let view = self.view(&(own, 0, Raft::Pristine, sight, UNTOLD));
-        self.setup.lie == Lie::PromiseWhileStarting || self.unseen(&sight).allows_promise(&view)
+        self.setup.lie == Lie::PromiseWhileStarting || view.allows_promise()
     }
 
     pub(super) fn begin(&mut self, own: usize, ledger: u16, draft: u16, minted: u128) -> Begun {
@@ -238,19 +238,11 @@ impl Code {
         self.view(&(own, ledger, raft, sight, UNTOLD))
     }
 
-    fn unseen(&self, sight: &Sight) -> Unseen {
-        let sight = broken::sight(self.setup.lie, sight);
-        let name_if = |seen, name: &str| sight.contains(&seen).then(|| name.to_owned());
-        Unseen {
-            partial_sources: name_if(Seen::Unlisted, SOURCE).into_iter().collect(),
-            starting: name_if(Seen::Starting, "machine").into_iter().collect(),
-        }
-    }
-
     fn view(&self, key: &DecideKey) -> View {
         let (own, ledger, raft, sight, fates) = *key;
         let setup = &self.setup;
         let sight = broken::sight(setup.lie, &sight);
+        let name_if = |seen, name: &str| sight.contains(&seen).then(|| name.to_owned());
         let mut view = View {
             own: Own {
                 server: server(own, setup.twin(own)),
@@ -265,6 +257,13 @@ impl Code {
             peers: BTreeMap::new(),
             unreached: BTreeSet::new(),
             open_sources: BTreeSet::new(),
+            partial_sources: name_if(Seen::Unlisted, SOURCE).into_iter().collect(),
+            awaited: [Seen::Starting, Seen::Stopped, Seen::Deleted]
+                .into_iter()
+                .filter_map(|seen| name_if(seen, "machine"))
+                .collect(),
+            unlisted_by: name_if(Seen::Lagging, SOURCE),
+            admitted: None,
             called: BTreeSet::new(),
             fates: BTreeMap::new(),
             is_overdue: !setup.is_calm,
@@ -291,7 +290,14 @@ impl Code {
 
 fn peer(server: Server, seen: Seen, expectation: Expectation) -> Option<Peer> {
     let (status, contact, last_said) = match seen {
-        Seen::Address | Seen::Unlisted | Seen::Unresolved | Seen::Starting | Seen::Not => {
+        Seen::Address
+        | Seen::Unlisted
+        | Seen::Unresolved
+        | Seen::Starting
+        | Seen::Stopped
+        | Seen::Deleted
+        | Seen::Lagging
+        | Seen::Not => {
             return None;
         }
         Seen::Unasked => (MemberStatus::Alive, Contact::Unasked, None),

@@ -119,7 +119,6 @@ impl Steps<'_> {
                 told().all(|told| Some(told) == first)
                     && left.len() >= usize::try_from(expect).unwrap()
             }
-            Some(Expectation::Alone) => true,
             Some(Expectation::Nothing) | None => false,
         }
     }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use quorate_autojoin::bootstrap::{BootstrapState, LedgerState, ProposalStatus, Raft};
 use quorate_base::types::ClusterId;
 
+use super::broken;
 use super::steps::Steps;
 use super::terms::{Act, Map, NOBODY, ProposalStatuses, SERVERS, Seen, Sight, UNTOLD};
 use super::world::{Knowledge, Lie, cluster_of, has};
@@ -145,10 +146,13 @@ impl Steps<'_> {
         match self.setup.knowledge {
             Knowledge::Full | Knowledge::Cut => {}
             Knowledge::Addresses => ways.push(Seen::Address),
+            Knowledge::Lagging => ways.extend([Seen::Address, Seen::Lagging]),
             Knowledge::Blind => ways.extend([Seen::Address, Seen::Not]),
             Knowledge::Failed | Knowledge::Partial | Knowledge::Starting => {
                 ways.push(self.least_known(own, other, now));
-                ways.extend(self.is_starting(other).then_some(Seen::Starting));
+                if self.is_starting(other) {
+                    ways.extend([Seen::Starting, Seen::Stopped, Seen::Deleted]);
+                }
             }
         }
         if self.setup.lie == Lie::PartOfTheList {
@@ -168,7 +172,7 @@ impl Steps<'_> {
             Knowledge::Partial => Seen::Unlisted,
             _ if !self.is_starting(other) => Seen::Silent,
             _ if own == 0 && self.is_old(other) => Seen::Unresolved,
-            _ => Seen::Starting,
+            _ => broken::awaited(self.setup.lie),
         }
     }
 
@@ -184,10 +188,13 @@ impl Steps<'_> {
             let is_lost = has(self.world.lost, other);
             sights[0][other] = Seen::Silent;
             sights[1][other] = match self.setup.knowledge {
-                _ if self.setup.lie == Lie::PartOfTheList => Seen::Not,
+                // By the rules, a proposer has been listed, and so has seen the others' addresses.
+                _ if matches!(self.setup.lie, Lie::PartOfTheList | Lie::EmptyListBelieved) => {
+                    Seen::Not
+                }
                 _ if is_lost => blank,
                 Knowledge::Full => Seen::Silent,
-                Knowledge::Addresses => Seen::Address,
+                Knowledge::Addresses | Knowledge::Lagging => Seen::Address,
                 Knowledge::Blind => Seen::Not,
                 Knowledge::Cut => blank,
                 Knowledge::Failed | Knowledge::Partial | Knowledge::Starting => {

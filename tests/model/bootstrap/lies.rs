@@ -4,8 +4,8 @@ use quorate_autojoin::bootstrap::Safety;
 
 use super::runs::{
     ALL_KNOWN, BESIDE_ONE, BESIDE_STARTING, BLIND, BOOTSTRAP, CUT_IN_TWO, DISAGREE_KNOWN,
-    EACH_ALONE, HEARD, LATECOMERS, PARTIAL, PROPOSER_LOST, RESTORING, RESTORING_BESIDE_ONE, THREE,
-    TWO_OF_THREE,
+    EACH_ALONE, HEARD, LAGGING, LATECOMERS, PARTIAL, PROPOSER_LOST, RESTORING,
+    RESTORING_BESIDE_ONE, THREE, TWO_OF_THREE,
 };
 use super::world::{Knowledge, Lie, Setup};
 
@@ -38,7 +38,7 @@ const fn row(
 }
 
 /// The table of the page "Why there is only one cluster".
-pub(super) const TABLE: [Broken; 33] = [
+pub(super) const TABLE: [Broken; 36] = [
     row(
         "0",
         "a part of the member list is taken for the whole",
@@ -230,9 +230,30 @@ pub(super) const TABLE: [Broken; 33] = [
     ),
     row(
         "10",
-        "`-bootstrap` ignores the other servers",
+        "`-bootstrap` ignores the addresses that do not answer",
         Lie::BootstrapLooksNot,
         BOOTSTRAP,
+        "I1",
+    ),
+    row(
+        "10",
+        "a server founds alone although its provider does not list it",
+        Lie::EmptyListBelieved,
+        LAGGING,
+        "I1",
+    ),
+    row(
+        "12",
+        "a stopped machine is left out",
+        Lie::StoppedLeftOut,
+        BESIDE_STARTING,
+        "I1",
+    ),
+    row(
+        "12",
+        "a pod that is being deleted is left out",
+        Lie::DeletedLeftOut,
+        BESIDE_STARTING,
         "I1",
     ),
     row(

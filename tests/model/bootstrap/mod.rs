@@ -16,19 +16,12 @@ mod search;
 mod seen;
 mod steps;
 mod terms;
-#[path = "../../../src/autojoin/bootstrap/unseen.rs"]
-mod unseen;
 mod wire;
 mod world;
 
 use std::collections::BTreeSet;
 
 use lies::Broken;
-// Most of these are for the product's code in `unseen`.
-use quorate_autojoin::bootstrap::{
-    BootstrapState, Decision, Expectation, Ledger, Peer, Safety, View, Waiting, decide,
-};
-
 use results::holds;
 use runs::{LARGE, SMALL};
 use search::search;
@@ -156,6 +149,11 @@ fn partial_lists_form_one_cluster() {
 }
 
 #[test]
+fn no_bootstrap_from_a_list_that_lacks_the_founder() {
+    holds("two that each expect one, listed late");
+}
+
+#[test]
 fn no_bootstrap_beside_a_starting_server() {
     holds("two that each expect one, beside a starting cluster");
     holds("three that expect two, one starts slowly");
@@ -232,7 +230,7 @@ fn documented_limits_are_up_to_date() {
         rows.push(format!("| {words} | {} |", steps.len()));
         if words.contains("majority") {
             let strict = search(&Setup {
-                safety: Safety::Strict,
+                safety: quorate_autojoin::bootstrap::Safety::Strict,
                 ..setup
             });
             assert_eq!(strict.broken, None, "{words}, strict");

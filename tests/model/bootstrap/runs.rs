@@ -81,18 +81,18 @@ pub(super) const PROPOSER_LOST: Setup = Setup {
     ..THREE
 };
 
-/// A server with `-bootstrap` that sees another, which is in a cluster.
+/// A server with `-bootstrap` that may know another, which is in a cluster, only as an address.
 pub(super) const BOOTSTRAP: Setup = Setup {
     servers: 2,
-    expects: [
-        Expectation::Alone,
-        Expectation::Servers(1),
-        Expectation::Nothing,
-        Expectation::Nothing,
-        Expectation::Nothing,
-        Expectation::Nothing,
-    ],
+    expects: each(1),
+    knowledge: Knowledge::Addresses,
     ..BESIDE_ONE
+};
+
+/// Two servers that each expect one, and whose provider lists them late.
+pub(super) const LAGGING: Setup = Setup {
+    knowledge: Knowledge::Lagging,
+    ..EACH_ALONE
 };
 
 /// Three servers that disagree: two expect two, and one expects three.
@@ -123,7 +123,7 @@ pub(super) const DISAGREE: Setup = Setup {
 
 /// One with `-bootstrap`, and others without `bootstrap_expect`.
 const ONE_ALONE: [Expectation; SERVERS] = [
-    Expectation::Alone,
+    Expectation::Servers(1),
     Expectation::Nothing,
     Expectation::Nothing,
     Expectation::Nothing,
@@ -190,7 +190,8 @@ pub(super) const RESTORING_BESIDE_ONE: Setup = Setup {
 };
 
 /// The runs that are part of `cargo test`.
-pub(super) const SMALL: [(&str, Setup); 35] = [
+pub(super) const SMALL: [(&str, Setup); 36] = [
+    ("two that each expect one, listed late", LAGGING),
     ("three that expect two", TWO_OF_THREE),
     ("three that expect three", THREE),
     ("two that each expect one", EACH_ALONE),
@@ -360,6 +361,7 @@ pub(super) const SMALL: [(&str, Setup); 35] = [
             servers: 3,
             expects: ONE_ALONE,
             living: 0,
+            knowledge: Knowledge::Full,
             ..BOOTSTRAP
         },
     ),

@@ -81,7 +81,7 @@ pub(super) fn decision(view: &View, decision: &Decision) -> &'static str {
         Decision::Initialize(_) => "initialize",
         Decision::Ask(_) if is_bound => "ask about",
         Decision::Ask(_) => "ask",
-        Decision::Propose(_) if view.own.expectation == Expectation::Alone => "propose alone",
+        Decision::Propose(_) if view.own.expectation == Expectation::Servers(1) => "propose alone",
         Decision::Propose(_) => "propose",
         Decision::Join(_) if is_bound => "join what was promised",
         Decision::Join(_) => "join",

@@ -21,6 +21,12 @@ pub(super) enum Seen {
     Unresolved,
     /// Its machine is starting, according to a provider.
     Starting,
+    /// Its machine is stopped, according to a provider.
+    Stopped,
+    /// Its pod is being deleted, and still runs.
+    Deleted,
+    /// Not in a provider's list, which is so old that it lacks the server that looks, too.
+    Lagging,
     /// Unknown.
     Not,
     /// Gossip sees it; it has not been asked.

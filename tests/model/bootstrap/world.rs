@@ -124,7 +124,9 @@ pub(super) enum Knowledge {
     Failed,
     /// A provider may have listed only some servers.
     Partial,
-    /// The last server's machine may be starting. If that server is in a cluster, the first one may
+    /// Like `Addresses`, but a provider's list may still be empty.
+    Lagging,
+    /// The last server's machine may be starting, stopped or being deleted. If that server is in a cluster, the first one may
     /// also have no list yet, and know only those that have joined it.
     Starting,
 }
@@ -187,8 +189,14 @@ pub(super) enum Lie {
     ProposerHoldsOn,
     /// Rule 9: the raft state of a dead proposal is not wiped.
     NotWiped,
-    /// Rule 10: `-bootstrap` ignores other servers.
+    /// Rule 10: a server that expects only itself ignores silent addresses.
     BootstrapLooksNot,
+    /// Rule 10: such a server believes a list that lacks even itself.
+    EmptyListBelieved,
+    /// Rule 12: a stopped machine is left out.
+    StoppedLeftOut,
+    /// Rule 12: a pod that is being deleted is left out.
+    DeletedLeftOut,
     /// Rule 11: blank servers that are a majority do not wait for an attempt of others.
     AttemptIgnored,
     /// Rule 12: a machine that is starting is left out.

@@ -5,7 +5,7 @@ use quorate_autojoin::join::{Action, Activity, Ended, Notice, Outcome, Phase, So
 use super::world::World;
 
 /// The labels that at least one run must cover.
-pub(super) const EXPECTED: [&str; 31] = [
+pub(super) const EXPECTED: [&str; 30] = [
     "activity idle",
     "activity resolving",
     "activity joining",
@@ -16,7 +16,6 @@ pub(super) const EXPECTED: [&str; 31] = [
     "phase seeking",
     "phase resting",
     "outcome exhausted",
-    "outcome once failed",
     "notice resolved whole",
     "notice resolved with gaps",
     "notice joined",
@@ -55,7 +54,6 @@ pub(super) fn state(world: &World) -> impl Iterator<Item = &'static str> {
         Phase::Resting { .. } => "phase resting",
         Phase::Stopped(Outcome::Told) => "outcome told",
         Phase::Stopped(Outcome::Exhausted) => "outcome exhausted",
-        Phase::Stopped(Outcome::OnceFailed { .. }) => "outcome once failed",
     };
     let reason = world.engine.reason();
     let reason = reason.map_or("no reason", |reason| reason.code());

@@ -13,7 +13,7 @@ mod world;
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::num::NonZeroU32;
 
-use quorate_autojoin::join::{Kind, Token};
+use quorate_autojoin::join::Token;
 
 use answer::{Contact, Lookup, Ways};
 use world::{Bounds, Step, World};
@@ -98,14 +98,13 @@ fn worlds() -> [(&'static str, World); 3] {
         ways(&[Complete, WithGaps, Failed], &[Others, Contact::OnlySelf]),
         ways(&[Complete, Misconfigured], &[Others]),
     ];
-    let once = [
+    let only_self = [
         ways(
             &[Complete, Lookup::OnlySelf, Failed],
             &[Others, Contact::OnlySelf, Nobody],
         ),
         ways(&[Complete], &[Others]),
     ];
-    let (retry, first_once) = ([Kind::Retry, Kind::Retry], [Kind::Once, Kind::Retry]);
     let one_retry = NonZeroU32::new(1);
     // Allow three lookups, so that exceeding a limit of one retry is detectable.
     let (attempts, alarms) = if is_large() {
@@ -114,9 +113,9 @@ fn worlds() -> [(&'static str, World); 3] {
         (bounds(3, 0), bounds(2, 1))
     };
     [
-        ("limited", World::new(retry, limited, one_retry, attempts)),
-        ("endless", World::new(retry, endless, None, alarms)),
-        ("once", World::new(first_once, once, one_retry, alarms)),
+        ("limited", World::new(limited, one_retry, attempts)),
+        ("endless", World::new(endless, None, alarms)),
+        ("self", World::new(only_self, one_retry, alarms)),
     ]
 }
 

@@ -1,7 +1,7 @@
 //! The join engine's safety and liveness properties.
 
 use quorate_autojoin::join::{
-    Action, Activity, Ended, Event, Kind, Notice, Outcome, Phase, Source, Token,
+    Action, Activity, Ended, Event, Notice, Outcome, Phase, Source, Token,
 };
 use quorate_base::types::Address;
 
@@ -130,31 +130,17 @@ fn notices_are_true(before: &World, step: &Step, done: &[Action]) -> Verdict {
     )
 }
 
-/// The agent may give up in two cases. Either a `Once` source failed its first attempt, or all
-/// sources ended under a configured retry limit before any join succeeded.
+/// The agent may give up only if all sources ended under a configured retry limit before any join
+/// succeeded.
 fn giving_up_is_justified(after: &World, done: &[Action]) -> Verdict {
-    for action in done {
-        let Action::GiveUp(outcome) = action else {
-            continue;
-        };
-        let justified = match outcome {
-            Outcome::Told => false,
-            Outcome::Exhausted => {
-                let all_ended = after.engine.sources().iter().all(is_ended);
-                after.retry_max.is_some() && !after.was_joined && all_ended
-            }
-            Outcome::OnceFailed { source, .. } => {
-                let place = usize::from(source.0);
-                let account = after.accounts.get(place);
-                after.kinds.get(place) == Some(&Kind::Once)
-                    && account.is_some_and(|account| !account.is_proven && account.lookups == 1)
-            }
-        };
-        holds(justified, "gave up without need")?;
-        let is_stopped = after.engine.phase() == Phase::Stopped(*outcome);
-        holds(is_stopped, "gave up and went on")?;
+    if !done.contains(&Action::GiveUp) {
+        return Ok(());
     }
-    Ok(())
+    let all_ended = after.engine.sources().iter().all(is_ended);
+    let justified = after.retry_max.is_some() && !after.was_joined && all_ended;
+    holds(justified, "gave up without need")?;
+    let is_stopped = after.engine.phase() == Phase::Stopped(Outcome::Exhausted);
+    holds(is_stopped, "gave up and went on")
 }
 
 /// The engine becomes idle only when it has peers and knows a leader.

@@ -4,7 +4,7 @@
 use std::num::NonZeroU32;
 
 use quorate_autojoin::join::{
-    Action, Actions, Activity, Engine, Event, Kind, Notice, Phase, Policy, SourceId, Token,
+    Action, Actions, Activity, Cost, Engine, Event, Notice, Phase, Policy, SourceId, Token,
 };
 
 use super::answer::{Contact, Lookup, Ways, event};
@@ -62,16 +62,12 @@ pub(super) struct Account {
     pub(super) is_complete: bool,
     /// Whether the source's last result pointed to the agent itself.
     pub(super) has_own: bool,
-    /// Whether a join through the source succeeded, or its first attempt found only the agent
-    /// itself.
-    pub(super) is_proven: bool,
 }
 
 /// The engine, its pending actions, and the model's record of what happened.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct World {
     pub(super) engine: Engine,
-    pub(super) kinds: [Kind; SOURCES],
     ways: [Ways; SOURCES],
     pub(super) retry_max: Option<NonZeroU32>,
     bounds: Bounds,
@@ -86,7 +82,6 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(
-        kinds: [Kind; SOURCES],
         ways: [Ways; SOURCES],
         retry_max: Option<NonZeroU32>,
         bounds: Bounds,
@@ -96,8 +91,7 @@ impl World {
             ..Policy::default()
         };
         Self {
-            engine: Engine::new(policy, kinds),
-            kinds,
+            engine: Engine::new(policy, [Cost::Call; SOURCES]),
             ways,
             retry_max,
             bounds,
@@ -161,8 +155,7 @@ impl World {
 
     /// Clears fields that no property reads any more, so that equivalent states compare equal.
     fn forget_what_no_longer_matters(&mut self) {
-        for (account, kind) in self.accounts.iter_mut().zip(self.kinds) {
-            account.is_proven &= kind == Kind::Once;
+        for account in &mut self.accounts {
             if self.was_joined || self.retry_max.is_none() {
                 account.tries = 0;
                 account.has_own = false;
@@ -177,7 +170,6 @@ impl World {
                     return;
                 };
                 account.is_complete |= matches!(end, Lookup::Complete | Lookup::OnlySelf);
-                account.is_proven |= *end == Lookup::OnlySelf;
                 account.has_own = match end {
                     Lookup::Complete | Lookup::WithGaps => false,
                     Lookup::OnlySelf => true,
@@ -195,7 +187,6 @@ impl World {
     fn account_for_contact(&mut self, owner: usize, end: Contact) {
         if let Some(account) = self.accounts.get_mut(owner) {
             account.has_own |= end == Contact::OnlySelf;
-            account.is_proven |= end != Contact::Nobody;
         }
         if end == Contact::Others {
             self.is_joined = true;
@@ -228,7 +219,7 @@ impl World {
                 }
                 return;
             }
-            Action::Notice(_) | Action::GiveUp(_) => return,
+            Action::Notice(_) | Action::GiveUp => return,
         };
         let owner = token.source().map_or(SOURCES, |id| usize::from(id.0));
         let work = Work { token, owner, kind };

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use quorate::state::{Answer, Query};
+use quorate_state::{Answer, Query};
 use rand::seq::IteratorRandom as _;
 use serde_json::{Value, json};
 

@@ -146,14 +146,14 @@ impl Cold {
             return;
         }
         let waits = self.enough_since.map_or(0, |since| self.world.now - since);
+        // A server founds nothing before its first attempt at each listed address has ended.
         let is_held_up = |it: &Computer| {
             let sources = it.with(|node| node.why().sources).unwrap_or_default();
-            let mut attempts = sources.iter().filter_map(|it| it.busy_for);
-            attempts.any(|it| it > Duration::from_millis(waits))
+            sources.iter().any(|it| it.busy_for.is_some())
         };
         if self.world.computers.iter().any(knows_leader) {
             self.led_ms = Some(waits);
-        } else if waits <= ATTEMPT_MS && self.world.computers.iter().any(is_held_up) {
+        } else if waits <= LATE_MS + ATTEMPT_MS && self.world.computers.iter().any(is_held_up) {
             self.held_up_ms = waits;
         } else if waits > self.held_up_ms + LED_MS {
             let failure =

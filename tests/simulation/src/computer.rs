@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::http::Node;
-use quorate::raft::{Raft, Status};
-use quorate::types::{ClusterId, SessionId};
+use quorate_base::types::{ClusterId, SessionId};
+use quorate_http::Node;
+use quorate_raft::{Raft, Status};
 use tokio::time::{Instant, advance, sleep_until};
 
 use crate::checks::Check;

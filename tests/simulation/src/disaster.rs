@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate::types::ClusterId;
+use quorate_base::types::ClusterId;
 use rand::RngExt as _;
 
 use crate::checks::Check;
@@ -294,7 +294,7 @@ impl Run {
         if self
             .world
             .state(family)
-            .index_of(&quorate::state::Query::Nodes)
+            .index_of(&quorate_state::Query::Nodes)
             > 1 << 36
             || family == 'x'
         {

@@ -16,7 +16,8 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quorate::datadir::DataDir;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::Location;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
@@ -213,7 +214,7 @@ impl Disk {
 
     /// The records that any power cut would leave, for reading.
     pub fn records(&self) -> DataDir {
-        DataDir::on(Arc::new(records::Records(self.clone())))
+        DataDir::unlocked(Location::on(Arc::new(records::Records(self.clone())), DATA))
     }
 }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use quorate::types::ClusterId;
+use quorate_base::types::ClusterId;
 
 use crate::cloud;
 use crate::computer::{Computer, Role};

@@ -8,8 +8,9 @@ use std::task::Poll;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use quorate::host::{Datagrams, FileSystem, Host, Listener, Store, Stream};
-use quorate_providers::{Dns, DnsError, Environment, Found, Io};
+use quorate_base::host::{Datagrams, FileSystem, Host, Listener, Stream};
+use quorate_providers::internal::{Dns, DnsError, Known, Question, Record, RecordKind};
+use quorate_providers::{Environment, Io};
 
 use crate::cloud::{Cloud, Identity};
 use crate::discovery::{lookup_fails, second_address};
@@ -80,10 +81,6 @@ impl Host for SimHost {
         clock::now_ms() as u64
     }
 
-    fn store(&self) -> Option<Arc<dyn Store>> {
-        None
-    }
-
     fn file_system(&self) -> Option<Arc<dyn FileSystem>> {
         Some(Arc::new(self.disk.clone()))
     }
@@ -113,22 +110,35 @@ struct View {
 }
 
 impl Dns for View {
-    fn addresses<'a>(&'a self, host: &'a str) -> quorate_providers::BoxFuture<'a, Found> {
+    fn known<'a>(
+        &'a self,
+        host: &'a str,
+        _kinds: &'a [RecordKind],
+        _server: Option<SocketAddr>,
+    ) -> BoxFuture<'a, Known> {
         Box::pin(async move {
-            let host = host.to_owned();
+            let (host, mut known) = (host.to_owned(), Known::default());
             if lookup_fails(&self.net, self.ip).await {
                 let source = io::Error::from(io::ErrorKind::TimedOut).into();
-                return Err(DnsError::Unavailable { host, source });
+                known.error = Some(DnsError::Unavailable { host, source });
+                return known;
             }
-            let mut found = self.net.view(self.ip);
-            if found.is_empty() {
-                return Err(DnsError::NoAddress { host });
+            known.ips = self.net.view(self.ip);
+            if known.ips.is_empty() {
+                known.error = Some(DnsError::NoAddress { host });
+            } else if self.net.lookups(|lookups| lookups.is_dual_stack) {
+                known
+                    .ips
+                    .extend(known.ips.clone().into_iter().map(second_address));
             }
-            if self.net.lookups(|lookups| lookups.is_dual_stack) {
-                found.extend(found.clone().into_iter().map(second_address));
-            }
-            Ok(found)
+            known
         })
+    }
+
+    /// The simulated names have only addresses.
+    fn ask(&self, question: Question) -> BoxFuture<'_, Result<Vec<Record>, DnsError>> {
+        let host = question.name;
+        std::future::ready(Err(DnsError::NoAddress { host })).boxed()
     }
 }
 

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::bootstrap::{Ledger, Seat};
-use quorate::raft::Status;
-use quorate::types::{Announcement, ClusterId, MemberStatus};
+use quorate_autojoin::bootstrap::{Ledger, LedgerState};
+use quorate_base::types::{Announcement, ClusterId, MemberStatus};
+use quorate_raft::Status;
 
 use crate::checks::Check;
 use crate::computer::Computer;
@@ -101,8 +101,12 @@ impl Oracle {
         let before = before.map(|(_, ledger)| ledger).unwrap_or_default();
         let name = &computer.role.name;
         let knew = before.cluster().is_some() || !before.heard().is_empty();
-        let is_bound =
-            |ledger: &Ledger| matches!(ledger.seat(), Seat::Preparing(_) | Seat::Promised { .. });
+        let is_bound = |ledger: &Ledger| {
+            matches!(
+                ledger.seat(),
+                LedgerState::Preparing(_) | LedgerState::Promised { .. }
+            )
+        };
         if knew && is_bound(&now) && !is_bound(&before) {
             self.broken(format!(
                 "I3: {name} knew of a cluster and bound itself to a founding"

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use http::Request;
-use quorate::agent::{Agent, End, Internals};
-use quorate::config::{self, AgentConfig};
-use quorate::http::{Api, Node};
-use quorate::types::{NodeId, RaftId, SessionId};
+use quorate_agent::Api;
+use quorate_agent::{Agent, End, Internals};
+use quorate_base::types::{NodeId, RaftId, SessionId};
+use quorate_config::Config;
+use quorate_http::Node;
 use quorate_providers::Io;
 use serde_json::Value;
 use tokio::sync::Notify;
@@ -43,7 +44,7 @@ struct Shared {
     agent: Mutex<Option<Running>>,
     session: Mutex<Option<SessionId>>,
     /// The settings for the next start.
-    config: Mutex<Option<AgentConfig>>,
+    config: Mutex<Option<Config>>,
     hurry: Notify,
     sigterm: Notify,
     has_exited: AtomicBool,
@@ -104,7 +105,7 @@ impl Process {
     }
 
     /// Replaces the settings that the agent starts with.
-    pub fn set_config(&self, config: AgentConfig) {
+    pub fn set_config(&self, config: Config) {
         *self.0.config.lock().unwrap() = Some(config);
     }
 
@@ -270,11 +271,12 @@ impl Service {
 
     /// Runs the programs until the agent has ended. Returns `None` after SIGTERM.
     async fn run(&self, mut agent: Agent, process: &Process) -> Option<End> {
-        let says = agent.node().own().says;
+        let internals = Internals::of(&agent);
+        let says = internals.node("").own().says;
         let token = self.role.security.as_ref().map(|it| it.management_token());
         let running = Running {
-            node: agent.node_with_token(&token.unwrap_or_default()),
-            internals: agent.internals(),
+            node: internals.node(&token.unwrap_or_default()),
+            internals,
             started: story::now(),
             id: says.node_id,
             raft_id: says.server().map(|it| it.raft_id),
@@ -301,7 +303,7 @@ impl Service {
 }
 
 /// The configuration of an agent; `None` while a secured client has no join token.
-pub fn configure(role: &Role, ip: IpAddr, proof: &Proof) -> Option<AgentConfig> {
+pub fn configure(role: &Role, ip: IpAddr, proof: &Proof) -> Option<Config> {
     let mut words = vec![
         "agent".to_owned(),
         format!("--node={}", role.name),
@@ -319,8 +321,10 @@ pub fn configure(role: &Role, ip: IpAddr, proof: &Proof) -> Option<AgentConfig> 
         words.extend(security.client_words(proof)?);
     }
     words.extend(role.words.iter().cloned());
-    let matches = config::command().try_get_matches_from(words).unwrap();
-    let (mut config, _warnings) = AgentConfig::load(&matches, |_| Ok(())).unwrap();
+    let matches = quorate_config::command()
+        .try_get_matches_from(words)
+        .unwrap();
+    let (mut config, _warnings) = Config::load(&matches, |_| Ok(())).unwrap();
     config.reconnect_timeout = role.reconnect;
     Some(config)
 }

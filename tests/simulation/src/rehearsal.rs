@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use comparison::Outcome;
-use quorate::raft::Status;
-use quorate::types::ClusterId;
+use quorate_base::types::ClusterId;
+use quorate_raft::Status;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use scaling_group::{Event, Group, Operation, Policy};

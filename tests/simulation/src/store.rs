@@ -7,8 +7,9 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate::types::ClusterId;
-use quorate_providers::{HttpError, Reply, Request};
+use quorate_base::types::ClusterId;
+use quorate_providers::Reply;
+use quorate_providers::internal::{HttpError, Request};
 use tokio::time::sleep;
 
 use crate::coverage::counted;

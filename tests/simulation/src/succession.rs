@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate::types::ClusterId;
+use quorate_base::types::ClusterId;
 use rand::RngExt as _;
 
 use crate::clock::{self, DAY_MS};

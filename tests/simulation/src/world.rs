@@ -6,9 +6,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::raft::Status;
-use quorate::state::State;
-use quorate::types::MemberStatus;
+use quorate_base::types::MemberStatus;
+use quorate_raft::Status;
+use quorate_state::State;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::raft::Status;
-use quorate::state::{Answer, Query};
-use quorate::types::Health;
+use quorate_base::types::Health;
+use quorate_raft::Status;
+use quorate_state::{Answer, Query};
 use rand::RngExt as _;
 
 pub use vendor::{Trouble, Vendor};

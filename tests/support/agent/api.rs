@@ -39,7 +39,13 @@ impl Agent {
 
     /// How many requests this agent has made to servers.
     pub(crate) async fn requests_to_servers(&self) -> u64 {
-        let (_, metrics) = self.get("/v1/agent/metrics?format=prometheus").await;
+        self.requests_to_servers_with("").await
+    }
+
+    /// The same, for an agent that asks for a token.
+    pub(crate) async fn requests_to_servers_with(&self, token: &str) -> u64 {
+        let path = format!("/v1/agent/metrics?format=prometheus&token={token}");
+        let (_, metrics) = self.get(&path).await;
         let count = metrics
             .lines()
             .find_map(|line| line.strip_prefix("consul_client_rpc "));

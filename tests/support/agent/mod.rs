@@ -70,7 +70,7 @@ impl Agent {
     ) -> Self {
         let (child, log) = spawn(&words, &flags, &env);
         let client = reqwest::Client::builder()
-            .tls_backend_preconfigured(quorate::http::plain_http().unwrap())
+            .tls_backend_preconfigured(quorate_http::plain_http().unwrap())
             .no_proxy()
             .timeout(PATIENCE)
             .build()

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::{DnsError, Kept, Record, RecordData, RecordKind};
+use super::{DnsError, Record, RecordData, RecordKind};
 
 /// The known addresses of a name.
 #[derive(Debug, Clone, Default)]
@@ -39,33 +39,6 @@ impl Known {
             known.error = absent;
         }
         known
-    }
-
-    /// Filters a lookup's addresses by record type: A keeps IPv4, and AAAA keeps IPv6.
-    pub(super) fn filtered(kept: Kept, kinds: &[RecordKind]) -> Self {
-        let (mut ips, ttl) = match kept {
-            Ok(kept) => kept,
-            Err(error) => {
-                return Self {
-                    error: Some(error),
-                    ..Self::default()
-                };
-            }
-        };
-        ips.retain(|ip| kinds.contains(&RecordKind::of(*ip)));
-        Self {
-            ips,
-            ttl,
-            error: None,
-        }
-    }
-
-    /// The addresses, or the error if there are none.
-    pub(super) fn into_result(self) -> Kept {
-        match self.error {
-            Some(error) if self.ips.is_empty() => Err(error),
-            _ => Ok((self.ips, self.ttl)),
-        }
     }
 
     fn add(&mut self, records: &[Record]) {

@@ -30,12 +30,6 @@ use hickory_net::NetError;
 
 use super::BoxFuture;
 
-/// The result of resolving a name: its IPv4 and IPv6 addresses. `Ok` is never empty.
-pub type Found = Result<Vec<IpAddr>, DnsError>;
-
-/// The result of resolving a name: its addresses and their TTL. The TTL is `None` if unknown.
-pub type Kept = Result<(Vec<IpAddr>, Option<Duration>), DnsError>;
-
 /// Why a name has no address.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
@@ -59,13 +53,6 @@ pub enum DnsError {
         host: String,
         /// The error of the last query.
         source: NetError,
-    },
-    /// This implementation of [`Dns`] does not support `ask`. It can resolve a host name, but
-    /// cannot query a specific record type or server.
-    #[error("this lookup cannot ask name servers for `{host}`")]
-    Shut {
-        /// The name.
-        host: String,
     },
 }
 
@@ -133,24 +120,11 @@ pub enum RecordData {
     Text(String),
 }
 
-/// A resolver of host names.
+/// A resolver of host names. Dropping a future ends its lookup.
 pub trait Dns: fmt::Debug + Send + Sync {
-    /// All addresses of a name, IPv4 and IPv6. Dropping the future ends the lookup.
-    fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Found>;
-
-    /// Like [`Dns::addresses`], but also returns the smallest TTL of the records. The TTL is zero
-    /// for addresses from the hosts file, and `None` if the resolver does not know it.
-    fn addresses_kept<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Kept> {
-        let found = self.addresses(host);
-        Box::pin(async move { Ok((found.await?, None)) })
-    }
-
     /// Resolves `host` for all record types in `kinds` at once. With separate calls, the A and AAAA
     /// records could come from different search domains. If `server` is given, only that name
     /// server is asked, and the hosts file is ignored.
-    ///
-    /// The default implementation calls [`Dns::ask`]. If the resolver does not support `ask`, this
-    /// method calls `addresses_kept` and keeps the requested address families.
     fn known<'a>(
         &'a self,
         host: &'a str,
@@ -165,22 +139,13 @@ pub trait Dns: fmt::Debug + Send + Sync {
                     server,
                 })
             };
-            let known = Known::merged(join_all(kinds.iter().map(ask)).await);
-            match known.error {
-                Some(DnsError::Shut { .. }) if server.is_none() => {
-                    Known::filtered(self.addresses_kept(host).await, kinds)
-                }
-                _ => known,
-            }
+            Known::merged(join_all(kinds.iter().map(ask)).await)
         })
     }
 
     /// Sends a query. If there is no record of the type, the result is [`DnsError::NoAddress`] or
     /// [`DnsError::NoName`], never an empty list.
-    fn ask(&self, question: Question) -> BoxFuture<'_, Result<Vec<Record>, DnsError>> {
-        let host = question.name;
-        Box::pin(std::future::ready(Err(DnsError::Shut { host })))
-    }
+    fn ask(&self, question: Question) -> BoxFuture<'_, Result<Vec<Record>, DnsError>>;
 }
 
 /// How long the addresses of [`FakeDns`] are valid.
@@ -255,21 +220,6 @@ impl FakeDns {
 }
 
 impl Dns for FakeDns {
-    fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Found> {
-        let found = match self.names.get(host) {
-            Some(addresses) if !addresses.is_empty() => Ok(addresses.clone()),
-            _ => Err(DnsError::NoAddress {
-                host: host.to_owned(),
-            }),
-        };
-        Box::pin(std::future::ready(found))
-    }
-
-    fn addresses_kept<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Kept> {
-        let found = self.addresses(host);
-        Box::pin(async move { Ok((found.await?, Some(FAKE_TTL))) })
-    }
-
     fn ask(&self, question: Question) -> BoxFuture<'_, Result<Vec<Record>, DnsError>> {
         Box::pin(std::future::ready(self.answer(question)))
     }

@@ -10,9 +10,7 @@ use std::time::Duration;
 use hickory_proto::rr::RecordType;
 
 use super::settings::Settings;
-use super::{
-    Dns, DnsError, Found, Kept, Known, Question, Record, RecordData, RecordKind, hosts, search,
-};
+use super::{Dns, DnsError, Known, Question, Record, RecordData, RecordKind, hosts, search};
 use crate::common::io::BoxFuture;
 
 /// The resolver configured by `/etc/hosts` and `/etc/resolv.conf`.
@@ -23,14 +21,6 @@ pub struct SystemDns;
 const ADDRESSES: [RecordKind; 2] = [RecordKind::A, RecordKind::Aaaa];
 
 impl Dns for SystemDns {
-    fn addresses<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Found> {
-        Box::pin(async move { Ok(self.addresses_kept(host).await?.0) })
-    }
-
-    fn addresses_kept<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Kept> {
-        Box::pin(async move { self.known(host, &ADDRESSES, None).await.into_result() })
-    }
-
     fn known<'a>(
         &'a self,
         host: &'a str,

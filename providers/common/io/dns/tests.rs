@@ -47,10 +47,14 @@ async fn ask(server: SocketAddr, name: &str, kind: RecordKind) -> Result<Vec<Rec
 
 #[tokio::test]
 async fn hosts_file_is_read() {
-    let actual = SystemDns.addresses("localhost").await.unwrap();
-    assert!(actual.iter().all(IpAddr::is_loopback), "{actual:?}");
-    let (kept, ttl) = SystemDns.addresses_kept("localhost").await.unwrap();
-    assert_eq!((kept, ttl), (actual, Some(Duration::ZERO)));
+    let known = SystemDns
+        .known("localhost", &[RecordKind::A, RecordKind::Aaaa], None)
+        .await;
+    assert!(
+        !known.ips.is_empty() && known.ips.iter().all(IpAddr::is_loopback),
+        "{known:?}"
+    );
+    assert_eq!(known.ttl, Some(Duration::ZERO));
 }
 
 #[tokio::test]

@@ -4,8 +4,9 @@
 use std::net::SocketAddrV4;
 use std::path::Path;
 
+use quorate_providers::internal::SystemFiles;
 use quorate_providers::{
-    Answer, Environment, Io, Query, RealHttp, ResolveError, SystemDns, SystemFiles, resolve,
+    Answer, Environment, Io, Query, RealHttp, ResolveError, SystemDns, resolve,
 };
 use serde_json::{Value, json};
 

@@ -5,9 +5,8 @@ mod cluster;
 
 use cluster::{Cluster, running};
 use futures_util::{StreamExt as _, stream};
-use quorate_providers::{
-    Answer, Environment, FakeFiles, Fate, Io, Kind, Query, RealHttp, SystemDns, resolve,
-};
+use quorate_providers::internal::FakeFiles;
+use quorate_providers::{Answer, Environment, Fate, Io, Kind, Query, RealHttp, SystemDns, resolve};
 use serde_json::{Value, json};
 
 use crate::{contact_list, gaps};

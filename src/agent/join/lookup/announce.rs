@@ -182,7 +182,8 @@ fn listen(group: SocketAddr, own: IpAddr) -> io::Result<UdpSocket> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_providers::{Environment, FakeDns, Io, SystemMulticast, resolve};
+    use quorate_providers::internal::{FakeDns, SystemMulticast};
+    use quorate_providers::{Environment, Io, resolve};
 
     use super::*;
 

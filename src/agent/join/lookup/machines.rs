@@ -8,6 +8,18 @@ use quorate_providers::{Answer, Fate, Host, Notes};
 
 use crate::membership::evidence::{Instance, Instances};
 
+/// Takes the stopped machines out of the addresses to join, where each would cost a timeout.
+pub(super) fn drop_stopped(answer: &mut Answer) {
+    let mut stopped = BTreeSet::new();
+    for (instance, fate) in &mut answer.seen {
+        if let (Fate::Kept(contacts), Some(why)) = (&mut *fate, instance.why_stopped()) {
+            stopped.extend(std::mem::take(contacts));
+            *fate = Fate::Dropped(why);
+        }
+    }
+    answer.contacts.retain(|it| !stopped.contains(it));
+}
+
 /// The instances of a provider's answer, each with all its addresses.
 pub(super) fn of_instances(answer: &Answer, default_port: u16) -> BTreeSet<Addresses> {
     let mut machines = BTreeSet::new();
@@ -38,8 +50,8 @@ pub(super) fn of_instances(answer: &Answer, default_port: u16) -> BTreeSet<Addre
     machines
 }
 
-/// The instances of a provider's answer that run or are starting. `resolved` has the addresses of
-/// the answer's host names.
+/// The instances of a provider's answer that run, or may run again. `resolved` has the addresses
+/// of the answer's host names.
 pub(super) fn by_label(
     answer: &Answer,
     notes: &Notes,
@@ -60,9 +72,10 @@ pub(super) fn by_label(
     for (instance, fate) in &answer.seen {
         let label = instance.label();
         let starting = starting.remove(&label);
+        let why_stopped = instance.why_stopped();
         let port = match fate {
             Fate::Kept(contacts) => contacts.first().and_then(|contact| contact.port),
-            _ if starting.is_some() => instance.port,
+            _ if starting.is_some() || why_stopped.is_some() => instance.port,
             _ => continue,
         };
         let ips = instance
@@ -79,7 +92,7 @@ pub(super) fn by_label(
                 .clone()
                 .filter(|name| uses.get(name) == Some(&1)),
             addresses: ips.map(|ip| SocketAddr::new(*ip, port)).collect(),
-            why_starting: starting.as_ref().map(|one| one.why.clone()),
+            why_awaited: starting.as_ref().map(|one| one.why.clone()).or(why_stopped),
             command: starting.and_then(|one| one.command),
         };
         instances.insert(label, described);

@@ -20,9 +20,9 @@ use quorate_autojoin::why::Gap;
 use quorate_base::host::lock;
 use quorate_base::types::{Address, chain};
 use quorate_config::DnsConfig;
+use quorate_providers::internal::{DnsError, plugins, redact};
 use quorate_providers::{
-    Answer, Contact, DnsError, Host, Io, Kind, Notes, Query, ResolveError, Retry, Secret, plugins,
-    redact,
+    Answer, Contact, Host, Io, Kind, Notes, Query, ResolveError, Retry, Secret,
 };
 use tokio::time::timeout;
 
@@ -80,7 +80,7 @@ pub(crate) struct Listed {
     pub(crate) addresses: Vec<SocketAddr>,
     /// The machines that the source describes, each with all its addresses, listed or not.
     pub(crate) machines: BTreeSet<Addresses>,
-    /// The machines of a provider that run or are starting.
+    /// The machines of a provider that run, or may run again.
     pub(crate) instances: Instances,
     /// Whether every part of the lookup succeeded.
     pub(crate) is_complete: bool,
@@ -141,7 +141,7 @@ impl Source {
         match self {
             Self::Address(_) => Cost::Light,
             Self::Undescribed(..) => Cost::Call,
-            Self::Query(query) => match quorate_providers::cost(query) {
+            Self::Query(query) => match quorate_providers::internal::cost(query) {
                 quorate_providers::Cost::Nothing | quorate_providers::Cost::Names => Cost::Light,
                 _ => Cost::Call,
             },
@@ -199,7 +199,7 @@ impl Lookup {
     /// Resolves a host name. Many name servers fail only on the family that their network does not
     /// use. That is no gap if the name has addresses in this agent's family.
     async fn look_up(&self, name: &str) -> Result<Answer, ResolveError> {
-        let mut answer = quorate_providers::lookup(name, &self.io).await?;
+        let mut answer = quorate_providers::internal::lookup(name, &self.io).await?;
         let is_own_family =
             |ip: IpAddr| self.own_ip.is_some_and(|own| own.is_ipv4() == ip.is_ipv4());
         if ips(&answer).any(is_own_family) {
@@ -321,7 +321,8 @@ impl Lookup {
 
     /// Resolves the host names in a provider's result. Names that fail to resolve are recorded in
     /// [`Listed::gaps`].
-    async fn contacts(&self, answer: Answer, notes: &Notes) -> Listed {
+    async fn contacts(&self, mut answer: Answer, notes: &Notes) -> Listed {
+        machines::drop_stopped(&mut answer);
         let hosts = hosts(&answer);
         let why_empty = answer.why_empty(notes);
         let of_gap = answer.gaps.iter().find_map(|gap| gap.error.remedy());
@@ -447,10 +448,10 @@ fn explain(error: &ResolveError) -> Unresolved {
 mod tests {
     use std::sync::Mutex;
 
-    use quorate_providers::{
-        Environment, FakeDns, FakeFiles, Http, HttpError, Question, Record, RecordData, RecordKind,
-        Reply, Request,
+    use quorate_providers::internal::{
+        FakeDns, FakeFiles, Http, HttpError, Question, Record, RecordData, RecordKind, Request,
     };
+    use quorate_providers::{Environment, Reply};
 
     use super::*;
 

@@ -14,9 +14,8 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::join::{Action, Engine, Event, Policy, SourceId, Token};
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::types::{Address, short_list};
-use quorate_config::AgentConfig;
+use quorate_base::types::{Address, Warning, WarningCode, short_list};
+use quorate_config::Config;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::Lookup;
@@ -44,11 +43,7 @@ pub(crate) struct WanLookup {
 
 impl WanLookup {
     /// Shares the rate limits of `lookup`.
-    pub(crate) fn new(
-        config: &AgentConfig,
-        lookup: &Lookup,
-        datacenters: Arc<Datacenters>,
-    ) -> Self {
+    pub(crate) fn new(config: &Config, lookup: &Lookup, datacenters: Arc<Datacenters>) -> Self {
         let sources = Sources::of_wan(config);
         let lookup = Lookup {
             default_port: datacenters.addr().port(),
@@ -56,7 +51,7 @@ impl WanLookup {
         };
         let policy = Policy::configured(config.wan.retry_interval, None);
         Self {
-            engine: Engine::new(policy, sources.options()),
+            engine: Engine::new(policy, sources.costs()),
             files: Files::new(&lookup, sources.of_files()),
             sources,
             lookup,
@@ -156,7 +151,7 @@ impl WanLookup {
                     sleep(work::random_delay(window)).map(woke).boxed()
                 }
                 // Without `retry_max`, the engine never gives up.
-                Action::Notice(_) | Action::GiveUp(_) => continue,
+                Action::Notice(_) | Action::GiveUp => continue,
             };
             self.work.push(next);
         }

@@ -9,10 +9,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use data_encoding::BASE64;
 use quorate_api::enrolment::Operation;
 use quorate_base::host::{LogLimiter, replace_file};
 use quorate_base::log::warn;
+use quorate_base::tls::make::certificate_pem;
 use quorate_base::types::FleetInterval;
 use quorate_server::enrol::Backoff;
 use quorate_server::protocol::call;
@@ -88,7 +88,7 @@ fn update(dir: &Path, servers: &[Vec<u8>], nodes: Option<String>) -> io::Result<
     let path = dir.join(FILE);
     let old = fs::read_to_string(&path).unwrap_or_default();
     let mut new = nodes.unwrap_or_else(|| old.clone());
-    for ca in servers.iter().map(|ca| pem(ca)) {
+    for ca in servers.iter().map(|ca| certificate_pem(ca)) {
         if !new.contains(&ca) {
             new.push_str(&ca);
         }
@@ -103,15 +103,4 @@ fn update(dir: &Path, servers: &[Vec<u8>], nodes: Option<String>) -> io::Result<
         })?;
     }
     Ok(())
-}
-
-fn pem(certificate: &[u8]) -> String {
-    let lines: Vec<String> = certificate
-        .chunks(48)
-        .map(|line| BASE64.encode(line))
-        .collect();
-    format!(
-        "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
-        lines.join("\n")
-    )
 }

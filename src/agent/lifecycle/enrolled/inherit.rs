@@ -5,9 +5,10 @@ use quorate_base::acl::{Authorizer, DefaultPolicy, Grant};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::log::warn;
 use quorate_base::types::{NodeName, chain};
-use quorate_config::{AgentConfig, ProofKind};
+use quorate_config::{Config, ProofKind};
 
-use crate::access::tokens::{Inherited, RECOVERY_FILE};
+use crate::access::stored::RECOVERY_FILE;
+use crate::access::tokens::Inherited;
 
 /// The name of the record in the data directory.
 const RECORD: &str = "inherited";
@@ -21,7 +22,7 @@ const RIGHTS_RECORD: &str = "node-rights";
 const NAME_RECORD: &str = "given-name";
 
 /// The name under which the agent runs.
-pub(crate) async fn name(config: &AgentConfig, dir: &DataDir) -> NodeName {
+pub(crate) async fn name(config: &Config, dir: &DataDir) -> NodeName {
     if config.enrolment.secure_join.takes_name
         && let Ok(Some([host, given])) =
             dir.work(|dir| dir.load::<[NodeName; 2]>(NAME_RECORD)).await
@@ -44,9 +45,9 @@ pub(super) async fn store_name(
 
 /// What the last run had learnt; `None` unless this agent gets a token from the servers.
 ///
-/// Programs may rely on the open API of a client that was in a cluster before (not `is_new`), so
-/// only a new one closes it. A damaged or lost record never opens it.
-pub(crate) async fn load(config: &AgentConfig, dir: &DataDir, is_new: bool) -> Option<Inherited> {
+/// A client that `is_new` closes its API until the servers have told it their policy. A damaged or
+/// lost record never opens it.
+pub(crate) async fn load(config: &Config, dir: &DataDir, is_new: bool) -> Option<Inherited> {
     let kind = config.enrolment.proof_kind();
     kind.filter(|kind| *kind != ProofKind::AclToken)?;
     let (stored, is_marked, has_recovery_token) = dir
@@ -107,7 +108,7 @@ pub(super) async fn store_rights(dir: &DataDir, grant: Grant) {
 pub(super) fn derive(known: Inherited, grant: &Grant) -> Inherited {
     let default = grant.default.unwrap_or(DefaultPolicy::Allow);
     Inherited {
-        policy: known.policy.and(Some(default)),
+        policy: Some(default),
         serves_dns: Authorizer::new(grant).serves_dns(),
         ..known
     }

@@ -8,14 +8,13 @@ pub(super) mod inherit;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::why::{Warning, WarningCode};
-use quorate_base::acl::{ApiCaller, Authorizer, DefaultPolicy, Grant, Secret};
+use quorate_base::acl::{ApiCaller, Authorizer, Grant, Secret};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Fault;
 use quorate_base::types::{ErrorKind, NodeId, NodeName, chain};
 use quorate_gossip::members::alive_servers;
 use quorate_server::enrol::{Backoff, JoinFailure, Joiner};
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 use tokio::time::{Instant, sleep};
 
 use crate::access::tokens::Inherited;
@@ -154,7 +153,7 @@ impl CredentialRenewer {
     }
 
     async fn inherit(&mut self, known: Inherited, grant: &Grant) {
-        let (components, acl) = (&self.components, &self.components.config.acl);
+        let components = &self.components;
         if self.rights.as_ref() != Some(grant) {
             self.rights = Some(grant.clone());
             components.access.tokens.set_rights(Authorizer::new(grant));
@@ -163,19 +162,11 @@ impl CredentialRenewer {
         let next = inherit::derive(known, grant);
         if next != known {
             self.inherited = Some(next);
+            components.access.tokens.provide_recovery().await;
             components.access.tokens.inherit(next);
             inherit::store(&components.dir, next).await;
         }
         components.access.tokens.confirm_rights();
-        let is_open = next.policy.is_none() && !acl.enabled && !acl.is_stated;
-        let warning = (is_open && grant.default == Some(DefaultPolicy::Deny)).then(|| {
-            Warning::new(
-                "the servers deny by default, but this client's own API needs no token",
-                "Set `acl.default_policy` to deny on this client once its programs have tokens, \
-                 or `acl.enabled` to false to keep the API open.",
-            )
-        });
-        components.warn(WarningCode::AclApiOpen, warning);
     }
 
     /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.
@@ -184,7 +175,7 @@ impl CredentialRenewer {
         let said = alive_servers(&members).map(|(it, _)| &it.says);
         let servers = said.map(|it| (it.node_id, it.generation, it.version));
         let servers: Vec<_> = servers.collect();
-        if servers != self.servers && !upgrade::has_server_before(upgrade::V0_4, &members) {
+        if servers != self.servers {
             self.servers = servers;
             let spread = || Backoff::spread(gossip.roster().len());
             self.question.get_or_insert_with(spread);

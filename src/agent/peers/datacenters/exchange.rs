@@ -5,7 +5,7 @@
 //! both prove a common gossip key.
 
 use std::hash::{DefaultHasher, Hasher as _};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quorate_api::{ErrorKind, NodeError};
@@ -16,8 +16,8 @@ use quorate_base::host::lock;
 use quorate_base::tls::Fault;
 use quorate_base::types::{ClusterId, Datacenter, Member, NodeId, chain};
 use quorate_server::protocol::call::{self, CallError};
-use quorate_server::protocol::wan::{Greeting, Hello, Welcome};
-use quorate_server::protocol::{self, Response};
+use quorate_server::protocol::wan::{Greeting, Hello, WanRequest, Welcome};
+use quorate_server::protocol::{self, Request, Response};
 use quorate_server::rpc::{HelloError, Pool, RpcError};
 use tokio::time::Instant;
 
@@ -38,6 +38,8 @@ enum Failure {
     Misplaced(Datacenter),
     /// That datacenter rejects this one.
     Theirs(Datacenter, Rejection),
+    /// `serf_wan_allowed_cidrs` excludes the address.
+    NotAllowed,
     /// This server rejects that claim.
     Ours(Claim, Rejection),
 }
@@ -86,6 +88,16 @@ impl Datacenters {
             }
             (keys, proof) => keys.is_none() && proof.is_none(),
         }
+    }
+
+    /// Whether a server of another datacenter may send this request from this address.
+    pub(crate) fn admits(&self, ip: IpAddr, request: &Request) -> bool {
+        let has_key = matches!(request, Request::Wan(WanRequest::Hello(hello))
+            if hello.proof.is_some() && self.is_proof(ASKS, hello.nonce, hello.proof.as_deref()));
+        if has_key {
+            self.trust.name(ip);
+        }
+        self.trust.admits(ip, || self.inputs.tls.takes_tls_only())
     }
 
     /// This server's cluster, if it takes part.
@@ -233,6 +245,10 @@ impl Datacenters {
     /// Like [`Self::exchange`], at a WAN address. If the name is unknown, it is asked for first, on a
     /// connection that is used for nothing else.
     async fn meet(&self, own: ClusterId, to: &mut Contact) -> Result<Met, Failure> {
+        if self.trust.forbids(to.addr.ip()) {
+            return Err(Failure::NotAllowed);
+        }
+        self.trust.name(to.addr.ip());
         let name = if let Some(name) = to.name.clone() {
             name
         } else {
@@ -344,14 +360,14 @@ impl Datacenters {
         };
         let (kind, cause) = match failure {
             Failure::Call(CallError::Rpc(error @ RpcError::Refused { .. })) => {
-                let cause = format!(
-                    "{}; a server before 0.4 links no datacenters",
-                    chain(&error)
-                );
-                (ExchangeFailureKind::Refused, cause)
+                (ExchangeFailureKind::Refused, chain(&error))
             }
             Failure::Call(CallError::Rpc(error)) => (kind_of(&error), chain(&error)),
             Failure::Call(error) => (ExchangeFailureKind::Unreachable, chain(&error)),
+            Failure::NotAllowed => {
+                let cause = "it is in none of the networks of serf_wan_allowed_cidrs";
+                (ExchangeFailureKind::Refused, cause.to_owned())
+            }
             Failure::Misplaced(name) => {
                 let cause = format!("a server of {name} answers there");
                 (ExchangeFailureKind::Unreachable, cause)

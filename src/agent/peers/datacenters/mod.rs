@@ -16,18 +16,17 @@ use quorate_api::warnings::Warnings;
 use quorate_autojoin::peers::datacenters::{
     Contact, ExchangeFailure, ExchangeFailureKind, Listed, Stored, Table,
 };
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::{Host, lock};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
 use quorate_base::types::{
-    ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, chain, short_list,
+    ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, Warning, WarningCode, chain,
+    short_list,
 };
-use quorate_config::AgentConfig;
-use quorate_gossip::Gossip;
+use quorate_config::Config;
 use quorate_gossip::members::{alive_servers, other_servers};
-use quorate_server::protocol::upgrade;
+use quorate_gossip::{Gossip, Trust};
 use quorate_server::rpc::Pool;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
@@ -62,7 +61,8 @@ const WARNINGS: [(ExchangeFailureKind, WarningCode, &str); 4] = [
         WarningCode::DatacenterRefused,
         "Give the servers of both datacenters the same secret file. Without one, they need \
          certificates of one CA, each for its own server.DATACENTER.consul, or else one gossip key. \
-         After a removal, run `quorate join -wan`.",
+         Their addresses must be private, named in `retry_join_wan`, or in `serf_wan_allowed_cidrs` if \
+         that is set. After a removal, run `quorate join -wan`.",
     ),
     (
         ExchangeFailureKind::Conflict,
@@ -122,6 +122,7 @@ pub(crate) struct Datacenters {
     /// This server's port, as other datacenters reach it.
     addr: SocketAddr,
     is_closed: bool,
+    trust: Trust,
     inputs: Inputs,
     started: Instant,
     table: Mutex<Table>,
@@ -139,7 +140,7 @@ pub(crate) struct Datacenters {
 impl Datacenters {
     /// Loads the table. `rpc_addr` is the advertised address of the server port.
     pub(crate) async fn open(
-        config: &AgentConfig,
+        config: &Config,
         rpc_addr: SocketAddr,
         inputs: Inputs,
     ) -> Result<Arc<Self>, DataDirError> {
@@ -155,6 +156,7 @@ impl Datacenters {
             own,
             addr: ip.map_or(rpc_addr, |ip| SocketAddr::new(ip, rpc_addr.port())),
             is_closed,
+            trust: Trust::new(rpc_addr.ip(), config.wan.allowed.clone()),
             inputs,
             started: Instant::now(),
             usable: watch::Sender::new(table.usable()),
@@ -223,7 +225,7 @@ impl Datacenters {
     fn live_neighbours(&self) -> Vec<Member> {
         let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
         other_servers(&members, own.node_id)
-            .filter(|it| it.says.cluster.is_some() && upgrade::runs(upgrade::V0_4, &it.says))
+            .filter(|server| server.says.cluster.is_some())
             .cloned()
             .collect()
     }
@@ -305,7 +307,7 @@ impl Datacenters {
         let (node, name) = whole.rsplit_once('.').ok_or_else(unknown)?;
         let name: Datacenter = name.parse().map_err(|_invalid| unknown())?;
         if name == self.own {
-            let left = self.inputs.gossip.force_leave_now(node, false).await;
+            let left = self.inputs.gossip.force_leave(node, false).await;
             return left.map_err(|error| NodeError::NotFound(format!("agent: {error}")));
         }
         // The server may have died since its last probe.

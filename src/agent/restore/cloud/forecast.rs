@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_autojoin::backup::Manifest;
-use quorate_autojoin::why::Warning;
 use quorate_base::host::lock;
+use quorate_base::types::Warning;
 use quorate_raft::Raft;
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;

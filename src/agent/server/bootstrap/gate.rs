@@ -110,8 +110,8 @@ impl BootstrapDriver {
         let mut view = self.view_of(Ledger::default(), Duration::ZERO);
         view.peers
             .retain(|_, peer| others.contains(&peer.server.raft_id));
-        let obstacle = bootstrap::obstacle_once_blank(view, &self.unseen())?;
-        Some(messages::waiting(&obstacle, &self.starting_machines()).line)
+        let obstacle = bootstrap::obstacle_once_blank(view)?;
+        Some(messages::waiting(&obstacle, &self.awaited_machines()).line)
     }
 
     /// Records the proposed cluster as the successor. Its members have promised by now, so none of

@@ -16,6 +16,7 @@ use crate::error::End;
 use crate::membership::cluster_id::Membership;
 use crate::membership::evidence::Evidence;
 use crate::peers::Peers;
+use crate::server::admission::ServerAdmission;
 
 /// This server's identity and its settings for the bootstrap.
 #[derive(Debug, Clone)]
@@ -47,6 +48,7 @@ pub(crate) struct Dependencies {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) pool: Pool,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) admission: Arc<ServerAdmission>,
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) evidence: watch::Receiver<Evidence>,
@@ -68,6 +70,6 @@ pub(crate) enum BootstrapError {
     #[error("this server has not settled whether a backup is to be restored")]
     RestoreUndecided,
     /// This server waits for a machine that may have a cluster on its disk.
-    #[error("this server waits for a machine that is still starting")]
-    MachineStarting,
+    #[error("this server waits for a machine that has not answered")]
+    MachineAwaited,
 }

@@ -8,21 +8,20 @@ use quorate_autojoin::bootstrap::{Aborted, Waiting};
 use quorate_autojoin::why::Readiness;
 use quorate_base::types::{ClusterId, Member, MemberStatus, Reason, short_list};
 
-/// Builds the status message that tells an operator what the bootstrap is waiting for. `starting`
-/// has the machines that are still starting, each with what its provider says about it.
-pub(super) fn waiting(waiting: &Waiting, starting: &BTreeMap<String, String>) -> Readiness {
+/// Builds the status message that tells an operator what the bootstrap is waiting for. `awaited`
+/// has the machines that are starting or stopped, each with what its provider says about it.
+pub(super) fn waiting(waiting: &Waiting, awaited: &BTreeMap<String, String>) -> Readiness {
     let mut missing = waiting.missing();
-    let machines = short_list(starting.iter().map(|(name, why)| format!("{name} {why}")));
-    let machines =
-        format!("a machine that is still starting may have a cluster's data: {machines}");
+    let machines = short_list(awaited.iter().map(|(name, why)| format!("{name} {why}")));
+    let machines = format!("a machine that has not answered may have a cluster's data: {machines}");
     let line = match waiting {
-        _ if starting.is_empty() => waiting.to_string(),
-        Waiting::UnknownPeers { .. } if missing.iter().eq(starting.keys()) => machines,
+        _ if awaited.is_empty() => waiting.to_string(),
+        Waiting::UnknownPeers { .. } if missing.iter().eq(awaited.keys()) => machines,
         Waiting::UnknownPeers { .. } | Waiting::Servers { .. } => format!("{waiting}; {machines}"),
         _ => waiting.to_string(),
     };
     if matches!(waiting, Waiting::Servers { .. }) {
-        missing.extend(starting.keys().cloned());
+        missing.extend(awaited.keys().cloned());
     }
     Readiness {
         reason: waiting.reason(),

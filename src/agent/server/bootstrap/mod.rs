@@ -50,9 +50,6 @@ const ASK_DEADLINE: Duration = Duration::from_secs(1);
 /// Interval at which the bootstrap loop reconsiders its next step, unless the loop is woken
 /// earlier.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// With `-bootstrap`, a server waits at most this long for its first join attempts. If the attempts
-/// find no cluster, the server creates its own.
-const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
 
@@ -139,8 +136,8 @@ impl BootstrapDriver {
             if !self.gate().admits(proposal) {
                 return Err(BootstrapError::RestoreUndecided);
             }
-            if !self.unseen().allows_promise(&view) {
-                return Err(BootstrapError::MachineStarting);
+            if !view.allows_promise() {
+                return Err(BootstrapError::MachineAwaited);
             }
         }
         if let Some(next) = step.write {
@@ -157,16 +154,12 @@ impl BootstrapDriver {
     /// Runs the protocol until this server is in a cluster. From then on, reports whether the
     /// cluster can elect a leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        let protocol = async {
-            self.wait_for_sources().await;
-            Arc::clone(&self).run_protocol().await;
-        };
         let first_join_round = async {
             conflicts::sources_tried(self.deps.evidence.clone()).await;
             self.sources_tried.send_replace(true);
         };
         tokio::join!(
-            protocol,
+            Arc::clone(&self).run_protocol(),
             first_join_round,
             self.collect_claims(),
             self.clear_marker_on_first_write()
@@ -196,7 +189,7 @@ impl BootstrapDriver {
             events.mark();
             let decision = {
                 let view = self.view(&*self.ledger_store.lock().await);
-                let decision = self.unseen().decide(&view);
+                let decision = bootstrap::decide(&view);
                 self.publish_progress(&view, &decision);
                 decision
             };
@@ -217,20 +210,6 @@ impl BootstrapDriver {
                 }
             }
         }
-    }
-
-    /// If `-bootstrap` is set, waits until every `retry_join` entry has been tried once, or until a
-    /// timeout.
-    ///
-    /// With that flag, a server creates a cluster without asking other servers. The wait gives it a
-    /// chance to find and join an existing cluster instead.
-    async fn wait_for_sources(&self) {
-        if self.settings.expectation != bootstrap::Expectation::Alone {
-            return;
-        }
-        let mut evidence = self.deps.evidence.clone();
-        let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
-        let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
     }
 
     async fn perform(
@@ -267,7 +246,7 @@ impl BootstrapDriver {
                 self.publish_status(messages::formed(cluster));
             }
             Decision::Wait(waiting) => {
-                let said = messages::waiting(&waiting, &self.starting_machines());
+                let said = messages::waiting(&waiting, &self.awaited_machines());
                 self.wait(said, events).await;
             }
         }

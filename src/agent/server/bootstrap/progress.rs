@@ -13,7 +13,6 @@ pub(super) fn describe(view: &View, decision: &Decision) -> Option<BootstrapProg
     let expect = match view.own.expectation {
         Expectation::Nothing => None,
         Expectation::Servers(count) => Some(count),
-        Expectation::Alone => Some(1),
     };
     let own = view.own.server.name.to_string();
     let same_expectation = view
@@ -63,6 +62,7 @@ fn with_wait(progress: BootstrapProgress, waiting: &Waiting) -> BootstrapProgres
             ..progress
         },
         Waiting::NotAsked
+        | Waiting::Unlisted { .. }
         | Waiting::LedgerLost
         | Waiting::Ambiguous { .. }
         | Waiting::Mismatch { .. }

@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_autojoin::bootstrap::Ledger;
 use quorate_base::datadir::DataDir;
+use quorate_base::host::Location;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_raft::offline::{self, Stored, StoredPeer};
@@ -172,7 +173,7 @@ fn load_ledger(dir: &DataDir) -> Result<Ledger, RecoverError> {
 fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
     let raft_id = load_raft_id(dir, path)?;
     let ledger = load_ledger(dir)?;
-    let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
+    let stored = offline::look(&Location::real(path), raft_id).map_err(RecoverError::Raft)?;
     // Check whether the cluster was ever formed. `ledger` normally records this, but can be
     // outdated if the server crashed right after raft's first commit. So check the raft log too.
     // Any entry past index 0 counts, because a leader wrote the entry and may have acknowledged it

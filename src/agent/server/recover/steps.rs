@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::datadir::owner::Owner;
 use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::Location;
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_raft::offline::{self, StoredPeer, Upto};
 use serde::{Deserialize, Serialize};
@@ -99,7 +100,7 @@ impl Recovery {
     pub fn begin(path: &Path) -> Result<Self, RecoverError> {
         // Check that the directory exists, because `DataDir::open` would create it.
         drop(DataDir::inspect(path).map_err(RecoverError::opening)?);
-        let dir = DataDir::open(path).map_err(RecoverError::opening)?;
+        let dir = DataDir::open(Location::real(path)).map_err(RecoverError::opening)?;
         if let Some(begun) = Self::resume(&dir, path)? {
             return Ok(begun);
         }

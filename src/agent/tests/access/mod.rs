@@ -40,7 +40,7 @@ impl Cluster {
             "--bind=127.0.0.1",
             "--server-port=0",
             "--serf-lan-port=0",
-            "--http-port=0",
+            "--http-port=auto",
             "--dns-port=-1",
         ];
         let server = Agent::with_flags(&[&common[..], &["--dev", "--node=s"]].concat()).await;

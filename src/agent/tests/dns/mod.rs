@@ -1,24 +1,24 @@
-//! DNS queries and responses as a client sees them, from a real agent's catalog. A fake catalog
-//! injects failures, and tests the public trait.
+//! DNS queries and responses as a client sees them, from a real agent's catalog. A fake agent
+//! injects failures.
 
 mod hosts;
 mod names;
 mod sockets;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use hickory_proto::op::{Message, Query as Target, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
+use quorate_api::{NodeError, Reader};
 use quorate_base::types::{Check, Health, Service};
 use quorate_config::{self as config, DnsConfig};
 use quorate_dns::responder::Responder;
 use quorate_dns::zone::Zone;
-use quorate_dns::{Backend, Catalog, Found, Transport};
+use quorate_dns::{Backend, Transport};
+use quorate_http::testing::FakeNode;
 use quorate_state::{Command, NodeInfo, Query, Registration, State};
+use tokio::sync::watch;
 
 use crate::testing::DevAgent;
 
@@ -50,8 +50,6 @@ pub(super) struct Fake {
     age: Duration,
     /// There is no leader, and never was.
     is_leaderless: bool,
-    /// How often the leader was asked.
-    leader_asked: AtomicUsize,
 }
 
 impl Fake {
@@ -121,14 +119,7 @@ impl Fake {
         for command in self.commands {
             agent.apply(command).await;
         }
-        let backend = Backend {
-            reader: agent.reader(),
-            node: "server".to_owned(),
-            now_ms: Arc::new(|| NOW_MS),
-            preference: None,
-            warnings: quorate_api::warnings::Warnings::default(),
-        };
-        responder(hcl, backend)
+        responder(hcl, backend(agent.reader()))
     }
 
     fn responder(self, hcl: &str) -> Client {
@@ -136,11 +127,33 @@ impl Fake {
         responder
     }
 
-    /// A responder for this catalog, which the test can still inspect.
-    fn shared(self, hcl: &str) -> (Client, Arc<Self>) {
-        let shared = Arc::new(self);
-        let catalog: Arc<dyn Catalog> = Arc::<Self>::clone(&shared);
-        (responder(hcl, catalog.into()), shared)
+    /// A responder for this catalog, and the agent that records its reads.
+    fn shared(self, hcl: &str) -> (Client, Arc<FakeNode>) {
+        let node = self.into_node();
+        (responder(hcl, backend(node.reader())), node)
+    }
+
+    fn into_node(self) -> Arc<FakeNode> {
+        Arc::new(FakeNode {
+            state: watch::Sender::new((1, self.state)),
+            stale_ms: self.age.as_millis().try_into().unwrap(),
+            silent: Some(Query::NodeItems {
+                node: SILENT.to_owned(),
+            }),
+            failure: self.is_leaderless.then_some(NodeError::NoLeader).into(),
+            ..FakeNode::default()
+        })
+    }
+}
+
+fn backend(reader: Reader) -> Backend {
+    Backend {
+        remote_reader: None,
+        reader,
+        node: "server".to_owned(),
+        now_ms: Arc::new(|| NOW_MS),
+        preference: None,
+        warnings: quorate_api::warnings::Warnings::default(),
     }
 }
 
@@ -151,30 +164,6 @@ fn responder(hcl: &str, backend: Backend) -> Client {
     let zones = domains.map(|domain| Zone::new(domain, &datacenter).unwrap());
     let zones = zones.collect();
     Client(Responder::new(settings, &datacenter, zones, backend))
-}
-
-impl Catalog for Fake {
-    fn find(&self, query: Query, is_stale: bool) -> BoxFuture<'_, Result<Found, String>> {
-        if matches!(&query, Query::NodeItems { node } if node == SILENT) {
-            return std::future::pending().boxed();
-        }
-        if !is_stale {
-            self.leader_asked.fetch_add(1, Ordering::Relaxed);
-        }
-        let found = if self.is_leaderless {
-            Err("No cluster leader".to_owned())
-        } else {
-            Ok(Found {
-                answer: Arc::new(self.state.query(&query).1),
-                age: if is_stale { self.age } else { Duration::ZERO },
-            })
-        };
-        std::future::ready(found).boxed()
-    }
-
-    fn now_ms(&self) -> u64 {
-        NOW_MS
-    }
 }
 
 /// An encoded question.

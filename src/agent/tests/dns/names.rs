@@ -1,5 +1,6 @@
 //! Which records a name has, and which response code a name without records gets.
 
+use futures_util::FutureExt as _;
 use std::collections::BTreeSet;
 
 use hickory_proto::op::Edns;
@@ -207,7 +208,11 @@ async fn too_stale_result_falls_back_to_leader() {
                 .len(),
             2
         );
-        assert_eq!(catalog.leader_asked.load(Ordering::Relaxed), asked, "{hcl}");
+        let reads = catalog.reads.lock().unwrap();
+        let at_leader = reads
+            .iter()
+            .filter(|read| read.consistency != quorate_api::Consistency::Stale);
+        assert_eq!(at_leader.count(), asked, "{hcl}");
     }
 }
 

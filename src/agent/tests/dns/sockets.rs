@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 
-const ANY_PORT: &str = "ports { dns = 0 }";
+const ANY_PORT: &str = "ports { dns = \"auto\" }";
 
 /// Serves a node `n1` at 10.0.0.1 until the token is cancelled.
 async fn serve(hcl: &str) -> (SocketAddr, CancellationToken, JoinHandle<()>) {
@@ -21,9 +21,9 @@ async fn serve(hcl: &str) -> (SocketAddr, CancellationToken, JoinHandle<()>) {
     .await
     .unwrap();
     let (addr, stop) = (ports.addrs()[0], CancellationToken::new());
-    let catalog = Arc::new(Fake::default().node("n1", "10.0.0.1"));
+    let node = Fake::default().node("n1", "10.0.0.1").into_node();
     let serving = tokio::spawn(ports.serve(
-        catalog,
+        backend(node.reader()),
         futures_util::stream::empty(),
         stop.clone().cancelled_owned(),
     ));

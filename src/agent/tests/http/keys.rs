@@ -161,6 +161,11 @@ async fn invalid_write_is_rejected_and_changes_nothing() {
             "Invalid flags: \"-1\" is not a whole number",
         ),
         ("PUT /v1/kv/a?dc=other", 500, "No path to datacenter"),
+        (
+            "GET /v1/status/leader?dc=dc1&datacenter=dc2",
+            500,
+            "No path to datacenter",
+        ),
         ("GET /v1/kv/a?index=x", 400, "Invalid index"),
         ("GET /v1/kv/a?index=-1", 400, "Invalid index"),
         ("GET /v1/kv/a?wait=10", 400, "Invalid wait time"),

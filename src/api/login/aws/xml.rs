@@ -3,7 +3,9 @@
 //! A value counts only at its exact path from the root, so XML that a service echoes inside
 //! another response cannot pass for an identity.
 
-use xmlparser::{ElementEnd, Token, Tokenizer};
+use quick_xml::Reader;
+use quick_xml::escape::unescape;
+use quick_xml::events::Event;
 
 /// Maximum depth of elements. The responses have six levels.
 const DEPTH_MAX: usize = 16;
@@ -13,28 +15,34 @@ pub(super) struct Document(Vec<(String, String)>);
 
 impl Document {
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
-        let (mut path, mut text, mut elements) = (Vec::new(), "", Vec::new());
-        for token in Tokenizer::from(str::from_utf8(bytes).ok()?.trim()) {
-            match token.ok()? {
-                Token::ElementStart { local, .. } if path.len() < DEPTH_MAX => {
-                    path.push(local.as_str());
-                    text = "";
+        let mut reader = Reader::from_str(str::from_utf8(bytes).ok()?.trim());
+        reader.config_mut().expand_empty_elements = true;
+        let (mut path, mut text, mut elements) = (Vec::new(), String::new(), Vec::new());
+        loop {
+            match reader.read_event().ok()? {
+                Event::Start(_second_root) if path.is_empty() && !elements.is_empty() => {
+                    return None;
                 }
-                Token::Text { text: inside } => text = inside.as_str(),
-                Token::ElementEnd {
-                    end: ElementEnd::Open,
-                    ..
+                Event::Start(tag) if path.len() < DEPTH_MAX => {
+                    path.push(tag.local_name().as_ref().to_owned());
+                    text.clear();
                 }
-                | Token::Attribute { .. }
-                | Token::Declaration { .. } => {}
-                Token::ElementEnd { .. } => {
-                    elements.push((path.join("/"), unescape(std::mem::take(&mut text))));
-                    path.pop()?;
+                // Text around the root would let XML that is echoed inside JSON pass for a document.
+                Event::Text(part) if !path.is_empty() || part.trim().is_empty() => {
+                    text.push_str(&part);
                 }
+                Event::GeneralRef(name) if !path.is_empty() => {
+                    text.push_str(&unescape(&format!("&{};", &*name)).ok()?);
+                }
+                Event::End(_) => {
+                    elements.push((path.join("/"), std::mem::take(&mut text)));
+                    path.pop();
+                }
+                Event::Decl(_) => {}
+                Event::Eof => return path.is_empty().then_some(Self(elements)),
                 _ => return None,
             }
         }
-        path.is_empty().then_some(Self(elements))
     }
 
     pub(super) fn all(&self, path: &str) -> Vec<&str> {
@@ -49,16 +57,4 @@ impl Document {
             _ => None,
         }
     }
-}
-
-fn unescape(text: &str) -> String {
-    let entities = [
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&quot;", "\""),
-        ("&apos;", "'"),
-        ("&amp;", "&"),
-    ];
-    let replace = |text: String, (entity, plain)| text.replace(entity, plain);
-    entities.into_iter().fold(text.to_owned(), replace)
 }

@@ -85,9 +85,8 @@ impl Azure {
         challenge: &str,
         claims: &mut Claims,
     ) -> Result<(), Failure> {
-        let proof: AzureProof = serde_json::from_str(bearer).map_err(|_quotes_it| {
-            refused("the proof has no attested document; the client needs version 0.4")
-        })?;
+        let proof: AzureProof = serde_json::from_str(bearer)
+            .map_err(|_quotes_it| refused("the proof has no attested document"))?;
         // First, so that only an identity of the tenant can cause a download of certificates.
         let jwt = Jwt::for_issuer_of(&self.tokens, &proof.token);
         let jwt = jwt.ok_or_else(|| refused("no issuer is configured"))?;

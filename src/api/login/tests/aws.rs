@@ -121,6 +121,8 @@ async fn login_requires_valid_sts_response_for_bound_account() {
         (403, error("SignatureDoesNotMatch"), true),
         (400, error("Throttling"), false),
         (200, format!("{{\"echo\": {:?}}}", identity(1)), false),
+        (200, format!("<Echo/>{}", identity(1)), false),
+        (200, format!("&lt;{}", identity(1)), false),
         (307, identity(1), false),
         (500, identity(1), false),
     ] {

@@ -120,7 +120,7 @@ fn prepare_is_rejected_for_each_reason() {
     refused.ledger = refused.ledger.with_refusal(true);
     assert_eq!(no(&refused, &good), No::Refused);
 
-    for expectation in [Expectation::Servers(5), Expectation::Alone] {
+    for expectation in [Expectation::Servers(5), Expectation::Servers(1)] {
         let mut other = view(2, &[1, 3]);
         other.own.expectation = expectation;
         assert_eq!(no(&other, &good), No::Expects(expectation));

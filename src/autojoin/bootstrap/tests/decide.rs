@@ -28,15 +28,6 @@ fn written(view: &View) -> (Ledger, Change) {
     }
 }
 
-fn alone(own: u128, others: &[u128]) -> View {
-    let mut view = view(own, others);
-    view.own.expectation = Expectation::Alone;
-    for peer in view.peers.values_mut() {
-        peer.expectation = Expectation::Alone;
-    }
-    view
-}
-
 #[test]
 fn no_bootstrap_with_raft_data_but_no_ledger() {
     let mut view = view(1, &[2, 3]);
@@ -105,7 +96,7 @@ fn successor_is_obstructed_by_too_few_servers_but_not_by_their_old_cluster() {
     let obstacle = |others| {
         let mut view = view(1, others);
         view.peer_mut(2).last_said = Some(BootstrapState::InCluster(cluster(7)));
-        obstacle_once_blank(view, &Unseen::default())
+        obstacle_once_blank(view)
     };
     assert_eq!(obstacle(&[2, 3]), None);
     assert!(matches!(
@@ -184,7 +175,7 @@ fn zero_bootstrap_expect_is_no_mismatch() {
 
 #[test]
 fn no_bootstrap_with_mismatched_expect() {
-    for expectation in [Expectation::Servers(5), Expectation::Alone] {
+    for expectation in [Expectation::Servers(5), Expectation::Servers(1)] {
         let mut view = view(1, &[2, 3, 4]);
         view.peer_mut(4).expectation = expectation;
         let others = vec![("s4".parse().unwrap(), expectation)];
@@ -274,27 +265,26 @@ fn proposal_has_expected_members_and_queries_all() {
 }
 
 #[test]
-fn bootstrap_flag_ignores_silent_addresses() {
+fn lone_founder_waits_for_silent_addresses_and_for_its_provider_to_list_it() {
     let mut view = view(1, &[]);
-    view.unreached
-        .extend((1..10).map(|n| format!("10.0.0.9:{n}").parse().unwrap()));
-    view.own.expectation = Expectation::Alone;
+    view.own.expectation = Expectation::Servers(1);
     assert_eq!(decide(&view), propose(&[1], &[]));
-}
-
-#[test]
-fn bootstrap_flag_yields_to_cluster_or_silent_server() {
-    let mut view = alone(1, &[2]);
-    assert_eq!(decide(&view), propose(&[1], &[]));
-    view.peer_mut(2).contact = Contact::Silent;
+    let source = "provider=aws".to_owned();
+    view.unlisted_by = Some(source.clone());
+    assert_eq!(decide(&view), Decision::Wait(Waiting::Unlisted { source }));
+    view.unlisted_by = None;
+    view.unreached.insert("10.0.0.9:8301".parse().unwrap());
     assert_eq!(code(&view), "waiting-unknown-peers");
-    view.peer_mut(2).announced = Some(cluster(7));
-    assert_eq!(written(&view).1, Change::Heard(cluster(7)));
 }
 
 #[test]
-fn only_one_of_two_bootstrap_flags_proposes() {
-    assert_eq!(code(&alone(2, &[1])), "waiting-for-proposer");
+fn server_that_is_not_admitted_is_asked_but_neither_votes_nor_proposes() {
+    let mut view = view(2, &[1, 3, 4]);
+    let [third, fourth] = [3, 4].map(|n| view.peer_mut(n).server.node_id);
+    view.admitted = Some([third].into());
+    assert_eq!(code(&view), "waiting-for-servers");
+    view.admitted = Some([third, fourth].into());
+    assert_eq!(decide(&view), propose(&[2, 3, 4], &[1, 3, 4]));
 }
 
 proptest! {

@@ -216,16 +216,3 @@ fn tally_of_ended_proposal_is_gone() {
     assert_eq!(tally.verdict(&view), Verdict::Gone);
     assert_eq!(tally.time_out(&view), Verdict::Gone);
 }
-
-#[test]
-fn bootstrap_flag_needs_no_consent() {
-    let mut view = view(1, &[]);
-    view.own.expectation = Expectation::Alone;
-    view.unreached.insert("10.0.0.9".parse().unwrap());
-    let Decision::Propose(draft) = decide(&view) else {
-        panic!("no draft");
-    };
-    let (ledger, tally) = Tally::begin(&view, draft, cluster(100)).unwrap();
-    view.ledger = ledger;
-    assert!(matches!(tally.verdict(&view), Verdict::Found(_)));
-}

@@ -1,4 +1,4 @@
-//! The rules about servers that a view does not show.
+//! The rules about servers that cannot be asked.
 
 use quorate_base::types::MemberStatus;
 
@@ -7,12 +7,13 @@ use super::super::*;
 
 #[test]
 fn starting_machine_delays_the_bootstrap_unless_safety_is_open() {
-    let mut unseen = Unseen::default();
-    unseen.starting.insert("i-4".to_owned());
     let mut view = view(1, &[2, 3]);
-    assert!(matches!(unseen.decide(&view), Decision::Wait(_)));
+    view.awaited.insert("i-4".to_owned());
+    assert!(!view.allows_promise());
+    assert!(matches!(decide(&view), Decision::Wait(_)));
     view.own.safety = Safety::Open;
-    assert!(matches!(unseen.decide(&view), Decision::Propose(_)));
+    assert!(view.allows_promise());
+    assert!(matches!(decide(&view), Decision::Propose(_)));
 }
 
 #[test]

@@ -31,11 +31,11 @@ fn unknown_peers_are_listed_by_kind() {
 fn mismatch_names_each_setting() {
     let waiting = Waiting::Mismatch {
         own: Expectation::Servers(3),
-        others: vec![("s2".parse().unwrap(), Expectation::Alone)],
+        others: vec![("s2".parse().unwrap(), Expectation::Servers(1))],
     };
     assert_eq!(waiting.code(), "expect-mismatch");
     assert_eq!(
         waiting.to_string(),
-        "this server has bootstrap_expect = 3, s2 has bootstrap = true"
+        "this server has bootstrap_expect = 3, s2 has bootstrap_expect = 1"
     );
 }

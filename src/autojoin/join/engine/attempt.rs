@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use quorate_base::types::Address;
 
 use super::super::{
-    Action, Actions, Activity, Ended, Failure, Found, Kind, Notice, Outcome, Reason, Retry, Source,
-    SourceId, Token, backoff,
+    Action, Actions, Activity, Ended, Failure, Found, Notice, Reason, Retry, Source, SourceId,
+    Token, backoff,
 };
-use super::{Engine, Phase};
+use super::Engine;
 
 /// The failures that a lookup with addresses disproves.
 const LOOKUP_FAILURES: [Reason; 6] = [
@@ -122,7 +122,6 @@ impl Engine {
         actions.push(Action::Notice(Notice::Joined { source: id, count }));
         self.note_joined(actions);
         if let Some(source) = self.source_mut(id) {
-            source.kind = Kind::Retry;
             source.last_failure = None;
         }
         self.schedule_retry(id, attempt, Retry::Soon, actions);
@@ -149,10 +148,10 @@ impl Engine {
     }
 
     /// Handles a failed attempt to join through one `retry_join` entry. This either schedules a
-    /// retry, gives up on that entry, or stops joining altogether.
+    /// retry or gives up on that entry.
     ///
-    /// If the entry's addresses include this agent's own, a failure is never fatal and `retry_max`
-    /// does not apply. This lets the first server wait indefinitely for the others to start. Consul
+    /// If the entry's addresses include this agent's own, `retry_max` does not apply.
+    /// This lets the first server wait indefinitely for the others to start. Consul
     /// behaves the same way, because it counts reaching its own address as a join.
     fn fail(&mut self, id: SourceId, attempt: u32, failure: Failure, actions: &mut Actions) {
         let is_used_up = !self.was_joined && self.policy.is_used_up(attempt);
@@ -162,13 +161,6 @@ impl Engine {
         let reason = failure.reason;
         source.last_failure = Some(reason);
         let lists_self = source.listing.has_own();
-        if source.kind == Kind::Once && !lists_self {
-            let outcome = Outcome::OnceFailed { source: id, reason };
-            self.phase = Phase::Stopped(outcome);
-            actions.push(Action::GiveUp(outcome));
-            return;
-        }
-        source.kind = Kind::Retry;
         let ended = match failure.retry {
             Retry::Never => Some(Ended::Misconfigured),
             Retry::Backoff | Retry::Soon | Retry::After(_) => {

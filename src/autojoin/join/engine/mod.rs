@@ -9,8 +9,8 @@ mod round;
 use super::budget::Budget;
 use super::evidence::Contacts;
 use super::{
-    Actions, Activity, Cost, Event, Evidence, Outcome, Policy, Reason, Source, SourceId,
-    SourceOptions, Token, Waker, backoff,
+    Actions, Activity, Cost, Event, Evidence, Outcome, Policy, Reason, Source, SourceId, Token,
+    Waker, backoff,
 };
 
 /// The retry-join state machine. See the [module documentation](crate::join) for how to drive it.
@@ -57,10 +57,7 @@ pub enum Phase {
 impl Engine {
     /// Creates an engine in [`Phase::New`]. A source's index in `sources` is its [`SourceId`].
     /// Sources beyond 65,536 are ignored; the configuration's limit is far lower.
-    pub fn new(
-        policy: Policy,
-        sources: impl IntoIterator<Item = impl Into<SourceOptions>>,
-    ) -> Self {
+    pub fn new(policy: Policy, sources: impl IntoIterator<Item = Cost>) -> Self {
         let numbered = (0..=u16::MAX).zip(sources);
         let fast_retries_left = if policy.founds {
             backoff::FAST_RETRIES_MAX
@@ -71,7 +68,7 @@ impl Engine {
             policy,
             phase: Phase::New,
             sources: numbered
-                .map(|(id, options)| Source::new(SourceId(id), options.into(), fast_retries_left))
+                .map(|(id, cost)| Source::new(SourceId(id), cost, fast_retries_left))
                 .collect(),
             contacts: Contacts::default(),
             is_joined: false,
@@ -89,7 +86,6 @@ impl Engine {
     /// Sets whether sources that need no API call are read every few seconds until a leader is first
     /// known. It has no effect while `retry_max` counts attempts, which would be used up too soon.
     #[must_use]
-    #[doc(hidden)]
     pub fn polling(mut self, polls: bool) -> Self {
         for source in &mut self.sources {
             source.polls = polls && source.cost == Cost::Light;
@@ -100,7 +96,6 @@ impl Engine {
     /// Makes this the engine of a client, which shares its lookups with the fleet. `has_stored`
     /// says whether one source holds the addresses of the last run.
     #[must_use]
-    #[doc(hidden)]
     pub fn of_client(mut self, has_stored: bool) -> Self {
         self.budget.get_or_insert_default().has_stored = has_stored;
         self
@@ -108,7 +103,6 @@ impl Engine {
 
     /// Sets the number of live members, which would all learn what one of them finds.
     #[must_use]
-    #[doc(hidden)]
     pub fn set_members(&mut self, members: usize) -> Actions {
         let calls = self.sources.iter().filter(|it| it.cost == Cost::Call);
         let mut actions = Actions::new();
@@ -127,14 +121,12 @@ impl Engine {
     }
 
     /// Whether this is a client in a fleet so large that it leaves most attempts to others.
-    #[doc(hidden)]
     pub fn shares_lookups(&self) -> bool {
         self.budget.is_some_and(|budget| budget.is_shared())
     }
 
     /// Records that the API throttled a lookup, whatever its result. A client then waits longer
     /// between all its attempts, until it finds a leader.
-    #[doc(hidden)]
     pub fn note_throttled(&mut self, id: SourceId) {
         if let Some(source) = self.sources.get_mut(usize::from(id.0)) {
             source.throttled = source.throttled.saturating_add(1);

@@ -72,7 +72,6 @@ impl Engine {
     ///
     /// That restarts the timer of the periodic lookups, so the caller asks for those now and then.
     #[must_use]
-    #[doc(hidden)]
     pub fn recheck(&mut self, ids: &[SourceId], with_refresh: bool) -> Actions {
         let mut actions = Actions::new();
         if !matches!(self.phase, Phase::Resting { .. }) {
@@ -113,7 +112,7 @@ impl Engine {
             }
         } else if self.should_give_up() {
             self.phase = Phase::Stopped(Outcome::Exhausted);
-            actions.push(Action::GiveUp(Outcome::Exhausted));
+            actions.push(Action::GiveUp);
         }
     }
 

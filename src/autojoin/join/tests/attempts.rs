@@ -11,7 +11,7 @@ type Row = (&'static str, Engine, Option<Awaited>);
 /// Engines with two sources, one for each activity of the first source, with the kind and token
 /// number of the awaited event.
 fn every_activity() -> Vec<Row> {
-    let two = || engine(&[Kind::Retry, Kind::Retry], 0);
+    let two = || engine(&[Cost::Call, Cost::Call], 0);
     let resolving = after(two(), [Event::Started]);
     let joining = after(resolving.clone(), [found(work(A, 1), &["10.0.0.1"])]);
     let sleeping = after(joining.clone(), [join_failed(work(A, 1))]);
@@ -57,14 +57,14 @@ fn only_awaited_event_affects_source() {
 
 #[test]
 fn event_for_unknown_source_is_ignored() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let answer = found(work(SourceId(7), 1), &["10.0.0.1"]);
     assert_eq!(start.clone().handle(answer), (start, NOTHING));
 }
 
 #[test]
 fn backoff_window_grows_after_each_failure() {
-    let mut engine = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let mut engine = after(engine(&[Cost::Call], 0), [Event::Started]);
     for (attempt, cap, next) in [(1, 250, 2), (2, 500, 3), (3, 1_000, 4)] {
         let token = work(A, u64::from(attempt));
         let (slept, done) = engine.handle(unresolved(token, Retry::Backoff));
@@ -81,7 +81,7 @@ fn backoff_window_grows_after_each_failure() {
 
 #[test]
 fn retry_after_is_honoured() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let (_, done) = start.handle(unresolved(work(A, 1), Retry::After(Duration::from_secs(7))));
     assert_eq!(done[1], sleep(work(A, 1), 7_000, 7_250));
 }
@@ -106,7 +106,7 @@ fn join_without_a_leader_is_repeated_with_backoff() {
 
 #[test]
 fn addresses_are_deduplicated_in_order() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let answer = found(work(A, 1), &["10.0.0.2", "10.0.0.1", "10.0.0.2"]);
     let (_, done) = start.handle(answer);
     let expected = [resolved(A, 2, true), join(A, 1, &["10.0.0.2", "10.0.0.1"])];
@@ -115,7 +115,7 @@ fn addresses_are_deduplicated_in_order() {
 
 #[test]
 fn partial_result_is_joined_immediately() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let (_, done) = start.handle(answered(work(A, 1), &["10.0.0.1"], false, false));
     assert_eq!(done, [resolved(A, 1, false), join(A, 1, &["10.0.0.1"])]);
 }
@@ -129,7 +129,7 @@ fn empty_result_fails_with_reason() {
         (true, false, Reason::OnlySelf),
     ];
     for (has_own, complete, reason) in rows {
-        let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+        let start = after(engine(&[Cost::Call], 0), [Event::Started]);
         let (engine, done) = start.handle(answered(work(A, 1), &[], has_own, complete));
         let expected = [
             resolved(A, 0, complete),
@@ -154,7 +154,7 @@ fn join_without_other_member_fails() {
             found(work(A, 1), &["10.0.0.1"]),
             joined(work(A, 1), &[], own),
         ];
-        let (engine, done) = last(engine(&[Kind::Retry], 0), events);
+        let (engine, done) = last(engine(&[Cost::Call], 0), events);
         let expected = [failed(A, 1, reason), sleep(work(A, 1), 0, 250)];
         assert_eq!(done, expected);
         assert_eq!(engine.phase(), Phase::Seeking);
@@ -163,7 +163,7 @@ fn join_without_other_member_fails() {
 
 #[test]
 fn misconfigured_source_does_not_stop_others() {
-    let start = after(engine(&[Kind::Retry, Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call, Cost::Call], 0), [Event::Started]);
     let (engine, done) = start.handle(unresolved(work(A, 1), Retry::Never));
     let notice = Notice::Ended {
         source: A,
@@ -199,7 +199,7 @@ fn backoff_failure(token: Token) -> Event {
 #[test]
 fn retry_max_allows_one_more_attempt() {
     for max in 1..4 {
-        let start = after(engine(&[Kind::Retry], max), [Event::Started]);
+        let start = after(engine(&[Cost::Call], max), [Event::Started]);
         let (engine, attempts, done) = exhaust(start, A, backoff_failure);
         assert_eq!(attempts, u64::from(max) + 1);
         let notice = Notice::Ended {
@@ -207,7 +207,7 @@ fn retry_max_allows_one_more_attempt() {
             ended: Ended::Exhausted,
             reason: Reason::DiscoveryFailed,
         };
-        let expected = [Action::Notice(notice), Action::GiveUp(Outcome::Exhausted)];
+        let expected = [Action::Notice(notice), Action::GiveUp];
         assert_eq!(done, expected);
         assert_eq!(engine.phase(), Phase::Stopped(Outcome::Exhausted));
     }
@@ -218,7 +218,7 @@ fn retry_max_lasts_its_intervals_with_shortest_pauses() {
     for (seconds, max) in [(3, 10), (30, 1), (30, 5), (1, 100)] {
         let interval = Duration::from_secs(seconds);
         let policy = Policy::configured(interval, NonZeroU32::new(max));
-        let mut engine = after(Engine::new(policy, [Kind::Retry]), [Event::Started]);
+        let mut engine = after(Engine::new(policy, [Cost::Call]), [Event::Started]);
         let mut waited = Duration::ZERO;
         for number in 1.. {
             let token = work(A, number);
@@ -235,17 +235,17 @@ fn retry_max_lasts_its_intervals_with_shortest_pauses() {
 
 #[test]
 fn engine_gives_up_only_when_every_source_has_ended() {
-    let start = after(engine(&[Kind::Retry, Kind::Retry], 1), [Event::Started]);
+    let start = after(engine(&[Cost::Call, Cost::Call], 1), [Event::Started]);
     let (engine, _, _) = exhaust(start, A, backoff_failure);
     assert_eq!(engine.phase(), Phase::Seeking);
     let (engine, done) = engine.handle(unresolved(work(B, 1), Retry::Never));
     assert_eq!(engine.phase(), Phase::Stopped(Outcome::Exhausted));
-    assert_eq!(done.last(), Some(&Action::GiveUp(Outcome::Exhausted)));
+    assert_eq!(done.last(), Some(&Action::GiveUp));
 }
 
 #[test]
 fn engine_never_gives_up_without_retry_max() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let engine = after(start, [unresolved(work(A, 1), Retry::Never)]);
     assert_eq!(engine.phase(), Phase::Seeking);
 }
@@ -253,7 +253,7 @@ fn engine_never_gives_up_without_retry_max() {
 #[test]
 fn joined_engine_never_gives_up() {
     let met_then_alone = [Event::Started, Event::Met, Event::Isolated];
-    let mut engine = after(engine(&[Kind::Retry], 1), met_then_alone);
+    let mut engine = after(engine(&[Cost::Call], 1), met_then_alone);
     for number in [1, 2, 3, 4] {
         let (slept, done) = engine.handle(unresolved(work(A, number), Retry::Backoff));
         assert!(matches!(done[..], [_, Action::Sleep { .. }]), "{done:?}");
@@ -263,14 +263,14 @@ fn joined_engine_never_gives_up() {
 
 #[test]
 fn source_misconfigured_after_a_join_does_not_end_the_agent() {
-    let start = after(engine(&[Kind::Retry], 1), [Event::Started, Event::Met]);
+    let start = after(engine(&[Cost::Call], 1), [Event::Started, Event::Met]);
     let engine = after(start, [unresolved(work(A, 1), Retry::Never)]);
     assert_eq!(engine.phase(), Phase::Seeking);
 }
 
 #[test]
 fn exhausted_source_restarts_after_meeting_member() {
-    let start = after(engine(&[Kind::Retry, Kind::Retry], 1), [Event::Started]);
+    let start = after(engine(&[Cost::Call, Cost::Call], 1), [Event::Started]);
     let (engine, _, _) = exhaust(start, A, backoff_failure);
     let (_, done) = engine.clone().handle(Event::Met);
     assert_eq!(done, [resolve(A, 3)]);
@@ -283,7 +283,7 @@ fn source_listing_local_agent_is_never_exhausted() {
     fn only_self(token: Token) -> Event {
         answered(token, &[], true, true)
     }
-    let mut engine = after(engine(&[Kind::Retry], 1), [Event::Started]);
+    let mut engine = after(engine(&[Cost::Call], 1), [Event::Started]);
     for number in [1, 2, 3, 4] {
         let (slept, done) = engine.handle(only_self(work(A, number)));
         assert!(matches!(done[..], [_, _, Action::Sleep { .. }]), "{done:?}");
@@ -298,61 +298,4 @@ fn source_listing_local_agent_is_never_exhausted() {
         Phase::Stopped(Outcome::Exhausted),
         "{done:?}"
     );
-}
-
-#[test]
-fn failed_start_join_stops_agent() {
-    let start = after(
-        engine(&[Kind::Once, Kind::Retry], 0),
-        [Event::Started, Event::Met],
-    );
-    let joining = after(start.clone(), [found(work(A, 1), &["10.0.0.1"])]);
-    let rows = [
-        (
-            start.clone(),
-            backoff_failure(work(A, 1)),
-            Reason::DiscoveryFailed,
-        ),
-        (start, found(work(A, 1), &[]), Reason::DiscoveryEmpty),
-        (
-            joining.clone(),
-            join_failed(work(A, 1)),
-            Reason::DiscoveryFailed,
-        ),
-        (
-            joining,
-            joined(work(A, 1), &[], &[]),
-            Reason::PeersUnreachable,
-        ),
-    ];
-    for (engine, event, reason) in rows {
-        let outcome = Outcome::OnceFailed { source: A, reason };
-        let (engine, done) = engine.handle(event);
-        assert_eq!(engine.phase(), Phase::Stopped(outcome));
-        assert_eq!(done.last(), Some(&Action::GiveUp(outcome)));
-    }
-}
-
-#[test]
-fn start_join_is_retried_after_first_success() {
-    let token = work(A, 1);
-    for contact in [
-        joined(token, &["10.0.0.1"], &[]),
-        joined(token, &[], &["10.0.0.1"]),
-    ] {
-        let events = [
-            Event::Started,
-            found(work(A, 1), &["10.0.0.1"]),
-            contact,
-            Event::Woke(work(A, 1)),
-            backoff_failure(work(A, 2)),
-        ];
-        let (engine, done) = last(engine(&[Kind::Once], 0), events);
-        assert_eq!(engine.phase(), Phase::Seeking);
-        let expected = [
-            failed(A, 2, Reason::DiscoveryFailed),
-            sleep(work(A, 2), 0, 500),
-        ];
-        assert_eq!(done, expected);
-    }
 }

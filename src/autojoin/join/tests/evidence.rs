@@ -29,7 +29,7 @@ fn round(engine: Engine, number: u64, answer: Event, join: Event) -> Engine {
 
 #[test]
 fn unresolved_source_gives_no_evidence() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     assert_eq!(evidence_of(&start), row(false, &[], &[]));
     let failed = after(start, [unresolved(work(A, 1), Retry::Backoff)]);
     assert_eq!(evidence_of(&failed), row(false, &[], &[]));
@@ -39,7 +39,7 @@ fn unresolved_source_gives_no_evidence() {
 fn addresses_are_listed_then_reached() {
     let listed = ["10.0.0.1", "10.0.0.2"];
     let start = after(
-        engine(&[Kind::Retry], 0),
+        engine(&[Cost::Call], 0),
         [Event::Started, found(work(A, 1), &listed)],
     );
     assert_eq!(evidence_of(&start), row(true, &listed, &[]));
@@ -54,7 +54,7 @@ fn local_address_is_not_listed() {
         found(work(A, 1), &["10.0.0.1", "10.0.0.2"]),
         joined(work(A, 1), &[], &["10.0.0.1"]),
     ];
-    let engine = after(engine(&[Kind::Retry], 0), events);
+    let engine = after(engine(&[Cost::Call], 0), events);
     assert_eq!(evidence_of(&engine), row(true, &["10.0.0.2"], &[]));
 }
 
@@ -62,7 +62,7 @@ fn local_address_is_not_listed() {
 fn latest_join_result_classifies_address() {
     let own = joined(work(A, 1), &[], &["10.0.0.1"]);
     let other = joined(work(A, 2), &["10.0.0.1"], &[]);
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let start = round(start, 1, found(work(A, 1), &["10.0.0.1"]), own);
     let engine = round(start, 2, found(work(A, 2), &["10.0.0.1"]), other);
     assert_eq!(
@@ -73,7 +73,7 @@ fn latest_join_result_classifies_address() {
 
 #[test]
 fn partial_result_removes_no_address() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let gaps = |number, host| answered(work(A, number), &[host], false, false);
     let engine = round(start, 1, gaps(1, "10.0.0.1"), join_failed(work(A, 1)));
     assert_eq!(evidence_of(&engine), row(false, &["10.0.0.1"], &[]));
@@ -95,7 +95,7 @@ fn partial_result_removes_no_address() {
 #[test]
 fn failure_keeps_evidence_and_new_result_replaces_it() {
     let reached = joined(work(A, 1), &["10.0.0.1"], &[]);
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let engine = round(start, 1, found(work(A, 1), &["10.0.0.1"]), reached);
     let engine = after(engine, [unresolved(work(A, 2), Retry::Backoff)]);
     assert_eq!(
@@ -110,7 +110,7 @@ fn failure_keeps_evidence_and_new_result_replaces_it() {
 #[test]
 fn relisted_address_is_unreached_again() {
     let reached = joined(work(A, 1), &["10.0.0.1"], &[]);
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let engine = round(start, 1, found(work(A, 1), &["10.0.0.1"]), reached);
     let other = found(work(A, 2), &["10.0.0.2"]);
     let engine = round(engine, 2, other, join_failed(work(A, 2)));
@@ -126,7 +126,7 @@ fn reached_address_is_shared_between_sources() {
         found(work(B, 1), &["10.0.0.1"]),
         joined(work(B, 1), &["10.0.0.1"], &[]),
     ];
-    let engine = after(engine(&[Kind::Retry, Kind::Retry], 0), events);
+    let engine = after(engine(&[Cost::Call, Cost::Call], 0), events);
     assert_eq!(
         evidence_of(&engine),
         row(true, &["10.0.0.1"], &["10.0.0.1"])
@@ -135,7 +135,7 @@ fn reached_address_is_shared_between_sources() {
 
 #[test]
 fn reason_follows_engine_state() {
-    let looking = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let looking = after(engine(&[Cost::Call], 0), [Event::Started]);
     let refused = after(looking.clone(), [unresolved(work(A, 1), Retry::Backoff)]);
     let rows = [
         (looking, Some(Reason::Looking)),
@@ -156,7 +156,7 @@ fn reason_follows_engine_state() {
 
 #[test]
 fn join_clears_the_reason_of_its_source() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let failed = after(start, [unresolved(work(A, 1), Retry::Backoff)]);
     let reason = failed.sources()[0].last_failure();
     assert_eq!(reason, Some(Reason::DiscoveryFailed));
@@ -176,8 +176,7 @@ fn only_a_providers_answer_is_expected_to_list_this_agent() {
         (Cost::Call, false, Some(false)),
         (Cost::Light, false, None),
     ] {
-        let kind = Kind::Retry;
-        let engine = Engine::new(Policy::default(), [SourceOptions { kind, cost }]);
+        let engine = Engine::new(Policy::default(), [cost]);
         let events = [
             Event::Started,
             answered(work(A, 1), &["10.0.0.2"], has_own, true),

@@ -39,7 +39,7 @@ fn events(end: End, number: u64) -> Vec<Event> {
 
 /// The longest pauses, in milliseconds, after attempts of one source with these outcomes.
 fn pauses(policy: Policy, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
-    pauses_of(Engine::new(policy, [Kind::Retry]), ends)
+    pauses_of(Engine::new(policy, [Cost::Call]), ends)
 }
 
 fn pauses_of(engine: Engine, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
@@ -49,10 +49,9 @@ fn pauses_of(engine: Engine, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
         let (slept, done) = last(engine, events(end, number));
         let sleep = done.iter().find_map(|action| match action {
             Action::Sleep { window, .. } => Some(*window),
-            Action::Resolve { .. }
-            | Action::Join { .. }
-            | Action::Notice(_)
-            | Action::GiveUp(_) => None,
+            Action::Resolve { .. } | Action::Join { .. } | Action::Notice(_) | Action::GiveUp => {
+                None
+            }
         });
         let Some(window) = sleep else {
             return pauses;
@@ -126,10 +125,7 @@ fn shorter_configured_interval_wins() {
 
 #[test]
 fn leader_ends_fast_retries() {
-    let start = after(
-        Engine::new(bootstrapping(), [Kind::Retry]),
-        [Event::Started],
-    );
+    let start = after(Engine::new(bootstrapping(), [Cost::Call]), [Event::Started]);
     let led = after(start, events(End::Joined, 1));
     let led = after(led, [Event::LeaderKnown, Event::LeaderLost]);
     let mut engine = led;
@@ -159,14 +155,9 @@ fn counted_attempts_get_no_fast_retries() {
 
 #[test]
 fn agent_without_cluster_polls_cheap_sources_only() {
-    use crate::join::{Cost, SourceOptions};
     let longest = |cost, retry_max, end| {
         let policy = Policy::configured(Duration::from_secs(30), NonZeroU32::new(retry_max));
-        let options = SourceOptions {
-            kind: Kind::Retry,
-            cost,
-        };
-        pauses_of(Engine::new(policy, [options]).polling(true), [end; 10])
+        pauses_of(Engine::new(policy, [cost]).polling(true), [end; 10])
             .into_iter()
             .max()
     };

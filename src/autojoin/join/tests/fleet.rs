@@ -24,7 +24,7 @@ struct Fleet {
 
 impl Fleet {
     fn new(clients: usize, sources: usize, has_stored: bool) -> Self {
-        let engine = engine(&vec![Kind::Retry; sources], 0).of_client(has_stored);
+        let engine = engine(&vec![Cost::Call; sources], 0).of_client(has_stored);
         Self {
             engines: vec![engine; clients],
             now_ms: 0,
@@ -78,7 +78,7 @@ impl Fleet {
                     self.asleep.insert((due, at, token.source, token.number));
                 }
                 Action::Notice(_) => {}
-                Action::GiveUp(outcome) => panic!("{outcome:?}"),
+                Action::GiveUp => panic!("the engine gave up"),
             }
         }
     }

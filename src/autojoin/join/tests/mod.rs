@@ -22,12 +22,12 @@ pub(super) const B: SourceId = SourceId(1);
 /// What is returned when nothing shall be done.
 pub(super) const NOTHING: Actions = Vec::new();
 
-pub(super) fn engine(kinds: &[Kind], retry_max: u32) -> Engine {
+pub(super) fn engine(costs: &[Cost], retry_max: u32) -> Engine {
     let policy = Policy {
         retry_max: NonZeroU32::new(retry_max),
         ..Policy::default()
     };
-    Engine::new(policy, kinds.iter().copied())
+    Engine::new(policy, costs.iter().copied())
 }
 
 /// The engine after the events, and what the last of them led to.
@@ -153,7 +153,7 @@ pub(super) fn waiting_for_a_leader() -> Engine {
         found(work(A, 1), &["10.0.0.1"]),
         joined(work(A, 1), &["10.0.0.1"], &[]),
     ];
-    after(engine(&[Kind::Retry], 0), events)
+    after(engine(&[Cost::Call], 0), events)
 }
 
 /// The same, and a leader is known.

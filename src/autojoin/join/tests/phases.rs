@@ -55,7 +55,7 @@ fn new_engine_waits_for_start() {
         (Event::Started, Phase::Seeking, vec![resolve(A, 1)]),
         (Event::Stop, STOPPED, NOTHING),
     ];
-    check_only(&engine(&[Kind::Retry], 0), work(A, 1), cells);
+    check_only(&engine(&[Cost::Call], 0), work(A, 1), cells);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn events_before_start_are_remembered() {
     let events = facts
         .into_iter()
         .chain([unresolved(work(A, 1), Retry::Backoff)]);
-    let engine = after(engine(&[Kind::Retry], 0), events);
+    let engine = after(engine(&[Cost::Call], 0), events);
     assert_eq!(engine.phase(), Phase::Resting { token: refresh(1) });
 }
 
@@ -77,14 +77,14 @@ fn events_withdrawn_before_start_are_forgotten() {
             Event::Started,
             unresolved(work(A, 1), Retry::Backoff),
         ]);
-        let engine = after(engine(&[Kind::Retry], 0), events);
+        let engine = after(engine(&[Cost::Call], 0), events);
         assert_eq!(engine.phase(), Phase::Seeking, "{withdrawn:?}");
     }
 }
 
 #[test]
 fn resolving_source_ignores_other_events() {
-    let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
+    let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let answer = found(work(A, 1), &["10.0.0.1"]);
     let cells = vec![
         (
@@ -167,7 +167,7 @@ fn stopped_engine_does_nothing() {
 #[test]
 fn leader_alone_is_not_enough_to_rest() {
     let start = after(
-        engine(&[Kind::Retry], 0),
+        engine(&[Cost::Call], 0),
         [Event::Started, Event::LeaderKnown],
     );
     let (engine, done) = start.handle(unresolved(work(A, 1), Retry::Backoff));
@@ -182,7 +182,7 @@ fn leader_alone_is_not_enough_to_rest() {
 #[test]
 fn engine_awaits_slow_source_before_resting() {
     let start = after(
-        engine(&[Kind::Retry, Kind::Retry], 0),
+        engine(&[Cost::Call, Cost::Call], 0),
         [
             Event::Started,
             found(work(A, 1), &["10.0.0.1"]),
@@ -212,7 +212,7 @@ fn alarm_restarts_sources_that_are_not_busy() {
         Event::LeaderKnown,
         joined(work(A, 1), &["10.0.0.1"], &[]),
     ];
-    let start = after(engine(&[Kind::Retry, Kind::Retry], 0), events);
+    let start = after(engine(&[Cost::Call, Cost::Call], 0), events);
     for (event, waker) in [
         (Event::LeaderLost, Waker::LeaderLost),
         (Event::Isolated, Waker::Isolated),
@@ -225,7 +225,7 @@ fn alarm_restarts_sources_that_are_not_busy() {
 #[test]
 fn refresh_resolves_sources_in_turn() {
     let mut engine = after(
-        engine(&[Kind::Retry, Kind::Retry], 0),
+        engine(&[Cost::Call, Cost::Call], 0),
         [Event::Met, Event::LeaderKnown, Event::Started],
     );
     let heard = [A, B].map(|source| unresolved(work(source, 1), Retry::Backoff));
@@ -261,7 +261,7 @@ fn partial_result_is_refreshed_despite_ttl() {
             Event::LeaderKnown,
             Event::Woke(refresh(1)),
         ];
-        let (_, done) = last(engine(&[Kind::Retry], 0), events);
+        let (_, done) = last(engine(&[Cost::Call], 0), events);
         assert_eq!(done.contains(&resolve(A, 2)), is_asked, "{done:?}");
     }
 }
@@ -277,7 +277,7 @@ fn alarm_during_refresh_starts_all_sources() {
         Event::Woke(refresh(1)),
         Event::Isolated,
     ];
-    let (_, done) = last(engine(&[Kind::Retry, Kind::Retry], 0), events);
+    let (_, done) = last(engine(&[Cost::Call, Cost::Call], 0), events);
     assert_eq!(
         done,
         [woken(Waker::Isolated), resolve(B, 2)],
@@ -330,7 +330,7 @@ fn failed_lookup_of_an_earlier_search_is_no_reason_once_addresses_are_found() {
     ] {
         let earlier = [Event::Started, failed, Event::Met, Event::LeaderKnown];
         let later = [Event::Isolated, found(work(A, 2), &["10.0.0.1"])];
-        let engine = after(after(engine(&[Kind::Retry], 0), earlier), later);
+        let engine = after(after(engine(&[Cost::Call], 0), earlier), later);
         assert_eq!(engine.reason(), Some(Reason::Looking));
     }
 }

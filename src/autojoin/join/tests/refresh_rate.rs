@@ -47,12 +47,8 @@ struct Simulation {
 
 impl Simulation {
     fn new(fake: &[FakeSource], seed: u64) -> Self {
-        let options = |said: &FakeSource| SourceOptions {
-            kind: Kind::Retry,
-            cost: said.cost,
-        };
         Self {
-            engine: Engine::new(Policy::default(), fake.iter().map(options)),
+            engine: Engine::new(Policy::default(), fake.iter().map(|source| source.cost)),
             fake: fake.to_vec(),
             now: START,
             asleep: BTreeMap::new(),
@@ -112,7 +108,7 @@ impl Simulation {
                 None
             }
             Action::Notice(_) => None,
-            Action::GiveUp(outcome) => panic!("{outcome:?}"),
+            Action::GiveUp => panic!("the engine gave up"),
         }
     }
 

@@ -61,7 +61,6 @@ pub enum Rejection {
     Conflict(ClusterId),
     #[error("the limit of {} datacenters is reached", super::DATACENTERS_MAX)]
     Full,
-    /// Since version 0.5.
     #[error("the caller has no certificate for the servers of the datacenter that it names")]
     Certificate,
 }

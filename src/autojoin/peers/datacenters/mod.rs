@@ -470,7 +470,7 @@ impl Table {
             let hours = u32::try_from(hours).unwrap_or(u32::MAX);
             row.link(name, row.is_silent().then_some(hours))
         });
-        // A server of version 0.4 ignores a row that has been silent for so long.
+        // The longest silence marks a datacenter as forgotten.
         let forgotten = self.forgotten.iter().map(|(name, (cluster, _))| Link {
             name: name.clone(),
             cluster: *cluster,

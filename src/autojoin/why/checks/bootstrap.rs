@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
-use quorate_base::types::{Reason, short_list};
+use quorate_base::types::{Reason, WarningCode, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Readiness, WarningCode, words};
+use crate::why::{Facts, Problem, Readiness, words};
 
 /// The servers have met, but must restore a backup first, and cannot.
-pub(in crate::why) fn backup(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn backup(facts: &Facts) -> Outcome {
     const HELD_UP: [Reason; 4] = [
         Reason::Joining,
         Reason::WaitingForProposer,
@@ -17,41 +17,41 @@ pub(in crate::why) fn backup(facts: &Facts, observed: &Observations) -> Outcome 
     ];
     let is_held_up = facts.bootstrap_in(&HELD_UP).is_some() || !facts.not_calling.is_empty();
     let code = WarningCode::RestoreWaiting;
-    let warning = observed.warnings.get(&code).filter(|_| is_held_up);
+    let warning = facts.warnings.get(&code).filter(|_| is_held_up);
     warning
         .map(|warning| Problem::of_warning(Reason::FoundingBlocked, code, warning))
         .into()
 }
 
 /// Says what the bootstrap waits for. It never passes, because the server has no cluster.
-pub(in crate::why) fn progress(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn progress(facts: &Facts) -> Outcome {
     let Some(state) = facts.founding.clone() else {
         return Outcome::Unknown(Readiness::plain(Reason::Looking));
     };
     Outcome::Failed(match state.reason {
-        Reason::WaitingForServers => too_few_servers(state, facts, observed),
-        Reason::WaitingUnknownPeers => match remedy_for_starting(&state, observed) {
+        Reason::WaitingForServers => too_few_servers(state, facts),
+        Reason::WaitingUnknownPeers => match remedy_for_awaited(&state, facts) {
             Some(remedy) => Problem::with_remedy(state, remedy),
-            None => silent_peers(state, observed),
+            None => silent_peers(state, facts),
         },
-        Reason::Joining => not_added(state, observed),
+        Reason::Joining => not_added(state, facts),
         _ => Problem::new(state),
     })
 }
 
-fn too_few_servers(state: Readiness, facts: &Facts, observed: &Observations) -> Problem {
+fn too_few_servers(state: Readiness, facts: &Facts) -> Problem {
     if facts.sources.is_empty() && facts.is_alone {
         let said = state.and("no join address is set");
         return Problem::with_remedy(said, Reason::NoSources.advice());
     }
-    let state = words::with_auto_queries(state, observed);
-    if observed.listed_clients.is_empty() {
+    let state = words::with_auto_queries(state, facts);
+    if facts.listed_clients.is_empty() {
         return Problem {
-            remedy: remedy_for_starting(&state, observed),
+            remedy: remedy_for_awaited(&state, facts),
             ..Problem::new(state)
         };
     }
-    let names = short_list(&observed.listed_clients);
+    let names = short_list(&facts.listed_clients);
     Problem::caused_by(
         state.and(&format!(
             "listed for joining, but running as a client: {names}"
@@ -64,12 +64,13 @@ fn too_few_servers(state: Readiness, facts: &Facts, observed: &Observations) -> 
     )
 }
 
-/// What to do if the bootstrap waits for a machine that is still starting; `None` if it does not.
-pub(super) fn remedy_for_starting(state: &Readiness, observed: &Observations) -> Option<String> {
-    let mut machines = observed.lookups.values().flat_map(|notes| &notes.starting);
+/// What to do if the bootstrap waits for a machine that is starting or stopped; `None` if it does not.
+pub(super) fn remedy_for_awaited(state: &Readiness, facts: &Facts) -> Option<String> {
+    let mut machines = facts.lookups.values().flat_map(|notes| &notes.awaited);
     let (name, command) = machines.find(|(name, _)| state.missing.contains(name))?;
-    let mut remedy =
-        format!("Wait for {name}, or repair what keeps its agent from starting or answering.");
+    let mut remedy = format!(
+        "Wait for {name}, start it if it is stopped, or repair what keeps its agent from answering."
+    );
     // Only Kubernetes has a command.
     if command.is_some() {
         remedy += " `kubectl describe pod` says why it waits. After you have corrected its settings, delete the pod, so that it gets them.";
@@ -88,8 +89,8 @@ pub(super) fn remedy_for_starting(state: &Readiness, observed: &Observations) ->
     ))
 }
 
-fn silent_peers(state: Readiness, observed: &Observations) -> Problem {
-    let known = |name: &String| observed.servers.get_key_value(name);
+fn silent_peers(state: Readiness, facts: &Facts) -> Problem {
+    let known = |name: &String| facts.server_ports.get_key_value(name);
     let servers: Vec<_> = state.missing.iter().filter_map(known).collect();
     if let Some((first, server)) = servers.first() {
         let error = server.error.as_ref().map(|error| format!(": {error}"));
@@ -102,7 +103,7 @@ fn silent_peers(state: Readiness, observed: &Observations) -> Problem {
             .map(|(name, server)| format!("{name} at {}", server.addr));
         let remedy = format!(
             "Allow TCP from {} to {} in every firewall on the way, or correct `advertise_addr` there.",
-            observed.name,
+            facts.name,
             short_list(ports)
         );
         return Problem::caused_by(state.and(&line), WarningCode::ServerPortClosed, remedy);
@@ -112,17 +113,17 @@ fn silent_peers(state: Readiness, observed: &Observations) -> Problem {
     if addresses.is_empty() {
         return Problem::new(state);
     }
-    if let Some(warning) = &observed.unbound {
+    if let Some(warning) = &facts.unbound {
         let code = WarningCode::AddressUnreachable;
         return Problem::caused_by(state.and(&warning.line), code, &warning.advice);
     }
-    let port = observed.rpc_addr.map_or(8300, |addr| addr.port());
+    let port = facts.rpc_addr.map_or(8300, |addr| addr.port());
     let open = format!(
         "open that gossip port for TCP and UDP, and port {port} for TCP, between all servers"
     );
     let has_timed_out = |text: &&String| {
         text.parse::<SocketAddr>()
-            .is_ok_and(|addr| observed.timed_out.contains(&addr))
+            .is_ok_and(|addr| facts.timed_out.contains(&addr))
     };
     let timed_out = short_list(state.missing.iter().filter(has_timed_out));
     let first = if timed_out.is_empty() {
@@ -142,8 +143,12 @@ fn silent_peers(state: Readiness, observed: &Observations) -> Problem {
     Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
 }
 
-fn not_added(mut state: Readiness, observed: &Observations) -> Problem {
-    let Some(lost) = &observed.lost_cluster else {
+fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
+    let code = WarningCode::ServerNotAdmitted;
+    if let Some(warning) = facts.warnings.get(&code) {
+        return Problem::of_warning(Reason::NotAllowed, code, warning);
+    }
+    let Some(lost) = &facts.lost_cluster else {
         return Problem::new(state);
     };
     if !lost.clients.is_empty() {
@@ -158,9 +163,9 @@ fn not_added(mut state: Readiness, observed: &Observations) -> Problem {
          `-hold-clients` if you will restore a backup.",
         lost.id
     );
-    let remedy = match &observed.restores_from {
+    let remedy = match &facts.restores_from {
         None => replace,
-        Some(url) if observed.is_store_empty => format!(
+        Some(url) if facts.is_store_empty => format!(
             "This server has found no backup at {url}. If there should be one, mount the folder or \
              correct backup.url, and do nothing else. {replace}"
         ),

@@ -1,27 +1,27 @@
 //! Checks that the cluster has its servers, its data and a leader.
 
-use quorate_base::types::{ClusterId, Reason, Stage, short_list};
+use quorate_base::types::{ClusterId, Reason, Stage, WarningCode, short_list};
 
 use super::replication::slow_disks;
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Readiness, ServerReport, WarningCode, words};
+use crate::why::{Facts, Problem, Readiness, ServerReport, words};
 
 /// A new cluster serves nobody, and refuses the lost cluster's clients, until it has its backup.
-pub(in crate::why) fn restore(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn restore(facts: &Facts) -> Outcome {
     let refusal = facts.refusal.as_ref();
     let meets_old_cluster = refusal.is_some_and(|said| said.reason == Reason::ClusterConflict);
     let is_restoring = facts.cluster.is_some() && (facts.has_leader() || meets_old_cluster);
     let code = WarningCode::RestoreWaiting;
-    let warning = observed.warnings.get(&code).filter(|_| is_restoring);
+    let warning = facts.warnings.get(&code).filter(|_| is_restoring);
     warning
         .map(|warning| Problem::of_warning(Reason::Formed, code, warning))
         .into()
 }
 
 /// Servers without a cluster cannot check an enrolled client, so they end its handshakes.
-pub(in crate::why) fn new_servers(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn new_servers(facts: &Facts) -> Outcome {
     let is_turned_away =
-        observed.servers_are_blank && facts.silence().is_some() && facts.tls_called.is_none();
+        facts.servers_are_blank && facts.silence().is_some() && facts.tls_called.is_none();
     let Some(cluster) = facts.cluster.filter(|_| is_turned_away) else {
         return Outcome::Passed;
     };
@@ -36,45 +36,45 @@ pub(in crate::why) fn new_servers(facts: &Facts, observed: &Observations) -> Out
     let remedy = format!(
         "Nothing is needed on {}. Run `quorate info -why` on one of the new servers, which says what \
          they wait for.",
-        observed.name
+        facts.name
     );
     Outcome::Failed(Problem::caused_by(said, WarningCode::ClusterGone, remedy))
 }
 
 /// Says why this server's cluster has no leader.
-pub(in crate::why) fn quorum(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn quorum(facts: &Facts) -> Outcome {
     // The other servers have a leader, which does not reach this one.
     if facts.cut_off.is_some() {
         return Outcome::Passed;
     }
     let problem = |cluster| {
         if let Some(lost) = facts.bootstrap_in(&[Reason::QuorumLost]) {
-            return lost_quorum(cluster, lost, observed);
+            return lost_quorum(cluster, lost, facts);
         }
         if let Some(joining) = facts.bootstrap_in(&[Reason::Joining]) {
             return Problem::new(joining.clone());
         }
         let leaderless = words::leaderless(cluster, &facts.voters);
-        if observed.slow_disks.is_empty() {
+        if facts.slow_disks.is_empty() {
             return Problem::new(leaderless);
         }
-        slow_disks("no leader has been elected yet", observed).missing(&leaderless.missing)
+        slow_disks("no leader has been elected yet", facts).missing(&leaderless.missing)
     };
     facts.cluster.map(problem).into()
 }
 
-fn lost_quorum(cluster: ClusterId, lost: &Readiness, observed: &Observations) -> Problem {
+fn lost_quorum(cluster: ClusterId, lost: &Readiness, facts: &Facts) -> Problem {
     let code = WarningCode::RestoreWaiting;
-    if let Some(warning) = observed.warnings.get(&code) {
+    if let Some(warning) = facts.warnings.get(&code) {
         let said = Readiness::new(Reason::QuorumLost, "most voters are missing").and(&warning.line);
         return Problem::caused_by(said, code, &warning.advice).missing(&lost.missing);
     }
-    if !observed.has_left {
+    if !facts.has_left {
         return Problem::new(lost.clone());
     }
     // A server that has left never learns of its removal, and does not contact its former peers. The
     // general advice would start a recovery beside a cluster that runs.
-    let name = &observed.name;
+    let name = &facts.name;
     let line = format!("{name} has left cluster {cluster}, and has not found its leader since");
     let remedy = format!(
         "If {name} was replaced, stop it for good. To bring it back, run `quorate join ADDRESS` here \
@@ -89,9 +89,9 @@ fn lost_quorum(cluster: ClusterId, lost: &Readiness, observed: &Observations) ->
 }
 
 /// A server answers this client, and has a leader.
-pub(in crate::why) fn servers(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn servers(facts: &Facts) -> Outcome {
     if facts.servers.is_empty() {
-        let said = words::with_auto_queries(words::no_servers(&facts.gone), observed);
+        let said = words::with_auto_queries(words::no_servers(&facts.gone), facts);
         return Outcome::Failed(Problem::new(said));
     }
     Outcome::Failed(match &facts.told {

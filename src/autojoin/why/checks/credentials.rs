@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_base::types::{Reason, short_list};
+use quorate_base::types::{Reason, WarningCode, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{CHECK_CLOCKS, Facts, Observations, Problem, Readiness, WarningCode, words};
+use crate::why::{CHECK_CLOCKS, Facts, Problem, Readiness, words};
 
 /// Servers turn away a client without credentials in several ways, and only its enrolment tells why.
 /// A failed renewal is only a warning while the old credentials work.
-pub(in crate::why) fn enrolment(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn enrolment(facts: &Facts) -> Outcome {
     let code = WarningCode::NotEnrolled;
-    let Some(warning) = observed.warnings.get(&code).filter(|_| !facts.has_leader()) else {
+    let Some(warning) = facts.warnings.get(&code).filter(|_| !facts.has_leader()) else {
         return Outcome::Passed;
     };
     let mut symptoms = Vec::new();
@@ -29,7 +29,7 @@ pub(in crate::why) fn enrolment(facts: &Facts, observed: &Observations) -> Outco
     let reason = symptoms.into_iter().find_map(|symptom| {
         let is_mismatch = matches!(symptom, Reason::TlsMismatch | Reason::KeyMismatch);
         let is_stranded = matches!(symptom, Reason::ServersSilent | Reason::ClusterConflict);
-        match observed.enrolment {
+        match facts.enrolment {
             Some(Reason::Credentials) if is_mismatch || is_stranded => Some(Reason::Credentials),
             Some(failure) => (failure == symptom).then_some(failure),
             // The agent has enrolled before, but the setting for that is gone.
@@ -47,20 +47,20 @@ pub(in crate::why) fn enrolment(facts: &Facts, observed: &Observations) -> Outco
 
 /// Others refuse this agent's name, node id, datacenter or cluster. An agent that serves or has
 /// peers passes, and the other side reports the conflict.
-pub(in crate::why) fn identity(facts: &Facts, _: &Observations) -> Outcome {
+pub(in crate::why) fn identity(facts: &Facts) -> Outcome {
     let is_shut_out = facts.is_alone && !facts.is_caught_up();
     let refusal = facts.refusal.clone().filter(|_| is_shut_out);
     refusal.map(Problem::new).into()
 }
 
-pub(in crate::why) fn one_cluster(facts: &Facts, _: &Observations) -> Outcome {
+pub(in crate::why) fn one_cluster(facts: &Facts) -> Outcome {
     let ambiguity = facts.ambiguity.clone().filter(|_| facts.cluster.is_none());
     ambiguity.map(Problem::new).into()
 }
 
 /// Anybody can call the server port. So a failed incoming handshake counts only while this server
 /// waits for a call.
-pub(in crate::why) fn tls(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn tls(facts: &Facts) -> Outcome {
     const AWAITS_CALLS: [Reason; 4] = [
         Reason::Joining,
         Reason::WaitingForServers,
@@ -81,12 +81,12 @@ pub(in crate::why) fn tls(facts: &Facts, observed: &Observations) -> Outcome {
     let other_datacenter = facts.refused_for(Reason::WrongDatacenter);
     let other_datacenter = other_datacenter.filter(|_| is_new || !facts.is_server);
     let said = other_datacenter.map_or_else(|| said.clone(), words::refused);
-    Outcome::Failed(refusal_problem(said, facts, observed))
+    Outcome::Failed(refusal_problem(said, facts))
 }
 
 /// Voters with another gossip key look dead although they run. If they are a majority, the advice
 /// for a lost quorum would recover the cluster without them.
-pub(in crate::why) fn voters_key(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn voters_key(facts: &Facts) -> Outcome {
     let hosts: Vec<IpAddr> = facts
         .refusals()
         .filter(|refusal| refusal.reason == Reason::KeyMismatch)
@@ -99,21 +99,21 @@ pub(in crate::why) fn voters_key(facts: &Facts, observed: &Observations) -> Outc
         .refused_for(Reason::KeyMismatch)
         .filter(|_| is_majority);
     refusal
-        .map(|refusal| refusal_problem(words::refused(refusal), facts, observed))
+        .map(|refusal| refusal_problem(words::refused(refusal), facts))
         .into()
 }
 
 /// A server that has restarted during its bootstrap cannot finish it while its key keeps it alone.
-pub(in crate::why) fn bootstrap_key(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn bootstrap_key(facts: &Facts) -> Outcome {
     let is_stuck = facts.is_alone && facts.bootstrap_in(&[Reason::FoundingInProgress]).is_some();
     let refusal = facts.refused_for(Reason::KeyMismatch).filter(|_| is_stuck);
     refusal
-        .map(|refusal| refusal_problem(words::refused(refusal), facts, observed))
+        .map(|refusal| refusal_problem(words::refused(refusal), facts))
         .into()
 }
 
 /// A join is refused. Agents that this server refuses count if they could be all the missing servers.
-pub(in crate::why) fn join(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn join(facts: &Facts) -> Outcome {
     let said = if let Some(refusal) = facts.refusals().next() {
         Some(words::refused(refusal))
     } else if facts.is_alone && facts.is_called_with_another_key {
@@ -124,12 +124,11 @@ pub(in crate::why) fn join(facts: &Facts, observed: &Observations) -> Outcome {
             && (1..=facts.strangers.len()).contains(&facts.lacking);
         facts.strangers.first().filter(|_| would_suffice).cloned()
     };
-    said.map(|said| refusal_problem(said, facts, observed))
-        .into()
+    said.map(|said| refusal_problem(said, facts)).into()
 }
 
 /// A server that lacks others also lists a refusal that may concern one of them.
-pub(in crate::why) fn other_agents(facts: &Facts, _: &Observations) -> Outcome {
+pub(in crate::why) fn other_agents(facts: &Facts) -> Outcome {
     let said = if !facts.is_server || facts.is_led {
         None
     } else if facts.cluster.is_some() {
@@ -142,21 +141,22 @@ pub(in crate::why) fn other_agents(facts: &Facts, _: &Observations) -> Outcome {
 }
 
 /// The remedy for a mismatch of keys or certificates depends on where this agent's own come from.
-fn refusal_problem(said: Readiness, facts: &Facts, observed: &Observations) -> Problem {
+fn refusal_problem(said: Readiness, facts: &Facts) -> Problem {
     let is_mismatch = matches!(said.reason, Reason::TlsMismatch | Reason::KeyMismatch);
-    if is_mismatch && observed.lacks_credentials {
-        Problem::with_remedy(said, add_credentials(facts, &observed.name))
-    } else if said.reason == Reason::TlsMismatch && observed.has_wrong_dates {
+    if is_mismatch && facts.lacks_credentials {
+        Problem::with_remedy(said, add_credentials(facts))
+    } else if said.reason == Reason::TlsMismatch && facts.has_wrong_dates {
         Problem::with_remedy(said, CHECK_CLOCKS.to_owned())
-    } else if is_mismatch && observed.has_secret_file {
-        let remedy = compare_secret_files(&said, facts, &observed.name);
+    } else if is_mismatch && facts.has_secret_file {
+        let remedy = compare_secret_files(&said, facts);
         Problem::caused_by(said, WarningCode::SecureJoinDiffers, remedy)
     } else {
         Problem::new(said)
     }
 }
 
-fn add_credentials(facts: &Facts, name: &str) -> String {
+fn add_credentials(facts: &Facts) -> String {
+    let name = &facts.name;
     let setting = if facts.is_server {
         "set `secure_join.secret_file` to a copy of that file"
     } else {
@@ -169,7 +169,8 @@ fn add_credentials(facts: &Facts, name: &str) -> String {
     )
 }
 
-fn compare_secret_files(said: &Readiness, facts: &Facts, name: &str) -> String {
+fn compare_secret_files(said: &Readiness, facts: &Facts) -> String {
+    let name = &facts.name;
     let mut others: BTreeSet<&String> = facts.refusals().map(|refusal| &refusal.address).collect();
     if others.is_empty() {
         others.extend(&said.missing);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_base::types::Reason;
+use quorate_base::types::{Reason, WarningCode};
 
-use super::bootstrap::remedy_for_starting;
+use super::bootstrap::remedy_for_awaited;
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Readiness, Source, WarningCode, words};
+use crate::why::{Facts, Problem, Readiness, Source, words};
 
 /// How a lookup can fail, starting with what an operator can repair most easily.
 const LOOKUP_FAILURES: [Reason; 7] = [
@@ -31,7 +31,7 @@ const JOIN_FAILURES: [Reason; 3] = [
 const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Every entry gives a complete list of addresses. The remedy is the provider's own.
-pub(in crate::why) fn lookups(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn lookups(facts: &Facts) -> Outcome {
     if !depends_on_entries(facts) {
         return Outcome::Passed;
     }
@@ -46,11 +46,11 @@ pub(in crate::why) fn lookups(facts: &Facts, observed: &Observations) -> Outcome
         let said = words::of_sources(Reason::Looking, &pending);
         return Outcome::Unknown(words::with_silent_sources(said, &pending));
     }
-    let Some(said) = worst_failure(facts, observed, &LOOKUP_FAILURES) else {
+    let Some(said) = worst_failure(facts, &LOOKUP_FAILURES) else {
         return Outcome::Passed;
     };
     let first = said.missing.first();
-    let notes = first.and_then(|name| observed.lookups.get(name));
+    let notes = first.and_then(|name| facts.lookups.get(name));
     let is_awaited = facts.lacking == 0
         && facts
             .bootstrap_in(&[Reason::WaitingUnknownPeers])
@@ -75,14 +75,14 @@ pub(in crate::why) fn lookups(facts: &Facts, observed: &Observations) -> Outcome
 }
 
 /// Another agent answers at one of the addresses.
-pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn peers(facts: &Facts) -> Outcome {
     if !depends_on_entries(facts) {
         return Outcome::Passed;
     }
     let said = if facts.sources.is_empty() {
         Some(Readiness::plain(Reason::NoSources))
     } else {
-        worst_failure(facts, observed, &JOIN_FAILURES)
+        worst_failure(facts, &JOIN_FAILURES)
     };
     // A server with `bootstrap_expect` has other codes for these two, which count the servers.
     let state = facts.founding.as_ref();
@@ -90,7 +90,7 @@ pub(in crate::why) fn peers(facts: &Facts, observed: &Observations) -> Outcome {
     // An entry finds only this agent as long as the other machines are starting.
     let awaits_start = facts
         .waiting_bootstrap()
-        .is_some_and(|state| remedy_for_starting(state, observed).is_some());
+        .is_some_and(|state| remedy_for_awaited(state, facts).is_some());
     let has_other_code = |said: &Readiness| match said.reason {
         Reason::PeersUnreachable | Reason::NoSources => bootstraps,
         Reason::OnlySelf => awaits_start,
@@ -111,7 +111,7 @@ fn depends_on_entries(facts: &Facts) -> bool {
 }
 
 /// Describes the entries that have the first of `failures` that occurs.
-fn worst_failure(facts: &Facts, observed: &Observations, failures: &[Reason]) -> Option<Readiness> {
+fn worst_failure(facts: &Facts, failures: &[Reason]) -> Option<Readiness> {
     let said = failures.iter().find_map(|&reason| {
         let sources = facts.sources.iter();
         let failed: Vec<&Source> = sources
@@ -120,7 +120,7 @@ fn worst_failure(facts: &Facts, observed: &Observations, failures: &[Reason]) ->
         (!failed.is_empty()).then(|| words::of_sources(reason, &failed))
     })?;
     let said = words::with_silent_sources(said, &first_attempts(facts));
-    Some(words::with_auto_queries(said, observed))
+    Some(words::with_auto_queries(said, facts))
 }
 
 fn first_attempts(facts: &Facts) -> Vec<&Source> {

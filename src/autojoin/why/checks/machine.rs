@@ -2,37 +2,37 @@
 
 use std::slice;
 
-use quorate_base::types::{Reason, short_list};
+use quorate_base::types::{Reason, WarningCode, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Readiness, WarningCode, words};
+use crate::why::{Facts, Problem, Readiness, words};
 
 /// A removed server is also leaving, and the removal says more.
-pub(in crate::why) fn running(facts: &Facts, _: &Observations) -> Outcome {
+pub(in crate::why) fn running(facts: &Facts) -> Outcome {
     let leaving = || facts.leaving.as_deref().map(words::leaving);
     let said = facts.removed.clone().or_else(leaving);
     said.map(Problem::new).into()
 }
 
 /// The agent may still reach the others, but the catalog and DNS send everyone to the old address.
-pub(in crate::why) fn own_address(_: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn own_address(facts: &Facts) -> Outcome {
     let code = WarningCode::AddressGone;
-    let Some(warning) = observed.warnings.get(&code) else {
+    let Some(warning) = facts.warnings.get(&code) else {
         return Outcome::Passed;
     };
     let problem = Problem::of_warning(Reason::PortUnreached, code, warning);
-    Outcome::Failed(problem.missing(slice::from_ref(&observed.name)))
+    Outcome::Failed(problem.missing(slice::from_ref(&facts.name)))
 }
 
 /// A server that cannot write names itself as missing, and the others repeat its status.
-pub(in crate::why) fn disk(facts: &Facts, observed: &Observations) -> Outcome {
-    let own = observed.disk_error.as_ref().map(|error| Readiness {
+pub(in crate::why) fn disk(facts: &Facts) -> Outcome {
+    let own = facts.disk_error.as_ref().map(|error| Readiness {
         reason: Reason::FoundingBlocked,
-        line: format!("{} cannot write to its disk: {error}", observed.name),
-        missing: vec![observed.name.clone()],
+        line: format!("{} cannot write to its disk: {error}", facts.name),
+        missing: vec![facts.name.clone()],
     });
     let needs_others = facts.bootstrap_in(&[Reason::Joining]).is_none();
-    let other = observed.reported.iter().find_map(|(name, said)| {
+    let other = facts.reported.iter().find_map(|(name, said)| {
         let names_itself = said.missing == slice::from_ref(name);
         (needs_others && said.reason == Reason::FoundingBlocked && names_itself).then_some(said)
     });
@@ -51,9 +51,9 @@ pub(in crate::why) fn disk(facts: &Facts, observed: &Observations) -> Outcome {
 }
 
 /// The other servers ignore a server whose data directory is a copy.
-pub(in crate::why) fn raft_id(_: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn raft_id(facts: &Facts) -> Outcome {
     let code = WarningCode::RaftIdConflict;
-    let warning = observed.warnings.get(&code).filter(|_| observed.is_copy);
+    let warning = facts.warnings.get(&code).filter(|_| facts.is_copy);
     warning
         .map(|warning| Problem::of_warning(Reason::NodeIdConflict, code, warning))
         .into()

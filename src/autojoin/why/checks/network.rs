@@ -3,15 +3,15 @@
 use std::net::SocketAddr;
 use std::slice;
 
-use quorate_base::types::{Reason, short_list};
+use quorate_base::types::{Reason, WarningCode, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Facts, Observations, Problem, Readiness, WarningCode, words};
+use crate::why::{Facts, Problem, Readiness, words};
 
 /// An agent whose advertised address is wrong sees the others as the ones at fault.
-pub(in crate::why) fn advertised_address(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn advertised_address(facts: &Facts) -> Outcome {
     for code in [WarningCode::SameAddress, WarningCode::AddressUnreachable] {
-        let Some(warning) = observed.warnings.get(&code) else {
+        let Some(warning) = facts.warnings.get(&code) else {
             continue;
         };
         // A client that has a server's address sends its requests to itself.
@@ -25,15 +25,15 @@ pub(in crate::why) fn advertised_address(facts: &Facts, observed: &Observations)
                 format!("{}; {}", warning.line, symptom.line),
             );
             let problem = Problem::caused_by(said, code, &warning.advice);
-            return Outcome::Failed(problem.missing(slice::from_ref(&observed.name)));
+            return Outcome::Failed(problem.missing(slice::from_ref(&facts.name)));
         }
     }
     Outcome::Passed
 }
 
 /// The program at each join address speaks the gossip protocol.
-pub(in crate::why) fn join_port(facts: &Facts, observed: &Observations) -> Outcome {
-    let (Some(addr), Some(symptom)) = (observed.foreign.first(), lack_of_peers(facts)) else {
+pub(in crate::why) fn join_port(facts: &Facts) -> Outcome {
+    let (Some(addr), Some(symptom)) = (facts.foreign.first(), lack_of_peers(facts)) else {
         return Outcome::Passed;
     };
     let code = WarningCode::NotQuorate;
@@ -44,7 +44,7 @@ pub(in crate::why) fn join_port(facts: &Facts, observed: &Observations) -> Outco
             code,
             format!(
                 "Use port 8301 in `retry_join` of {}, and restart it.",
-                observed.name
+                facts.name
             ),
         )
     } else {
@@ -60,14 +60,14 @@ pub(in crate::why) fn join_port(facts: &Facts, observed: &Observations) -> Outco
 }
 
 /// This server reaches the leader's server port, and the other servers reach its own.
-pub(in crate::why) fn server_port(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn server_port(facts: &Facts) -> Outcome {
     let Some(mut said) = blocked_calls(facts) else {
         return Outcome::Passed;
     };
-    let Some(own) = observed.rpc_addr else {
+    let Some(own) = facts.rpc_addr else {
         return Outcome::Failed(Problem::new(said));
     };
-    let name = &observed.name;
+    let name = &facts.name;
     let others = short_list(&said.missing);
     let remedy = if facts.is_led {
         format!(

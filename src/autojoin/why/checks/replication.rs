@@ -1,9 +1,9 @@
 //! Checks that writes reach the leader, are committed, and arrive here.
 
-use quorate_base::types::{Reason, short_list};
+use quorate_base::types::{Reason, Warning, WarningCode, short_list};
 
 use crate::why::finding::Outcome;
-use crate::why::{Awaited, Facts, Observations, Problem, Readiness, Warning, WarningCode, words};
+use crate::why::{Awaited, Facts, Problem, Readiness, words};
 
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
     the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
@@ -15,34 +15,33 @@ const NO_COMMITS: &str = "the leader cannot commit its log entries";
 
 /// The leader commits entries, and they reach this server. Only the leader can tell, so a follower
 /// reads the status that this check has produced there.
-pub(in crate::why) fn commits(_: &Facts, observed: &Observations) -> Outcome {
-    if let Some(stall) = &observed.stall {
-        let problem = match observed.stall_warning() {
+pub(in crate::why) fn commits(facts: &Facts) -> Outcome {
+    if let Some(stall) = &facts.stall {
+        let problem = match facts.stall_warning() {
             Some(warning) => stalled(warning.line).missing(&stall.behind),
-            None => slow_disks(NO_COMMITS, observed),
+            None => slow_disks(NO_COMMITS, facts),
         };
         return stall.stops_writes.then_some(problem).into();
     }
-    let Some((leader, status)) = observed.reported.first_key_value() else {
+    let Some((leader, status)) = facts.reported.first_key_value() else {
         return Outcome::Passed;
     };
-    let is_slow = |name: &String| observed.slow_disks.contains(name);
+    let is_slow = |name: &String| facts.slow_disks.contains(name);
     Outcome::Failed(match status.reason {
-        Reason::NoLeader if status.missing.iter().any(is_slow) => slow_disks(NO_COMMITS, observed),
+        Reason::NoLeader if status.missing.iter().any(is_slow) => slow_disks(NO_COMMITS, facts),
         Reason::PortUnreached => stalled(status.line.clone()).missing(&status.missing),
-        Reason::Ready if status.missing.contains(&observed.name) => {
-            stalled(not_reaching(leader, &observed.name))
-                .missing(std::slice::from_ref(&observed.name))
+        Reason::Ready if status.missing.contains(&facts.name) => {
+            stalled(not_reaching(leader, &facts.name)).missing(std::slice::from_ref(&facts.name))
         }
         _ => return Outcome::Passed,
     })
 }
 
 /// A large write that is lost on its way to the leader stalls no log, so only its sender can tell.
-pub(in crate::why) fn large_packets(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn large_packets(facts: &Facts) -> Outcome {
     let code = WarningCode::LargePacketsLost;
-    let loses_writes = observed.writes_keep_failing && facts.is_current;
-    let Some(warning) = observed.warnings.get(&code).filter(|_| loses_writes) else {
+    let loses_writes = facts.writes_keep_failing && facts.is_current;
+    let Some(warning) = facts.warnings.get(&code).filter(|_| loses_writes) else {
         return Outcome::Passed;
     };
     let line = format!("writes keep timing out: {}", warning.line);
@@ -51,9 +50,9 @@ pub(in crate::why) fn large_packets(facts: &Facts, observed: &Observations) -> O
 }
 
 /// No earlier node keeps this agent out of the catalog.
-pub(in crate::why) fn node_name(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn node_name(facts: &Facts) -> Outcome {
     let code = WarningCode::NodeNameHeld;
-    let Some(warning) = observed.warnings.get(&code).filter(|_| !facts.is_current) else {
+    let Some(warning) = facts.warnings.get(&code).filter(|_| !facts.is_current) else {
         return Outcome::Passed;
     };
     let said = Readiness::new(Reason::Formed, warning.line.clone());
@@ -62,11 +61,11 @@ pub(in crate::why) fn node_name(facts: &Facts, observed: &Observations) -> Outco
 
 /// The agent has applied what was committed, and its node is in the catalog. A server that is meant
 /// to vote also votes.
-pub(in crate::why) fn catch_up(facts: &Facts, observed: &Observations) -> Outcome {
+pub(in crate::why) fn catch_up(facts: &Facts) -> Outcome {
     let behind = facts
         .cluster
-        .filter(|_| !facts.is_current || observed.awaited.is_some());
-    let describe = |cluster| match observed.awaited {
+        .filter(|_| !facts.is_current || facts.awaited.is_some());
+    let describe = |cluster| match facts.awaited {
         Some(Awaited::Vote) => Problem::with_remedy(words::awaiting_vote(cluster), VOTE_ADVICE),
         _ => Problem::new(words::formed(cluster)),
     };
@@ -74,12 +73,12 @@ pub(in crate::why) fn catch_up(facts: &Facts, observed: &Observations) -> Outcom
 }
 
 /// Names the slow disks as the cause of `effect`.
-pub(super) fn slow_disks(effect: &str, observed: &Observations) -> Problem {
-    let names = short_list(&observed.slow_disks);
+pub(super) fn slow_disks(effect: &str, facts: &Facts) -> Problem {
+    let names = short_list(&facts.slow_disks);
     let said = Readiness {
         reason: Reason::NoLeader,
         line: format!("{effect}; an fsync takes more than 1 s on the disk of {names}"),
-        missing: observed.slow_disks.clone(),
+        missing: facts.slow_disks.clone(),
     };
     let remedy = format!(
         "Repair or replace the disk of {names}, or take other load off it. The cluster goes on \
@@ -100,7 +99,7 @@ fn not_reaching(leader: &str, behind: &str) -> String {
     )
 }
 
-impl Observations {
+impl Facts {
     /// Describes this leader's stall, unless slow disks explain it.
     pub fn stall_warning(&self) -> Option<Warning> {
         let stall = self.stall.as_ref()?;

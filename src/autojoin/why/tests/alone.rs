@@ -1,7 +1,7 @@
 //! Why nobody was found.
 
 use super::super::*;
-use super::{check, failed, said, server, source};
+use super::{check, decide, failed, said, server, source};
 
 /// The expected reason, the bootstrap's reason, and the sources' failures.
 type Row = (Reason, Reason, &'static [Reason]);

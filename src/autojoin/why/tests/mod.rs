@@ -14,28 +14,8 @@ use super::*;
 fn server() -> Facts {
     Facts {
         is_server: true,
-        leaving: None,
-        removed: None,
-        cluster: None,
         is_alone: true,
-        is_led: false,
-        is_current: false,
-        refusal: None,
-        ambiguity: None,
-        strangers: Vec::new(),
-        lacking: 0,
-        tls_called: None,
-        tls_caller: None,
-        is_called_with_another_key: false,
-        founding: None,
-        voters: Vec::new(),
-        not_calling: Vec::new(),
-        cut_off: None,
-        leader_unreached: None,
-        servers: Vec::new(),
-        gone: Vec::new(),
-        told: None,
-        sources: Vec::new(),
+        ..Facts::default()
     }
 }
 
@@ -73,6 +53,7 @@ fn source(name: &str, failure: Option<Reason>) -> Source {
         refused: Vec::new(),
         failed_ago: None,
         next_in: None,
+        listing: None,
     }
 }
 
@@ -139,11 +120,13 @@ fn told(facts: Facts, reason: Reason) -> Facts {
     }
 }
 
+fn decide(facts: &Facts) -> Readiness {
+    diagnose(facts).said
+}
+
 /// The reason codes of all findings.
 fn codes(facts: &Facts) -> Vec<Reason> {
-    let findings = diagnose(facts, &Observations::default())
-        .findings
-        .into_iter();
+    let findings = diagnose(facts).findings.into_iter();
     findings
         .map(|finding| finding.problem.said.reason)
         .collect()

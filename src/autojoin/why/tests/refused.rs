@@ -1,7 +1,9 @@
 //! Others that are refused, or refuse.
 
 use super::super::*;
-use super::{check, client, codes, founding, member, refusing, refusing_at, said, told, voters};
+use super::{
+    check, client, codes, decide, founding, member, refusing, refusing_at, said, told, voters,
+};
 
 #[test]
 fn rejecting_address_precedes_missing_servers() {

@@ -1,46 +1,48 @@
 //! Which check finds a mistake, and whose remedy it shows.
 
+use quorate_base::types::{Warning, WarningCode};
+
 use super::*;
 
-fn first(facts: &Facts, observed: &Observations) -> Problem {
-    diagnose(facts, observed).findings.remove(0).problem
+fn first(facts: &Facts) -> Problem {
+    diagnose(facts).findings.remove(0).problem
 }
 
-fn warned(code: WarningCode) -> Observations {
-    Observations {
+fn warned(facts: Facts, code: WarningCode) -> Facts {
+    Facts {
         warnings: [(code, Warning::new("the line", "The remedy."))].into(),
-        ..Observations::default()
+        ..facts
     }
 }
 
 /// A leader that has stalled while the disk of s2 is slow.
-fn stall(behind: &[&str], stops_writes: bool) -> Observations {
+fn stall(behind: &[&str], stops_writes: bool) -> Facts {
     let behind = behind.iter().map(|name| (*name).to_owned()).collect();
-    Observations {
+    Facts {
         stall: Some(Stall {
             behind,
             stops_writes,
         }),
-        ..slow_disk()
+        ..slow_disk(true)
     }
 }
 
-fn slow_disk() -> Observations {
-    Observations {
+fn slow_disk(is_led: bool) -> Facts {
+    Facts {
         slow_disks: vec!["s2".to_owned()],
-        ..Observations::default()
+        ..member(is_led, true)
     }
 }
 
 #[test]
 fn slow_disk_is_named_instead_of_the_network() {
-    let leader = first(&member(true, true), &stall(&[], true));
-    let follower = Observations {
+    let leader = first(&stall(&[], true));
+    let follower = Facts {
         reported: [("s3".to_owned(), leader.said.clone())].into(),
-        ..slow_disk()
+        ..slow_disk(true)
     };
-    let follower = first(&member(true, true), &follower);
-    let leaderless = first(&member(false, true), &slow_disk());
+    let follower = first(&follower);
+    let leaderless = first(&slow_disk(false));
     for problem in [leader, follower, leaderless] {
         assert_eq!(problem.cause, Some(WarningCode::DiskSlow));
         assert!(problem.said.line.ends_with("s2"), "{problem:?}");
@@ -49,9 +51,8 @@ fn slow_disk_is_named_instead_of_the_network() {
 
 #[test]
 fn slow_disk_hides_no_other_cause_and_is_none_while_writes_succeed() {
-    let serving = member(true, true);
-    assert_eq!(diagnose(&serving, &stall(&[], false)).findings, []);
-    let problem = first(&serving, &stall(&["s3"], true));
+    assert_eq!(diagnose(&stall(&[], false)).findings, []);
+    let problem = first(&stall(&["s3"], true));
     assert_eq!(problem.cause, Some(WarningCode::ReplicationStalled));
     assert_eq!(problem.said.missing, ["s3"]);
 }
@@ -60,7 +61,7 @@ fn slow_disk_hides_no_other_cause_and_is_none_while_writes_succeed() {
 fn failed_lookup_shows_the_providers_error_and_remedy() {
     let mut facts = failed(Reason::WaitingForServers, &[Reason::Credentials]);
     facts.sources[0].error = "the error".to_owned();
-    let general = first(&facts, &Observations::default()).advice();
+    let general = first(&facts).advice();
     let preface = general.strip_suffix(Reason::Credentials.advice());
     assert_ne!(
         preface.unwrap(),
@@ -71,11 +72,8 @@ fn failed_lookup_shows_the_providers_error_and_remedy() {
         remedy: Some("The remedy.".to_owned()),
         ..LookupNotes::default()
     };
-    let observed = Observations {
-        lookups: [("a".to_owned(), notes)].into(),
-        ..Observations::default()
-    };
-    let problem = first(&facts, &observed);
+    facts.lookups.insert("a".to_owned(), notes);
+    let problem = first(&facts);
     assert!(problem.said.line.ends_with("the error"), "{problem:?}");
     assert_eq!(problem.advice(), "The remedy.");
 }
@@ -89,7 +87,7 @@ fn failed_lookup_is_awaited_only_if_no_server_is_lacking() {
             sources: vec![source("a", Some(Reason::DiscoveryFailed))],
             ..server()
         };
-        assert_eq!(first(&facts, &Observations::default()).cause, cause);
+        assert_eq!(first(&facts).cause, cause);
     }
 }
 
@@ -100,37 +98,31 @@ fn client_with_a_servers_address_blames_no_port() {
         ..told(client(), Reason::Ready)
     };
     let code = WarningCode::SameAddress;
-    assert_eq!(first(&facts, &warned(code)).cause, Some(code));
+    assert_eq!(first(&warned(facts, code)).cause, Some(code));
 }
 
 #[test]
 fn missing_setting_is_named() {
-    let unlisted = first(
-        &founding(Reason::WaitingForServers, true),
-        &Observations::default(),
-    );
+    let unlisted = first(&founding(Reason::WaitingForServers, true));
     assert_eq!(unlisted.advice(), Reason::NoSources.advice());
-    let observed = Observations {
-        lacks_credentials: true,
-        ..Observations::default()
-    };
-    for (facts, setting) in [(client(), "-join-token"), (server(), "secret_file")] {
-        let advice = first(&refusing(facts, Reason::KeyMismatch), &observed).advice();
+    for (mut facts, setting) in [(client(), "-join-token"), (server(), "secret_file")] {
+        facts.lacks_credentials = true;
+        let advice = first(&refusing(facts, Reason::KeyMismatch)).advice();
         assert!(advice.contains(setting), "{advice}");
     }
 }
 
 #[test]
 fn refused_enrolment_counts_only_while_the_client_is_turned_away() {
-    let observed = Observations {
+    let refused = Facts {
         enrolment: Some(Reason::Credentials),
-        ..warned(WarningCode::NotEnrolled)
+        ..warned(client(), WarningCode::NotEnrolled)
     };
-    let problem = first(&refusing(client(), Reason::KeyMismatch), &observed);
+    let problem = first(&refusing(refused.clone(), Reason::KeyMismatch));
     assert_eq!(problem.said.reason, Reason::Credentials);
     assert_eq!(problem.advice(), "The remedy.");
-    let answered = told(client(), Reason::QuorumLost);
-    assert_eq!(first(&answered, &observed).said.reason, Reason::QuorumLost);
+    let answered = told(refused, Reason::QuorumLost);
+    assert_eq!(first(&answered).said.reason, Reason::QuorumLost);
 }
 
 #[test]
@@ -141,27 +133,21 @@ fn client_that_has_no_answer_yet_is_not_ready() {
         told: None,
         ..told(client(), Reason::Ready)
     };
-    let diagnosis = diagnose(&facts, &Observations::default());
+    let diagnosis = diagnose(&facts);
     assert_eq!(diagnosis.said.reason, Reason::Looking);
     assert!(diagnosis.findings[0].is_unknown);
 }
 
 #[test]
 fn silent_address_does_not_hide_the_answer_of_another_server() {
-    let observed = Observations {
-        enrolment: Some(Reason::PeersUnreachable),
-        ..warned(WarningCode::NotEnrolled)
-    };
     let facts = Facts {
+        enrolment: Some(Reason::PeersUnreachable),
         sources: vec![source("a", Some(Reason::PeersUnreachable))],
-        ..client()
+        ..warned(client(), WarningCode::NotEnrolled)
     };
-    assert_eq!(
-        first(&facts, &observed).cause,
-        Some(WarningCode::NotEnrolled)
-    );
+    assert_eq!(first(&facts).cause, Some(WarningCode::NotEnrolled));
     let answered = refusing(facts, Reason::NoLeader);
-    assert_eq!(first(&answered, &observed).said.reason, Reason::NoLeader);
+    assert_eq!(first(&answered).said.reason, Reason::NoLeader);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::host::testing::Faulty;
 #[test]
 fn failed_write_leaves_no_file() {
     let (_root, path) = fresh();
-    let dir = DataDir::open_at(Faulty::full().at(&path)).unwrap();
+    let dir = DataDir::open(Faulty::full().at(&path)).unwrap();
     assert!(dir.store("x", &1).is_err());
     assert_eq!(snapshot(&path), []);
 }
@@ -22,7 +22,7 @@ fn every_sync_of_a_folder_is_timed() {
         let is_timed = seen.get().is_none_or(|times| times.stalled().is_some());
         assert!(is_timed, "{}", synced.display());
     });
-    let dir = DataDir::open_at(files.at(&path)).unwrap();
+    let dir = DataDir::open(files.at(&path)).unwrap();
     times.set(dir.sync_times().clone()).unwrap();
     dir.put_file("services", "a", b"1", true).unwrap();
     dir.put_file("checks/state", "a", b"1", false).unwrap();
@@ -34,6 +34,6 @@ fn name_of_an_existing_empty_directory_is_synced() {
     let (_root, path) = fresh();
     fs::create_dir_all(&path).unwrap();
     let (files, synced) = Faulty::recording();
-    DataDir::open_at(files.at(&path)).unwrap();
+    DataDir::open(files.at(&path)).unwrap();
     assert_eq!(synced.try_recv().ok().as_deref(), path.parent());
 }

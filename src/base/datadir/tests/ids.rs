@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn ids_are_stable_and_unique_per_directory() {
     let lives = |dir: &Path| {
-        let open = DataDir::open(dir).unwrap();
+        let open = DataDir::open(Location::real(dir)).unwrap();
         (open.node_id(None).unwrap(), open.raft_id().unwrap())
     };
     let ((_r1, one), (_r2, two)) = (fresh(), fresh());
@@ -19,7 +19,10 @@ fn ids_are_stable_and_unique_per_directory() {
 #[test]
 fn node_id_file_is_compatible_with_consul() {
     let (_root, dir) = fresh();
-    let id = DataDir::open(&dir).unwrap().node_id(None).unwrap();
+    let id = DataDir::open(Location::real(&dir))
+        .unwrap()
+        .node_id(None)
+        .unwrap();
     let text = fs::read_to_string(dir.join("node-id")).unwrap();
     assert_eq!(text, id.to_string());
     fs::write(
@@ -27,14 +30,17 @@ fn node_id_file_is_compatible_with_consul() {
         "8A0C4F7E-1111-2222-3333-444455556666\n",
     )
     .unwrap();
-    let id = DataDir::open(&dir).unwrap().node_id(None).unwrap();
+    let id = DataDir::open(Location::real(&dir))
+        .unwrap()
+        .node_id(None)
+        .unwrap();
     assert_eq!(id.to_string(), "8a0c4f7e-1111-2222-3333-444455556666");
 }
 
 #[test]
 fn configured_node_id_wins_and_is_not_written() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     let minted = open.node_id(None).unwrap();
     let configured = NodeId::new(5);
     assert_eq!(open.node_id(Some(configured)).unwrap(), configured);
@@ -44,7 +50,7 @@ fn configured_node_id_wins_and_is_not_written() {
 #[test]
 fn log_without_raft_id_is_error() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     fs::create_dir_all(dir.join("raft")).unwrap();
     let id = open.raft_id().unwrap();
     fs::write(dir.join("raft/log"), "x").unwrap();
@@ -58,7 +64,12 @@ fn log_without_raft_id_is_error() {
 #[test]
 fn generation_never_decreases() {
     let (_root, dir) = fresh();
-    let start = |now_ms| DataDir::open(&dir).unwrap().generation(now_ms).unwrap();
+    let start = |now_ms| {
+        DataDir::open(Location::real(&dir))
+            .unwrap()
+            .generation(now_ms)
+            .unwrap()
+    };
     let got = [1_000, 2_000, 500, 2_002, 2_001].map(start);
     assert_eq!(got, [1_000, 2_000, 2_001, 2_002, 2_003]);
 }
@@ -66,7 +77,7 @@ fn generation_never_decreases() {
 #[test]
 fn malformed_id_is_corruption() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     for file in ["node-id", "raft-id"] {
         for bytes in [&b""[..], b"web-1", b"\xff\xfe"] {
             fs::write(dir.join(file), bytes).unwrap();

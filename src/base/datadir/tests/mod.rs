@@ -42,7 +42,7 @@ fn snapshot(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 #[test]
 fn new_directory_is_owner_only() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     open.node_id(None).unwrap();
     open.raft_id().unwrap();
     open.store("x", &1_u8).unwrap();
@@ -55,8 +55,8 @@ fn new_directory_is_owner_only() {
 #[test]
 fn locked_directory_error_names_pid() {
     let (_root, dir) = fresh();
-    let first = DataDir::open(&dir).unwrap();
-    let error = DataDir::open(&dir).unwrap_err();
+    let first = DataDir::open(Location::real(&dir)).unwrap();
+    let error = DataDir::open(Location::real(&dir)).unwrap_err();
     let DataDirError::Locked { pid, .. } = &error else {
         panic!("{error}");
     };
@@ -64,15 +64,15 @@ fn locked_directory_error_names_pid() {
     let text = error.to_string();
     assert!(text.contains(dir.to_str().unwrap()), "{text}");
     drop(first);
-    DataDir::open(&dir).unwrap();
+    DataDir::open(Location::real(&dir)).unwrap();
 }
 
 #[test]
 fn lock_file_is_truncated_before_writing_pid() {
     let (_root, dir) = fresh();
-    drop(DataDir::open(&dir).unwrap());
+    drop(DataDir::open(Location::real(&dir)).unwrap());
     fs::write(dir.join("lock"), "99999999999999999\n").unwrap();
-    let _open = DataDir::open(&dir).unwrap();
+    let _open = DataDir::open(Location::real(&dir)).unwrap();
     let text = fs::read_to_string(dir.join("lock")).unwrap();
     assert_eq!(text, format!("{}\n", std::process::id()));
 }
@@ -83,7 +83,7 @@ fn check_writes_nothing_and_needs_no_lock() {
     let before = snapshot(root.path());
     DataDir::check(&dir).unwrap();
     assert_eq!(snapshot(root.path()), before);
-    let _open = DataDir::open(&dir).unwrap();
+    let _open = DataDir::open(Location::real(&dir)).unwrap();
     let before = snapshot(root.path());
     DataDir::check(&dir).unwrap();
     assert_eq!(snapshot(root.path()), before);
@@ -97,7 +97,7 @@ fn file_in_place_of_directory_is_named() {
     for dir in [file.clone(), file.join("below/it")] {
         for error in [
             DataDir::check(&dir).unwrap_err(),
-            DataDir::open(&dir).unwrap_err(),
+            DataDir::open(Location::real(&dir)).unwrap_err(),
         ] {
             match error {
                 DataDirError::NotADirectory { path, .. } => assert_eq!(path, file),
@@ -114,7 +114,7 @@ fn read_only_directory_is_named() {
     let dir = root.path().join("data");
     for error in [
         DataDir::check(&dir).unwrap_err(),
-        DataDir::open(&dir).unwrap_err(),
+        DataDir::open(Location::real(&dir)).unwrap_err(),
     ] {
         match error {
             DataDirError::ReadOnly { path, .. } => assert_eq!(path, root.path()),
@@ -134,7 +134,7 @@ fn inspect_writes_nothing_and_takes_lock() {
     assert_eq!(never_run.known_raft_id().unwrap(), None);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
-    let held = DataDir::open(dir.path()).unwrap();
+    let held = DataDir::open(Location::real(dir.path())).unwrap();
     let id = held.raft_id().unwrap();
     let refused = DataDir::inspect(dir.path()).unwrap_err();
     let own = Some(std::process::id());
@@ -145,6 +145,6 @@ fn inspect_writes_nothing_and_takes_lock() {
     drop(held);
     let looked = DataDir::inspect(dir.path()).unwrap();
     assert_eq!(looked.known_raft_id().unwrap(), Some(id));
-    let refused = DataDir::open(dir.path()).unwrap_err();
+    let refused = DataDir::open(Location::real(dir.path())).unwrap_err();
     assert!(matches!(refused, DataDirError::Locked { .. }), "{refused}");
 }

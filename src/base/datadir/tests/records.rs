@@ -9,11 +9,11 @@ fn peer_addresses_survive_restart() {
     let (_root, dir) = fresh();
     let peers = vec![(NodeId::new(7), "10.0.0.1:8301".parse().unwrap())];
     {
-        let open = DataDir::open(&dir).unwrap();
+        let open = DataDir::open(Location::real(&dir)).unwrap();
         assert_eq!(open.peers().unwrap(), []);
         open.store_peers(&peers).unwrap();
     }
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     assert_eq!(open.peers().unwrap(), peers);
     let written = |dir: &Path| {
         dir.join("peers.record")
@@ -33,13 +33,13 @@ fn peer_addresses_survive_restart() {
 fn stored_peers_are_unused_after_leave() {
     let (_root, dir) = fresh();
     let peers = vec![(NodeId::new(7), "10.0.0.1:8301".parse().unwrap())];
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     let met = |dir: &DataDir| [false, true].map(|rejoins| dir.peers_to_meet(rejoins).unwrap());
     open.store_peers(&peers).unwrap();
     assert_eq!(met(&open), [peers.clone(), peers.clone()]);
     open.store_left().unwrap();
     drop(open);
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     assert_eq!(met(&open), [vec![], peers.clone()]);
     open.store_peers(&peers).unwrap();
     assert_eq!(met(&open), [peers.clone(), peers]);
@@ -53,7 +53,7 @@ fn inode(dir: &Path) -> u64 {
 #[test]
 fn crash_while_writing_leaves_the_old_record() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     open.store("x", &"old").unwrap();
     // Simulate a crash before the temporary file was renamed.
     fs::write(dir.join("x.record.tmp"), b"hal").unwrap();
@@ -66,7 +66,7 @@ fn crash_while_writing_leaves_the_old_record() {
 #[test]
 fn corrupt_record_error_names_file() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     open.store("x", &"value").unwrap();
     let path = dir.join("x.record");
     let good = fs::read(&path).unwrap();
@@ -95,7 +95,7 @@ fn corrupt_record_error_names_file() {
 #[test]
 fn corrupt_optional_record_suggests_removal() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     open.generation(1_000).unwrap();
     open.store_peers(&[]).unwrap();
     fs::write(dir.join("peers.record"), "").unwrap();
@@ -123,7 +123,7 @@ fn record_of_other_type_is_error() {
 #[test]
 fn oversized_record_is_rejected() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     let large = vec![0_u8; disk::BYTES_MAX];
     let error = open.store("x", &large).unwrap_err();
     assert!(matches!(error, DataDirError::Unwritable { .. }), "{error}");
@@ -158,7 +158,10 @@ proptest! {
 #[test]
 fn remove_is_idempotent() {
     let dir = tempfile::tempdir().unwrap();
-    for backend in [DataDir::open(dir.path()).unwrap(), DataDir::memory()] {
+    for backend in [
+        DataDir::open(Location::real(dir.path())).unwrap(),
+        DataDir::memory(),
+    ] {
         backend.store("note", &7_u8).unwrap();
         backend.remove("note").unwrap();
         backend.remove("note").unwrap();
@@ -169,13 +172,13 @@ fn remove_is_idempotent() {
 #[test]
 fn files_survive_restart_until_removed() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     assert_eq!(open.files("a/b").unwrap(), []);
     open.put_file("a/b", "one", b"1", true).unwrap();
     open.put_file("a/b", "two", b"2", false).unwrap();
     open.put_file("a", "three", b"3", true).unwrap();
     drop(open);
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     let mut files = open.files("a/b").unwrap();
     files.sort();
     let of = |name: &str, content: &str| (name.to_owned(), content.as_bytes().to_vec());
@@ -193,7 +196,7 @@ fn files_survive_restart_until_removed() {
 #[test]
 fn oversized_file_is_rejected() {
     let (_root, dir) = fresh();
-    let open = DataDir::open(&dir).unwrap();
+    let open = DataDir::open(Location::real(&dir)).unwrap();
     let mut bytes = vec![0; disk::BYTES_MAX];
     open.put_file("a", "one", &bytes, false).unwrap();
     bytes.push(0);

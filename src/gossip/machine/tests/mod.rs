@@ -3,8 +3,8 @@
 mod crowd;
 mod failure;
 mod keys;
+mod ping;
 mod refuse;
-mod released;
 mod scale;
 mod spread;
 

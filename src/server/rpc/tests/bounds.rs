@@ -17,7 +17,7 @@ async fn request_above_the_bound_is_not_sent() {
         ..Limits::default()
     };
     let served = serve_at(loopback(), agent(1, None).0, limits);
-    let pool = Pool::with_limits(agent(2, None).0, limits);
+    let pool = Pool::new(None, Arc::new(Real), agent(2, None).0, limits);
     pool.call(served.addr, bytes("abc"), LONG).await.unwrap();
     let error = pool.call(served.addr, bytes("abcd"), LONG).await;
     assert!(matches!(error, Err(RpcError::Large { bytes: 4, .. })));
@@ -30,7 +30,7 @@ async fn requests_above_limit_get_busy_and_are_not_run() {
         ..Limits::default()
     };
     let served = serve_at(loopback(), agent(1, None).0, limits);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let first = pool.call(served.addr, bytes("wait"), LONG);
     let second = async {
         served.script.begun_one.notified().await;
@@ -52,9 +52,9 @@ async fn connection_limit_is_enforced_and_slots_are_reused() {
     };
     let served = serve_at(loopback(), agent(1, None).0, limits);
     let (one, two) = (agent(2, None).0, agent(3, None).0);
-    let pool = Pool::new(one);
+    let pool = testing::pool(one);
     pool.call(served.addr, bytes("x"), LONG).await.unwrap();
-    let late = Pool::new(two);
+    let late = testing::pool(two);
     let error = late.call(served.addr, bytes("x"), LONG).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotSent);
     drop(pool);
@@ -76,7 +76,7 @@ async fn caller_closes_idle_connection_and_reconnects() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
-    let pool = Pool::with_limits(agent(2, None).0, limits);
+    let pool = Pool::new(None, Arc::new(Real), agent(2, None).0, limits);
     for _ in 0..2 {
         let peer = async {
             let mut stream = greet_by_hand(&socket, &other).await;
@@ -95,7 +95,7 @@ async fn hung_request_does_not_block_shutdown() {
         ..Limits::default()
     };
     let served = serve_at(loopback(), agent(1, None).0, limits);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let call = pool.call(served.addr, bytes("wait"), LONG);
     let stop = async {
         served.script.begun_one.notified().await;
@@ -113,7 +113,7 @@ async fn oversized_response_is_error_and_reason_is_truncated() {
         ..Limits::default()
     };
     let served = serve_at(loopback(), agent(1, None).0, limits);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let refusal = async |request| match pool.call(served.addr, bytes(request), LONG).await {
         Err(RpcError::Refused { source, .. }) => source.reason,
         other => panic!("{other:?}"),
@@ -130,7 +130,10 @@ async fn requests_of_all_connections_share_one_limit() {
         ..Limits::default()
     };
     let served = serve_at(loopback(), agent(1, None).0, limits);
-    let (one, two) = (Pool::new(agent(2, None).0), Pool::new(agent(3, None).0));
+    let (one, two) = (
+        testing::pool(agent(2, None).0),
+        testing::pool(agent(3, None).0),
+    );
     let first = one.call(served.addr, bytes("wait"), LONG);
     let second = async {
         served.script.begun_one.notified().await;
@@ -183,7 +186,7 @@ async fn missing_hello_times_out() {
     };
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
-    let pool = Pool::with_limits(agent(2, None).0, limits);
+    let pool = Pool::new(None, Arc::new(Real), agent(2, None).0, limits);
     let error = pool.call(addr, bytes("x"), LONG).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotSent);
     match error {
@@ -207,7 +210,7 @@ async fn unresponsive_address_times_out() {
         connect: SHORT,
         ..Limits::default()
     };
-    let pool = Pool::with_limits(agent(2, None).0, limits);
+    let pool = Pool::new(None, Arc::new(Real), agent(2, None).0, limits);
     match pool.call(addr, bytes("x"), LONG).await.unwrap_err() {
         RpcError::Unreachable { source, .. } => {
             assert_eq!(source.kind(), io::ErrorKind::TimedOut);

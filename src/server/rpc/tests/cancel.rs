@@ -11,7 +11,7 @@ type Answer = oneshot::Sender<Bytes>;
 struct Relay(mpsc::Sender<Answer>);
 
 impl Dispatch for Relay {
-    fn dispatch(self: Arc<Self>, _caller: Caller, _certified: Certified, payload: Bytes) -> Work {
+    fn dispatch(self: Arc<Self>, _caller: Caller, payload: Bytes) -> Work {
         let (answer, answered) = oneshot::channel();
         self.0.try_send(answer).unwrap();
         Work {
@@ -25,9 +25,9 @@ impl Dispatch for Relay {
 }
 
 fn relay() -> (SocketAddr, mpsc::Receiver<Answer>, AbortOnDropHandle<()>) {
-    let listener = Listener::bind(&Real, loopback(), agent(1, None).0).unwrap();
+    let listener = Listener::bind(&Real, loopback(), agent(1, None).0, Limits::default()).unwrap();
     let (addr, (sender, requests)) = (listener.addr(), mpsc::channel(8));
-    let serving = listener.dispatch(Arc::new(Relay(sender)), std::future::pending());
+    let serving = listener.serve(Arc::new(Relay(sender)), std::future::pending());
     (
         addr,
         requests,
@@ -38,7 +38,7 @@ fn relay() -> (SocketAddr, mpsc::Receiver<Answer>, AbortOnDropHandle<()>) {
 #[tokio::test]
 async fn abandoned_read_is_dropped_and_abandoned_write_goes_on() {
     let (addr, mut requests, _serving) = relay();
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let mut abandon = async |text| {
         tokio::select! {
             answer = pool.call(addr, bytes(text), LONG) => panic!("{answer:?}"),
@@ -64,25 +64,4 @@ async fn disconnect_drops_reads_but_not_writes() {
     drop(stream);
     tokio::time::timeout(LONG, read.closed()).await.unwrap();
     assert!(!write.is_closed());
-}
-
-#[tokio::test]
-async fn listener_of_an_earlier_release_gets_no_cancel_frame() {
-    let socket = TcpListener::bind(loopback()).await.unwrap();
-    let addr = socket.local_addr().unwrap();
-    let (pool, other) = (Pool::new(agent(2, None).0), agent(1, None).0);
-    let receive = async {
-        let mut stream = greet_by_hand(&socket, &other).await;
-        stream.read_exact(&mut [0; 30]).await.unwrap();
-        stream
-    };
-    let mut stream = tokio::select! {
-        answer = pool.call(addr, bytes("x"), LONG) => panic!("{answer:?}"),
-        stream = receive => stream,
-    };
-    for text in ["y", "z"] {
-        let call = pool.call(addr, bytes(text), LONG);
-        let (answer, ()) = tokio::join!(call, echo_by_hand(&mut stream));
-        assert_eq!(answer.unwrap(), text);
-    }
 }

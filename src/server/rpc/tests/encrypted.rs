@@ -71,7 +71,9 @@ async fn say(listening: &Settings, calling: &Settings) -> (String, String) {
     let (listening, there) = encrypted(1, listening);
     let (calling, here) = encrypted(2, calling);
     let served = serve(listening);
-    let error = Pool::new(calling).call(served.addr, bytes("x"), LONG).await;
+    let error = testing::pool(calling)
+        .call(served.addr, bytes("x"), LONG)
+        .await;
     let error = error.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotSent, "{error:?}");
     let RpcError::Hello { source, .. } = error else {
@@ -100,7 +102,7 @@ async fn agents_of_one_ca_exchange_large_payloads() {
     let served = serve(listening);
     for name in [SERVER, CLIENT] {
         let (calling, tls) = encrypted(2, &pki.strict(name));
-        let pool = Pool::new(calling);
+        let pool = testing::pool(calling);
         let payload: Bytes = (0..8 << 20).map(|n: u32| n.to_le_bytes()[1]).collect();
         let answer = pool.call(served.addr, payload.clone(), LONG).await.unwrap();
         assert!(answer == payload);
@@ -183,7 +185,7 @@ async fn only_enabled_verifications_apply() {
         (open.clone(), open),
     ] {
         let served = serve(encrypted(1, &listening).0);
-        let pool = Pool::new(encrypted(2, &calling).0);
+        let pool = testing::pool(encrypted(2, &calling).0);
         pool.call(served.addr, bytes("x"), LONG).await.unwrap();
     }
     let (_, here) = say(
@@ -200,7 +202,7 @@ async fn reload_applies_valid_files_to_new_connections() {
     let strict = pki.strict(SERVER);
     let (listening, tls) = encrypted(1, &strict);
     let served = serve(listening);
-    let kept = Pool::new(encrypted(2, &strict).0);
+    let kept = testing::pool(encrypted(2, &strict).0);
     kept.call(served.addr, bytes("x"), LONG).await.unwrap();
     // A client's certificate in its place.
     pki.strict(CLIENT);
@@ -211,7 +213,7 @@ async fn reload_applies_valid_files_to_new_connections() {
     };
     tls.reload(&client).unwrap();
     kept.call(served.addr, bytes("x"), LONG).await.unwrap();
-    let fresh = Pool::new(encrypted(3, &strict).0);
+    let fresh = testing::pool(encrypted(3, &strict).0);
     assert!(fresh.call(served.addr, bytes("x"), LONG).await.is_err());
     tls.reload(&strict).unwrap();
     std::fs::write(pki.path(SERVER), "no certificate").unwrap();

@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test]
 async fn concurrent_requests_get_matching_responses() {
     let served = serve(agent(1, Some(7)).0);
-    let pool = Pool::new(agent(2, Some(7)).0);
+    let pool = testing::pool(agent(2, Some(7)).0);
     let calls = (0..500_usize).map(|number| {
         let payload = Bytes::from(number.to_string().repeat(1 + number * 7 % 900));
         let pool = &pool;
@@ -21,7 +21,7 @@ async fn concurrent_requests_get_matching_responses() {
 #[tokio::test]
 async fn large_response_arrives_whole() {
     let served = serve(agent(1, None).0);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let payload: Bytes = (0..8 << 20).map(|n: u32| n.to_le_bytes()[1]).collect();
     let answer = pool.call(served.addr, payload.clone(), LONG).await.unwrap();
     assert!(answer == payload);
@@ -30,7 +30,7 @@ async fn large_response_arrives_whole() {
 #[tokio::test]
 async fn slow_response_does_not_block_others() {
     let served = serve(agent(1, None).0);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let slow = pool.call(served.addr, bytes("wait"), LONG);
     let quick = async {
         served.script.begun_one.notified().await;
@@ -45,7 +45,7 @@ async fn slow_response_does_not_block_others() {
 #[tokio::test]
 async fn service_sees_caller_and_caller_sees_rejection() {
     let served = serve(agent(1, Some(7)).0);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let who = pool.call(served.addr, bytes("who"), LONG).await.unwrap();
     assert_eq!(
         who,
@@ -79,7 +79,7 @@ async fn request_completes_after_caller_disconnects() {
 #[tokio::test]
 async fn panic_in_the_service_ends_the_listener() {
     let served = serve(agent(1, None).0);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let error = pool.call(served.addr, bytes("panic"), LONG).await;
     assert_eq!(error.unwrap_err().outcome(), Outcome::Unknown);
     assert!(served.task.await.unwrap_err().is_panic());
@@ -88,7 +88,7 @@ async fn panic_in_the_service_ends_the_listener() {
 #[tokio::test]
 async fn running_request_completes_before_listener_stops() {
     let served = serve(agent(1, None).0);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let call = pool.call(served.addr, bytes("wait"), LONG);
     let stop = async {
         served.script.begun_one.notified().await;
@@ -107,7 +107,7 @@ async fn running_request_completes_before_listener_stops() {
 #[tokio::test]
 async fn requests_during_stop_complete_or_are_unsent() {
     let served = serve(agent(1, None).0);
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let addr = served.addr;
     pool.call(addr, bytes("x"), LONG).await.unwrap();
     let calls = (0..200).map(|number| {

@@ -8,7 +8,7 @@ async fn disconnect_during_request_is_unknown_outcome() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let peer = async {
         let mut first = greet_by_hand(&socket, &other).await;
         first.read_exact(&mut [0; 30]).await.unwrap();
@@ -33,7 +33,7 @@ async fn closed_port_fails_as_not_sent() {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(loopback()).unwrap();
     let addr = socket.local_addr().unwrap();
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let error = pool.call(addr, bytes("x"), LONG).await.unwrap_err();
     assert!(matches!(error, RpcError::Unreachable { .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::NotSent);
@@ -71,7 +71,7 @@ async fn deadline_closes_connection_to_silent_peer() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let peer = async {
         let silent = greet_by_hand(&socket, &other).await;
         let mut fresh = greet_by_hand(&socket, &other).await;
@@ -99,7 +99,7 @@ async fn queued_request_is_resent_once_on_new_connection() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
-    let pool = Pool::with_limits(agent(2, None).0, limits);
+    let pool = Pool::new(None, Arc::new(Real), agent(2, None).0, limits);
     let peer = async {
         drop(greet_by_hand(&socket, &other).await);
         drop(greet_by_hand(&socket, &other).await);
@@ -116,7 +116,7 @@ async fn dial_outlives_the_caller_that_began_it() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let error = pool.call(addr, bytes("x"), SHORT).await.unwrap_err();
     assert!(matches!(error, RpcError::Deadline { .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::NotSent);
@@ -132,8 +132,9 @@ async fn dial_outlives_the_caller_that_began_it() {
 
 #[tokio::test]
 async fn address_in_use_suggests_flag() {
-    let first = Listener::bind(&Real, loopback(), agent(1, None).0).unwrap();
-    let error = Listener::bind(&Real, first.addr(), agent(2, None).0).unwrap_err();
+    let first = Listener::bind(&Real, loopback(), agent(1, None).0, Limits::default()).unwrap();
+    let error =
+        Listener::bind(&Real, first.addr(), agent(2, None).0, Limits::default()).unwrap_err();
     assert!(matches!(error, RpcError::AddressInUse { addr } if addr == first.addr()));
     assert!(error.to_string().contains("-server-port"));
 }
@@ -143,12 +144,15 @@ async fn dropping_pool_closes_connection() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let call = tokio::spawn(async move { pool.call(addr, bytes("x"), LONG).await });
     let mut stream = greet_by_hand(&socket, &other).await;
     stream.read_exact(&mut [0; 30]).await.unwrap();
     call.abort();
-    assert_eq!(read_to_close(&mut stream).await, b"");
+    let rest = read_to_close(&mut stream).await;
+    // The connection may close before it has sent the cancellation: a frame of kind 7 for request 0.
+    let cancellation = [&[0, 0, 0, 25, 7][..], &[0; 24]].concat();
+    assert!(rest.is_empty() || rest == cancellation, "{rest:?}");
 }
 
 #[tokio::test]
@@ -156,7 +160,7 @@ async fn stopping_peer_finishes_started_requests_only() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let peer = async {
         let mut stream = greet_by_hand(&socket, &other).await;
         let mut requests = [0; 60];

@@ -8,7 +8,7 @@ async fn cluster_conflict_in_hello_is_reported_on_both_sides() {
     let (calling, _b) = agent(2, Some(8));
     let (there, here) = (listening.conflicts(), calling.conflicts());
     let served = serve(listening);
-    let error = Pool::new(calling)
+    let error = testing::pool(calling)
         .call(served.addr, bytes("x"), LONG)
         .await
         .unwrap_err();
@@ -41,7 +41,7 @@ async fn request_of_other_cluster_is_rejected_on_open_connection() {
     let (calling, joins) = agent(2, None);
     let (there, here) = (listening.conflicts(), calling.conflicts());
     let served = serve(listening);
-    let pool = Pool::new(calling);
+    let pool = testing::pool(calling);
     pool.call(served.addr, bytes("x"), LONG).await.unwrap();
     joins.send(Some(ClusterId::new(8))).unwrap();
     let error = pool.call(served.addr, bytes("x"), LONG).await.unwrap_err();
@@ -65,7 +65,7 @@ async fn response_of_other_cluster_is_rejected() {
     let (listening, joins) = agent(1, None);
     let (calling, _b) = agent(2, Some(8));
     let served = serve(listening);
-    let pool = Pool::new(calling);
+    let pool = testing::pool(calling);
     let call = pool.call(served.addr, bytes("wait"), LONG);
     let join = async {
         served.script.begun_one.notified().await;
@@ -82,7 +82,7 @@ async fn response_of_other_cluster_is_rejected() {
 async fn blank_agent_keeps_connection_after_joining() {
     let served = serve(agent(1, Some(7)).0);
     let (calling, joins) = agent(2, None);
-    let pool = Pool::new(calling);
+    let pool = testing::pool(calling);
     pool.call(served.addr, bytes("x"), LONG).await.unwrap();
     joins.send(Some(ClusterId::new(7))).unwrap();
     pool.call(served.addr, bytes("x"), LONG).await.unwrap();
@@ -128,7 +128,7 @@ async fn malformed_hello_closes_only_its_connection() {
         stream.write_all(bytes).await.unwrap();
         assert_eq!(read_to_close(&mut stream).await, b"", "{bytes:?}");
     }
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     pool.call(served.addr, bytes("x"), LONG).await.unwrap();
 }
 
@@ -136,7 +136,7 @@ async fn malformed_hello_closes_only_its_connection() {
 async fn non_agent_listener_is_reported() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
-    let pool = Pool::new(agent(2, None).0);
+    let pool = testing::pool(agent(2, None).0);
     let peer = async {
         let (mut stream, _from) = socket.accept().await.unwrap();
         stream.write_all(b"SSH-2.0-x").await.unwrap();

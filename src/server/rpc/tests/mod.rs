@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::join_all;
 use quorate_base::host::Real;
 use quorate_base::types::{ClusterId, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -50,9 +50,9 @@ struct Script {
     ended: Notify,
 }
 
-impl Service for Script {
-    fn call(&self, caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        async move {
+impl Dispatch for Script {
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
+        let reply = async move {
             self.begun.fetch_add(1, Ordering::SeqCst);
             self.begun_one.notify_one();
             match payload.as_ref() {
@@ -69,8 +69,11 @@ impl Service for Script {
                 }
                 _ => Ok(payload),
             }
+        };
+        Work {
+            runtime: Some(Handle::current()),
+            ..reply.boxed().into()
         }
-        .boxed()
     }
 }
 
@@ -83,7 +86,7 @@ struct Served {
 }
 
 fn serve_at(addr: SocketAddr, identity: Identity, limits: Limits) -> Served {
-    let listener = Listener::with_limits(&Real, addr, identity, limits).unwrap();
+    let listener = Listener::bind(&Real, addr, identity, limits).unwrap();
     let addr = listener.addr();
     let script = Arc::new(Script::default());
     let (stop, stopped) = oneshot::channel();

@@ -7,8 +7,8 @@ use super::*;
 struct Port(Arc<Script>);
 
 impl Dispatch for Port {
-    fn dispatch(self: Arc<Self>, caller: Caller, certified: Certified, payload: Bytes) -> Work {
-        Arc::clone(&self.0).dispatch(caller, certified, payload)
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
+        Arc::clone(&self.0).dispatch(caller, payload)
     }
 
     fn servers(&self) -> Vec<(String, IpAddr)> {
@@ -24,10 +24,10 @@ fn small_port() -> (SocketAddr, Arc<Script>) {
         hello: LONG * 2,
         ..Limits::default()
     };
-    let listener = Listener::with_limits(&Real, loopback(), agent(1, None).0, limits).unwrap();
+    let listener = Listener::bind(&Real, loopback(), agent(1, None).0, limits).unwrap();
     let (addr, port) = (listener.addr(), Arc::new(Port::default()));
     let script = Arc::clone(&port.0);
-    tokio::spawn(listener.dispatch(port, std::future::pending()));
+    tokio::spawn(listener.serve(port, std::future::pending()));
     (addr, script)
 }
 
@@ -43,7 +43,10 @@ async fn server_gets_through_full_port_silent_connections_and_running_requests()
     for _ in 0..20 {
         held.push(TcpStream::connect(addr).await.unwrap());
     }
-    let (server, client) = (Pool::new(agent(2, None).0), Pool::new(agent(3, None).0));
+    let (server, client) = (
+        testing::pool(agent(2, None).0),
+        testing::pool(agent(3, None).0),
+    );
     server.call(addr, bytes("vote"), LONG).await.unwrap();
     match client.call(addr, bytes("x"), LONG).await.unwrap_err() {
         RpcError::Hello { source, .. } => assert_eq!(source, HelloError::Full),
@@ -55,7 +58,7 @@ async fn server_gets_through_full_port_silent_connections_and_running_requests()
 async fn pool_closes_other_connections_once_they_are_unused() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let (addr, other) = (socket.local_addr().unwrap(), loopback());
-    let pool = Pool::new(agent(3, None).0);
+    let pool = testing::pool(agent(3, None).0);
     let peer = async {
         let mut stream = greet_by_hand(&socket, &agent(1, None).0).await;
         pool.close_others(other);

@@ -18,7 +18,7 @@ use quorate_state::limits::Caller;
 use super::guard::{Guard, management_token};
 use super::logins::{Logins, check_binding, uuid, verifier_of};
 use super::replica::Replica;
-use crate::protocol::{Response, upgrade};
+use crate::protocol::Response;
 use crate::rpc::Pool;
 use crate::serve::audit::Entry;
 use crate::serve::reads::{Rejection, barrier, failed};
@@ -199,10 +199,19 @@ impl AclAdmin {
                 "Deletion of the request's authorization token is not permitted",
             ));
         }
-        // An upgrade must not hold up a revocation, so older servers get the plain deletion.
+        let initial = self.guard.config.initial_management.as_ref();
+        if initial.and_then(|it| state.acls().by_secret(it.expose())) == Some(object) {
+            return Err(invalid(if self.guard.config.hides_initial_management {
+                "the next leader would create this token again, because it is in the secret file; \
+                 retire it with `quorate secure-join rotate`"
+            } else {
+                "the next leader would create this token again, because acl.tokens.initial_management \
+                 names it; remove that setting on all servers and restart them first. To disable the \
+                 token at once, take its policies away"
+            }));
+        }
         let sparing = state.acls().delete_sparing_copy(object);
         drop(state);
-        let sparing = sparing.filter(|_| self.writes.cluster_version() >= upgrade::V0_5);
         self.write(sparing.unwrap_or(change)).await?;
         Ok(Some(object.clone()))
     }
@@ -233,11 +242,12 @@ impl AclAdmin {
         }
         let reset_file = self.data_dir.as_ref().map(|dir| dir.join(RESET_FILE));
         if last != 0 {
-            let text = match &reset_file {
-                Some(path) => tokio::fs::read_to_string(path).await.unwrap_or_default(),
-                None => String::new(),
+            let bytes = match &reset_file {
+                Some(path) => tokio::fs::read(path).await.unwrap_or_default(),
+                None => Vec::new(),
             };
-            match text.trim_start_matches('\u{feff}').trim().parse::<u64>() {
+            let text = quorate_providers::internal::decode_text(&bytes).unwrap_or_default();
+            match text.trim().parse::<u64>() {
                 Ok(index) if index == last => {}
                 Ok(index) => {
                     return Err(invalid(format!(
@@ -283,9 +293,7 @@ impl AclAdmin {
         if exists() || (only_first && !is_first) {
             return Ok(());
         }
-        let is_hidden =
-            self.guard.config.hides_initial_management && self.replica.may_store_digests();
-        let stored = if is_hidden {
+        let stored = if self.guard.config.hides_initial_management {
             Secret::digest_of(secret.expose())
         } else {
             secret.clone()
@@ -317,7 +325,7 @@ impl AclAdmin {
             return;
         };
         match &mut object.body {
-            Body::Token(token) if !token.secret.is_digest() && self.replica.may_store_digests() => {
+            Body::Token(token) if !token.secret.is_digest() => {
                 token.secret = Secret::digest_of(token.secret.expose());
             }
             _ => return,

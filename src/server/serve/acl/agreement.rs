@@ -11,7 +11,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_api::NodeError;
 use quorate_base::acl::{ApiCaller, DefaultPolicy};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::lock;
@@ -20,8 +19,7 @@ use quorate_config::AclConfig;
 use quorate_gossip::Gossip;
 use quorate_gossip::members::other_servers;
 
-use crate::protocol::call::{self, CallError};
-use crate::protocol::upgrade;
+use crate::protocol::call;
 use crate::rpc::Pool;
 
 /// The record that exists while this server must not start without a stated policy.
@@ -124,7 +122,7 @@ impl Agreement {
                 if known == Some(own.enforced) {
                     return known;
                 }
-                ask(says, own.recorded, pool).await.or(known)
+                ask(says, pool).await.or(known)
             });
         }
         let answers = others.iter().zip(join_all(asking).await);
@@ -171,22 +169,12 @@ impl Agreement {
 }
 
 /// Asks a server for its policy, which is part of the anonymous token's rights.
-async fn ask(server: &Announcement, recorded: Policy, pool: &Pool) -> Option<Policy> {
-    if !upgrade::runs(upgrade::V0_3, server) {
-        return Some(None);
-    }
+async fn ask(server: &Announcement, pool: &Pool) -> Option<Policy> {
     let caller = ApiCaller {
         is_server: true,
         ..ApiCaller::default()
     };
     let to = server.server()?.rpc_addr;
-    match call::resolve(None)
-        .send_for(&caller, pool, to, TIMEOUT)
-        .await
-    {
-        Ok(grant) => Some(grant.default),
-        // A follower of version 0.3 refers to its leader if it has ACLs.
-        Err(CallError::Failed(NodeError::NoLeader)) if recorded.is_some() => Some(recorded),
-        Err(_no_answer) => None,
-    }
+    let grant = call::resolve(None).send_for(&caller, pool, to, TIMEOUT);
+    Some(grant.await.ok()?.default)
 }

@@ -10,18 +10,16 @@ use std::time::Duration;
 use ecow::EcoString;
 use futures_util::FutureExt as _;
 use quorate_api::enrolment::Operation;
-use quorate_api::{
-    Consistency, Edit, ErrorKind, NodeError, Replication, Selection, enforce, rehearse,
-};
+use quorate_api::{Consistency, ErrorKind, NodeError, Selection, enforce, rehearse};
 use quorate_base::acl::Level::{Read, Write};
-use quorate_base::acl::Resource::{Acl, Agent, Keyring, Operator};
+use quorate_base::acl::Resource::{Acl, Agent, Operator};
 use quorate_base::acl::{
     ANONYMOUS_ID, ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant,
     Holder, Kind, Link, MANAGEMENT_ID, Object, Pass, Realm, Secret, Source, Token, template,
 };
 use quorate_base::host::{Clock, lock};
 use quorate_base::types::NodeId;
-use quorate_config::{AclConfig, AgentConfig, DownPolicy};
+use quorate_config::{AclConfig, Config, DownPolicy};
 use quorate_gossip::Gossip;
 use quorate_raft::{Freshness, Raft, ServerState};
 use quorate_state::acl::Primary;
@@ -29,6 +27,7 @@ use quorate_state::{Command, State};
 use tokio::time::Instant;
 
 use super::agreement::{Agreement, Comparison, Own};
+use crate::protocol::table::Right;
 use crate::protocol::{Request, Response};
 use crate::rpc::Pool;
 use crate::serve::reads::{Rejection, barrier, failed};
@@ -112,7 +111,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    pub(crate) fn new(config: &AgentConfig, raft: Raft, clock: Arc<Clock>) -> Self {
+    pub(crate) fn new(config: &Config, raft: Raft, clock: Arc<Clock>) -> Self {
         Self {
             config: config.acl.clone(),
             datacenter: config.datacenter.to_string(),
@@ -234,11 +233,7 @@ impl Guard {
         pass: &Pass,
         state: &State,
     ) -> Result<Grant, NodeError> {
-        let anybody = ApiCaller {
-            forces_deny: caller.forces_deny,
-            ..ApiCaller::default()
-        };
-        let mut grant = self.grant(&anybody, state)?;
+        let mut grant = self.grant(&caller.with_other_token(""), state)?;
         if let Some(rules) = pass.rules_in(&self.realm()) {
             let origin = "the enrolment".to_owned();
             let rules = rules.into();
@@ -429,14 +424,14 @@ impl Guard {
     }
 
     /// The caller as the datacenter `name` may see it. A local token counts as none there. That of an
-    /// enrolled node becomes a pass, if `takes_pass` says that one would be understood.
+    /// enrolled node becomes a pass if the request `is_select`, because a pass only lets its holder read.
     ///
     /// That datacenter's own settings decide whether it enforces ACLs.
     pub fn for_other_datacenter(
         &self,
         caller: &ApiCaller,
         name: &str,
-        takes_pass: impl FnOnce() -> bool,
+        is_select: bool,
     ) -> ApiCaller {
         let state = self.raft.shared_state();
         let stored = state.acls().by_secret(caller.secret());
@@ -448,7 +443,7 @@ impl Guard {
         let Some(local) = stored.filter(|token| !token.is_global()) else {
             return with_token(caller.secret());
         };
-        if !is_of_enrolled_node(local, &state) || !takes_pass() {
+        if !is_of_enrolled_node(local, &state) || !is_select {
             return with_token("");
         }
         // Enrolment limits the identities to this datacenter, so that a node writes nowhere else.
@@ -546,56 +541,31 @@ impl Guard {
         Ok(())
     }
 
-    /// The permission that each request needs.
+    /// Checks the right that the table of requests asks for.
     fn permit(&self, request: &Request, authorizer: &Authorizer) -> Result<(), Denial> {
+        match request.row().right {
+            Right::Rule(resource, level) | Right::ServerOrRule(resource, level) => {
+                authorizer.require(resource, level, "")
+            }
+            Right::Content => self.permit_content(request, authorizer),
+            Right::Token
+            | Right::ServerOrToken
+            | Right::Anyone
+            | Right::Agent
+            | Right::Server
+            | Right::ServerOrEnrolled => Ok(()),
+        }
+    }
+
+    fn permit_content(&self, request: &Request, authorizer: &Authorizer) -> Result<(), Denial> {
         let state = || self.raft.shared_state();
         match request {
             Request::Write(command) => state().permit(command, authorizer),
             Request::Select(select) => self.permit_read(&select.selection, authorizer),
             Request::Read(read) => read.query.permit(authorizer, self.config.guards_key_lists),
             Request::RenewSession(id) => state().permit_session(*id, authorizer),
-            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) | Request::Backups | Request::Warnings | Request::Fleet(_) => {
-                authorizer.require(Operator, Read, "")
-            }
-            Request::RemovePeer(_) | Request::RemoveServer { .. } | Request::TransferLeader(_) => {
-                authorizer.require(Operator, Write, "")
-            }
-            Request::Why => authorizer
-                .require(Agent, Read, &self.node)
-                .or_else(|_| authorizer.require(Operator, Read, "")),
-            Request::Enrolment(Operation::GettingKeys(_)) => authorizer.require(Keyring, Read, ""),
-            Request::Enrolment(operation) if !operation.is_change() => authorizer.require(Acl, Read, ""),
-            Request::Resolve(Some(_)) => authorizer.require(Acl, Read, ""),
-            // A token may see its own rules, and delete itself.
-            Request::Resolve(None) | Request::Acl(Edit::Logout) => Ok(()),
-            // A snapshot holds all secrets, and enrolment decides who gets a token.
-            Request::SaveSnapshot(_)
-            | Request::Acl(_)
-            | Request::Replication(_)
-            | Request::Enrolment(_)
-            // These never get here. See `is_open`, and the server port for raft and bootstrap.
-            | Request::Leader
-            | Request::Peers
-            | Request::PullAcls(_)
-            | Request::AskPrimary(_)
-            | Request::Removal(_)
-            | Request::Chunk { .. }
-            | Request::SnapshotChunk(_)
-            | Request::Raft(_)
-            | Request::Founding(_)
-            | Request::Predecessors
-            | Request::Time
-            | Request::BackupView
-            | Request::CheckStore
-            | Request::OwnAddresses(_)
-            | Request::Stopping(_)
-            | Request::Report(_)
-            | Request::Audit(_)
-            | Request::SyncEpoch
-            | Request::GossipKeys
-            | Request::To(_)
-            | Request::Wan(_)
-            | Request::From(_) => authorizer.require(Acl, Write, ""),
+            // A request whose content has no rules here is left to administrators.
+            _ => authorizer.require(Acl, Write, ""),
         }
     }
 
@@ -609,7 +579,10 @@ impl Guard {
 
     /// Whether the caller may know more about this server's readiness than its reason code.
     pub fn shows_details(&self, caller: &ApiCaller) -> bool {
-        let permits = |authorizer: Arc<Authorizer>| self.permit(&Request::Why, &authorizer).is_ok();
+        let permits = |rights: Arc<Authorizer>| {
+            rights.require(Agent, Read, &self.node).is_ok()
+                || rights.require(Operator, Read, "").is_ok()
+        };
         caller.is_server || self.authorizer(caller).is_ok_and(permits)
     }
 
@@ -626,23 +599,8 @@ impl Guard {
 }
 
 /// Whether a request needs no token.
-pub(crate) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
-    match request {
-        Request::Leader
-        | Request::Peers
-        | Request::Removal(_)
-        | Request::Enrolment(Operation::Roots | Operation::Digests | Operation::HasOtherCas(..))
-        | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
-        | Request::Replication(Replication::Status | Replication::Setting)
-        // It carries its own token, which decides how much it gets.
-        | Request::PullAcls(_)
-        | Request::AskPrimary(_)
-        // Only the caller that was admitted knows the random id.
-        | Request::Chunk { .. }
-        | Request::SnapshotChunk(_) => true,
-        Request::RaftConfiguration { .. } | Request::Resolve(None) | Request::Limits(_) | Request::Enrolment(Operation::Verify { .. } | Operation::Relay(_)) => caller.is_server,
-        _ => false,
-    }
+pub(crate) fn is_open(caller: &ApiCaller, request: &Request) -> bool {
+    request.row().right.is_open(caller.is_server)
 }
 
 /// Whether a token is the one that enrolment has issued to a node.

@@ -4,10 +4,9 @@
 use std::collections::BTreeSet;
 
 use quorate_api::NodeError;
-use quorate_autojoin::why::Warning;
 use quorate_base::acl::ApiCaller;
 use quorate_base::host::lock;
-use quorate_base::types::{ClusterId, short_list};
+use quorate_base::types::{ClusterId, Warning, short_list};
 use quorate_state::acl::{Dispute, Key, Plan};
 
 use super::replica::{Hold, Replica};
@@ -56,14 +55,12 @@ impl Replica {
         digests: &[u64],
     ) -> Result<BTreeSet<u64>, NodeError> {
         let mut all = BTreeSet::new();
-        if self.is_upgraded() {
-            for part in digests.chunks(DIGESTS_MAX) {
-                let call = call::inherited(cluster, part.to_vec());
-                let Some(found) = self.ask(ApiCaller::default(), call).await? else {
-                    break;
-                };
-                all.extend(found);
-            }
+        for part in digests.chunks(DIGESTS_MAX) {
+            let call = call::inherited(cluster, part.to_vec());
+            let Some(found) = self.ask(ApiCaller::default(), call).await? else {
+                break;
+            };
+            all.extend(found);
         }
         Ok(all)
     }

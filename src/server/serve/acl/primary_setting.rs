@@ -4,14 +4,11 @@
 //! with a wrong setting would end the replication whenever it leads, and revocations with it. Only the
 //! setting of a majority of the voters changes the record.
 
-use std::net::SocketAddr;
-
-use quorate_api::Replication;
 use quorate_base::log::info;
-use quorate_state::acl::{Batch, Change, Primary};
+use quorate_state::acl::{Change, Primary};
 
 use super::AclAdmin;
-use crate::protocol::{call, upgrade};
+use crate::protocol::call;
 use crate::serve::majority;
 use crate::serve::reads::Rejection;
 
@@ -23,13 +20,6 @@ impl AclAdmin {
         let acls = state.acls();
         let recorded = state.acls().primary();
         if recorded == Some(&own) {
-            return Ok(());
-        }
-        if self.writes.cluster_version() < upgrade::V0_5 {
-            // Version 0.4 has no record, so all that a majority can do is to take the copy over.
-            if self.replica.lacks_primary() && self.setting_of_majority().await == Some(own) {
-                self.write(Change::Replicate(Batch::default())).await?;
-            }
             return Ok(());
         }
         // A datacenter that is alone needs no record. Before it creates its first token it still asks,
@@ -56,17 +46,8 @@ impl AclAdmin {
     async fn setting_of_majority(&self) -> Option<Primary> {
         let status = self.raft.status();
         let own = self.guard.primary_setting();
-        let found = majority::setting(&status, own, |voter| self.setting_of(voter)).await;
+        let ask = |voter| majority::ask(call::primary_setting(), &self.pool, voter);
+        let found = majority::setting(&status, own, ask).await;
         found.map(|(setting, _voter)| setting)
-    }
-
-    /// Asks a voter for its setting; `None` without an answer.
-    async fn setting_of(&self, voter: SocketAddr) -> Option<Primary> {
-        if self.writes.cluster_version() >= upgrade::V0_5 {
-            return majority::ask(call::primary_setting(), &self.pool, voter).await;
-        }
-        // A follower answers this only if it names no primary.
-        let status = majority::ask(call::replication(Replication::Status), &self.pool, voter).await;
-        status?.primary.is_none().then_some(Primary::Own)
     }
 }

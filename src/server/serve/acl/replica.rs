@@ -10,22 +10,21 @@ use std::time::Duration;
 use ecow::EcoString;
 use futures_util::future::BoxFuture;
 use quorate_api::{NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::acl::{ApiCaller, Pass, Secret};
 use quorate_base::host::lock;
 use quorate_base::log::info;
 use quorate_base::telemetry::series;
-use quorate_base::types::{ClusterId, short_list};
+use quorate_base::types::{ClusterId, Warning, WarningCode, short_list};
 use quorate_raft::{Freshness, Raft, ServerState};
 use quorate_state::acl::{Change, Dispute, Offer, Plan, Pull, Scope};
-use quorate_state::{Applied, Command, RestoreStep, State, Version};
+use quorate_state::{Applied, Command, RestoreStep, State};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::guard::{Guard, is_open};
 use super::primary::bytes_of;
 use crate::protocol::call::{self, Call};
-use crate::protocol::{Request, Response, upgrade};
+use crate::protocol::{Request, Response};
 use crate::serve::reads::{barrier, failed};
 use crate::serve::writes::Writes;
 
@@ -46,9 +45,6 @@ const WAIT: Duration = Duration::from_secs(30);
 pub trait Link: std::fmt::Debug + Send + Sync {
     /// The current `acl.tokens.replication`.
     fn token(&self) -> Option<Secret>;
-
-    /// Whether all live servers of a datacenter run at least `version`.
-    fn all_run(&self, version: Version, datacenter: &str) -> bool;
 
     /// The names of the other datacenters.
     fn linked(&self) -> Vec<String>;
@@ -247,44 +243,19 @@ impl Replica {
     pub(crate) async fn restore(&self, id: u64, takes_acls: bool) -> Response {
         let _turn = self.turn.lock().await;
         let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
-        let is_upgraded = self.writes.cluster_version() >= upgrade::V0_5;
-        let step = if is_upgraded {
-            RestoreStep::Finish {
-                takes_acls,
-                is_secondary: is_enforced && self.primary().is_some(),
-            }
-        } else {
-            RestoreStep::Commit
+        let step = RestoreStep::Finish {
+            takes_acls,
+            is_secondary: is_enforced && self.primary().is_some(),
         };
         lock(&self.progress).hold = None;
-        let response = self
-            .writes
+        self.writes
             .write(&Command::Restore { id, step }, None)
-            .await;
-        if is_enforced && !is_upgraded && matches!(response, Response::Written(Applied::Done)) {
-            quorate_base::log::warn!(
-                target: "agent.acl",
-                "not all servers are known to run 0.5, so the restore has brought back the \
-                 snapshot's ACL objects; repeat the revocations since then"
-            );
-        }
-        response
+            .await
     }
 
     pub(super) async fn ask<T>(&self, caller: ApiCaller, call: Call<T>) -> Result<T, NodeError> {
         let (link, primary) = (self.link.get().zip(self.primary())).ok_or(NodeError::NoLeader)?;
         (call.answer)(link.ask(&primary, caller, call.request).await?)
-    }
-
-    /// Whether `Request::AskPrimary` is understood there, and by the servers here that may pass it on.
-    pub(super) fn is_upgraded(&self) -> bool {
-        let primary = self.primary();
-        let mut both = primary
-            .as_deref()
-            .into_iter()
-            .chain([&*self.guard.datacenter]);
-        let link = self.link.get();
-        link.is_some_and(|link| both.all(|datacenter| link.all_run(upgrade::V0_5, datacenter)))
     }
 
     /// The names of the other datacenters.
@@ -293,16 +264,6 @@ impl Replica {
             .get()
             .map(|link| link.linked())
             .unwrap_or_default()
-    }
-
-    /// Whether all servers that could get a token know that a digest is not its secret.
-    pub(super) fn may_store_digests(&self) -> bool {
-        let runs = |name: &String| {
-            self.link
-                .get()
-                .is_some_and(|link| link.all_run(upgrade::V0_5, name))
-        };
-        self.writes.cluster_version() >= upgrade::V0_5 && self.linked().iter().all(runs)
     }
 
     /// The replication token. With a secret file, its management token is the default.
@@ -487,11 +448,8 @@ impl Replica {
         self.ask(ApiCaller::default(), call).await
     }
 
-    /// Gets the primary's objects. Only what differs from the copy travels, if the primary can.
+    /// Gets the primary's objects. Only what differs from the copy travels.
     async fn objects(&self, pull: &Pull) -> Result<Offer, NodeError> {
-        if !self.is_upgraded() {
-            return self.pull(pull).await;
-        }
         let state = self.raft.shared_state();
         let own = pull.clone();
         let bytes = bytes_of(&state, pull.scope, pull);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use quorate_api::backups::BackupView;
 use quorate_autojoin::backup::Name;
-use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::{Warning, WarningCode};
 use quorate_raft::Peer;
 
 use super::Backups;
 use crate::bucket::BucketError;
-use crate::protocol::{call, upgrade};
+use crate::protocol::call;
 
 const ASK_INTERVAL: Duration = Duration::from_secs(10);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,14 +29,7 @@ pub(super) async fn watch_leader(backups: &Backups) {
         else {
             continue;
         };
-        let is_older =
-            !upgrade::server_runs(upgrade::V0_5, leader.rpc_addr, &backups.gossip.servers());
-        let view = if is_older {
-            None
-        } else {
-            ask(backups, &leader).await
-        };
-        if view.is_some() || is_older {
+        if let Some(view) = ask(backups, &leader).await {
             let warning = compare(backups, &leader, view, &mut opened).await;
             if !backups.is_leader() {
                 backups.warnings.set(WarningCode::BackupFailed, warning);
@@ -54,21 +47,20 @@ async fn ask(backups: &Backups, leader: &Peer) -> Option<BackupView> {
 async fn compare(
     backups: &Backups,
     leader: &Peer,
-    view: Option<BackupView>,
+    view: BackupView,
     opened: &mut Option<Name>,
 ) -> Option<Warning> {
     let (name, own) = (&leader.name, backups.status.first_url()?);
-    let theirs = view.filter(|view| view.backup_url.as_ref() == Some(&own));
-    let Some(theirs) = theirs else {
+    if view.backup_url.as_ref() != Some(&own) {
         return Some(Warning::new(
             format!("the leader {name} stores no backups at {own}"),
             format!(
-                "Give {name} the same version and the same `backup` block, and restart it. Until \
-                 then, `quorate operator raft transfer-leader` lets another server take them."
+                "Give {name} the same `backup` block, and restart it. Until then, \
+                 `quorate operator raft transfer-leader` lets another server take them."
             ),
         ));
-    };
-    let newest = theirs.verified?;
+    }
+    let newest = view.verified?;
     let backup = newest.parse().ok().filter(|it| Some(*it) != *opened)?;
     let opening = async {
         let bucket = backups.stores.first().await?;

@@ -3,6 +3,7 @@
 
 mod follower;
 mod prune;
+mod revocations;
 mod schedule;
 mod status;
 pub mod successions;
@@ -18,7 +19,7 @@ use quorate_autojoin::backup::Location;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::host::Clock;
 use quorate_base::types::ClusterId;
-use quorate_config::{AgentConfig, BackupConfig, GossipKey};
+use quorate_config::{BackupConfig, Config, GossipKey};
 use quorate_gossip::Gossip;
 use quorate_providers::{Io, Query};
 use quorate_raft::Raft;
@@ -43,7 +44,7 @@ pub struct Stores {
 
 impl Stores {
     /// `None` if the agent takes no backups.
-    pub fn new(config: &AgentConfig, io: &Io, queries: &[Query]) -> Option<Self> {
+    pub fn new(config: &Config, io: &Io, queries: &[Query]) -> Option<Self> {
         let (backup, secret) = (&config.backup, config.secret.content.as_ref());
         backup.locations().next()?;
         let key = backup.key.as_ref().map(GossipKey::as_bytes);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::backup::{Fork, Manifest, Name};
-use quorate_autojoin::why::{Warning, WarningCode};
+use quorate_base::types::{Warning, WarningCode};
 
 use super::Stores;
 use crate::bucket::{Bucket, BucketError};
@@ -15,7 +15,8 @@ const FAILURES_MAX: usize = 5;
 /// What a server remembers about the backups at one destination.
 #[derive(Default)]
 pub(super) struct Pruner {
-    /// The uploads that were begun since the last pruning. All but the last have failed.
+    /// The uploads that were begun since the last pruning. All but the last have failed, or
+    /// were replaced.
     pub(super) unverified: Vec<Name>,
     /// The backups that are known not to need another key.
     own: BTreeSet<Name>,

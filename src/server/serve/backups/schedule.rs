@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Backups;
 use super::prune::Pruner;
-use super::upload::{Upload, note_revert, position};
+use super::revocations::Revocations;
+use super::upload::{Upload, gossip_key, note_revert, position};
 use crate::bucket::{Bucket, BucketError};
 use crate::serve::stopping::{draining_servers, is_ending};
 
@@ -38,6 +39,7 @@ struct Schedule<'a> {
     at: usize,
     location: &'a Location,
     pruner: Pruner,
+    revocations: Revocations,
     /// The index up to which the verified backup has the state.
     saved_index: u64,
     /// The servers that had a notice when the state was last saved.
@@ -62,6 +64,7 @@ pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
         at,
         location,
         pruner: Pruner::default(),
+        revocations: Revocations::default(),
         saved_index: 0,
         draining: BTreeSet::new(),
         is_young: false,
@@ -77,12 +80,16 @@ pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
 }
 
 impl Schedule<'_> {
+    #[expect(
+        clippy::cognitive_complexity,
+        reason = "`select!` expands to many branches"
+    )]
     async fn lead(&mut self, cluster: ClusterId) {
         let backups = self.backups;
         let interval = backups.stores.config.interval;
         let mut view = backups.raft_view.clone();
         let mut predecessors = backups.predecessors.clone();
-        let mut is_due = false;
+        let (mut is_due, mut is_extra) = (false, false);
         let mut retries = ExponentialBackoff::new(RETRY_MIN, RETRY_MAX);
         while backups.is_leader() {
             if self.elected.is_none() && backups.raft.read_barrier(Freshness::Quorum).await.is_ok()
@@ -97,7 +104,7 @@ impl Schedule<'_> {
                 sleep(TICK / 5).await;
                 continue;
             }
-            let done = Box::pin(self.round(cluster, is_due)).await;
+            let done = Box::pin(self.round(cluster, is_due, std::mem::take(&mut is_extra))).await;
             backups
                 .status
                 .note(&backups.warnings, Some(self.at), done.as_ref().err());
@@ -112,6 +119,7 @@ impl Schedule<'_> {
             tokio::select! {
                 () = sleep(pause) => {}
                 () = self.needed_early(), if is_due => {}
+                () = self.revoked(), if is_due => is_extra = true,
                 Some(()) = Box::pin(self.has_vanished(saved)) => {}
                 Ok(()) = predecessors.changed() => {}
                 _ = view.wait_for(|view| !view.is_leader) => break,
@@ -140,6 +148,21 @@ impl Schedule<'_> {
         }
     }
 
+    /// Returns soon after a credential was retired.
+    async fn revoked(&self) {
+        let (began, Backups { raft, gossip, .. }) = (Instant::now(), self.backups);
+        loop {
+            sleep(TICK).await;
+            let (state, key) = (raft.shared_state(), gossip_key(gossip));
+            if self
+                .revocations
+                .is_due(&state, key.as_ref(), self.saved_index, began.elapsed())
+            {
+                return;
+            }
+        }
+    }
+
     /// Returns once the store no longer has the backup, as after somebody has emptied the bucket.
     async fn has_vanished(&self, saved: Option<Saved>) -> Option<()> {
         let name = saved?.name;
@@ -162,9 +185,11 @@ impl Schedule<'_> {
         &mut self,
         cluster: ClusterId,
         is_due: bool,
+        is_extra: bool,
     ) -> Result<Option<Saved>, BucketError> {
         let Backups {
             raft,
+            gossip,
             stores,
             status,
             clock,
@@ -179,7 +204,10 @@ impl Schedule<'_> {
         if raft.read_barrier(Freshness::Quorum).await.is_err() {
             return Ok(None);
         }
-        let upload = Upload::new(raft.state(), raft, clock.now_ms(), &stores.keys).await?;
+        let (began, state) = (Instant::now(), raft.state());
+        let upload = Upload::new(state.clone(), raft, gossip, clock.now_ms(), &stores.keys).await?;
+        self.revocations
+            .note_credentials(&state, upload.gossip_key.clone(), upload.now_ms);
 
         let is_confirmed = lock(&status.manifest)
             .as_ref()
@@ -200,6 +228,11 @@ impl Schedule<'_> {
             self.pruner.unverified.push(name);
             let bytes = upload.store(&bucket, name).await?;
             backups.push(name);
+            let (took, interval) = (began.elapsed(), stores.config.interval);
+            let replaced = self.revocations.note_backup(name, is_extra, took, interval);
+            self.pruner
+                .unverified
+                .extend(replaced.filter(|_| stores.config.retain > 0));
             Saved {
                 name,
                 bytes,
@@ -305,7 +338,7 @@ impl Schedule<'_> {
         let is_current =
             header.fingerprint == upload.fingerprint && age.is_none_or(|age| age < RENEWAL);
         let can_wait = !is_due && age.is_some_and(|age| age < stores.config.interval);
-        if !is_current && !can_wait {
+        if !is_current && !can_wait || upload.has_other_key_than(&header) {
             return Ok(None);
         }
         let bytes = bucket.verify(name, &stores.keys).await?;

@@ -8,9 +8,8 @@ use quorate_api::backups::{BackupAvailability, BackupView, Destination, Report, 
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::backup::{Machine, Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::lock;
-use quorate_base::types::RaftId;
+use quorate_base::types::{RaftId, Warning, WarningCode};
 use quorate_config::BackupConfig;
 use quorate_raft::Raft;
 use quorate_state::State;

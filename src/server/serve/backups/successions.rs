@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::backup::{Location, Restored};
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
+use quorate_base::types::{Warning, WarningCode};
 use tokio::time::sleep;
 
 use super::Backups;

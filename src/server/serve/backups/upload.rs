@@ -8,11 +8,12 @@ use quorate_autojoin::backup::{Backup, Name, Position};
 use quorate_base::host::{Hashed, propagate_panic};
 use quorate_base::log::{info, warn};
 use quorate_base::types::ClusterId;
+use quorate_gossip::{Gossip, Key};
 use quorate_raft::Raft;
 use quorate_state::State;
 use tokio::task::spawn_blocking;
 
-use crate::bucket::{Bucket, BucketError, Keys, Label};
+use crate::bucket::{Bucket, BucketError, Header, Keys, Label};
 
 /// A state that is ready to be compared with a backup, or to become one.
 pub struct Upload<'a> {
@@ -23,12 +24,14 @@ pub struct Upload<'a> {
     keys: &'a Keys,
     pub(super) now_ms: u64,
     pub(super) fingerprint: String,
+    pub(super) gossip_key: Option<Key>,
 }
 
 impl<'a> Upload<'a> {
     pub async fn new(
         state: State,
         raft: &Raft,
+        gossip: &Gossip,
         now_ms: u64,
         keys: &'a Keys,
     ) -> Result<Self, BucketError> {
@@ -41,7 +44,13 @@ impl<'a> Upload<'a> {
             keys,
             now_ms,
             fingerprint,
+            gossip_key: gossip_key(gossip),
         })
+    }
+
+    /// Whether a restore of that backup would bring another gossip key back.
+    pub(super) fn has_other_key_than(&self, header: &Header) -> bool {
+        self.keys.gossip_key(header) != self.gossip_key
     }
 
     /// Stores and verifies the backup, and returns its size.
@@ -57,6 +66,7 @@ impl<'a> Upload<'a> {
             fingerprint: self.fingerprint.clone(),
             position,
             committed: self.committed,
+            gossip_key: self.gossip_key.clone(),
         };
         let bytes = bucket
             .store(name, label, self.keys, pack, &mut |_, _| {})
@@ -104,8 +114,16 @@ impl<'a> Upload<'a> {
         let has_led_since = led_until_ms.is_some_and(|until| until > header.taken_ms);
         let decision = last_backup(self.position, newest, has_led_since);
         if decision == LastBackup::Covered || header.fingerprint == self.fingerprint {
-            let verified = bucket.verify(newest.name, self.keys).await;
-            return verified.map(|_| LastBackup::Covered);
+            bucket.verify(newest.name, self.keys).await?;
+            // A change of the keyring moves no position.
+            let is_outdated = has_led_since
+                && self.has_other_key_than(&header)
+                && !self.position.lacks(newest.position);
+            return Ok(if is_outdated {
+                LastBackup::Store
+            } else {
+                LastBackup::Covered
+            });
         }
         let opened = bucket.check_start(&object, self.keys).await;
         opened.map(|()| decision)
@@ -128,6 +146,11 @@ pub(super) async fn note_revert(
     bucket
         .change_manifest(cluster, |manifest| manifest.note_revert(cluster, undone))
         .await
+}
+
+/// The key with which the cluster encrypts its gossip.
+pub(super) fn gossip_key(gossip: &Gossip) -> Option<Key> {
+    Some(gossip.keys()?.own().clone())
 }
 
 /// The position of a state that was taken from `raft`.

@@ -2,8 +2,8 @@
 
 use quorate_api::limits::{Report, Scope};
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::types::bytes;
+use quorate_base::types::{Warning, WarningCode};
 use quorate_state::limits::callers::Addition;
 use quorate_state::limits::quota::{TOP_WRITER_PERCENT, Thresholds, WARNING_PERCENT};
 

@@ -44,43 +44,6 @@ fn class_of(request: &Request, state: Option<&State>) -> Class {
             Class::Record
         }
         // The rest are renewals, revocations, the operator's commands and the agents' own work.
-        Request::Raft(_)
-        | Request::Founding(_)
-        | Request::Leader
-        | Request::Peers
-        | Request::RaftConfiguration { .. }
-        | Request::RemovePeer(_)
-        | Request::TransferLeader(_)
-        | Request::RemoveServer { .. }
-        | Request::Removal(_)
-        | Request::Why
-        | Request::Autopilot
-        | Request::RenewSession(_)
-        | Request::SaveSnapshot(_)
-        | Request::SnapshotChunk(_)
-        | Request::From(_)
-        | Request::Chunk { .. }
-        | Request::Resolve(_)
-        | Request::Acl(_)
-        | Request::Enrolment(_)
-        | Request::Predecessors
-        | Request::Time
-        | Request::PullAcls(_)
-        | Request::Replication(_)
-        | Request::GossipKeys
-        | Request::To(_)
-        | Request::Wan(_)
-        | Request::AskPrimary(_)
-        | Request::Limits(_)
-        | Request::Backups
-        | Request::BackupView
-        | Request::CheckStore
-        | Request::OwnAddresses(_)
-        | Request::Stopping(_)
-        | Request::Warnings
-        | Request::Report(_)
-        | Request::Fleet(_)
-        | Request::SyncEpoch
-        | Request::Audit(_) => Class::Vital,
+        _ => Class::Vital,
     }
 }

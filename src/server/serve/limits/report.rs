@@ -16,7 +16,7 @@ use quorate_state::operator_limits::{Change, EACH, Subject};
 use quorate_state::parts::Part;
 
 use super::is_shared;
-use crate::protocol::{Response, call, upgrade};
+use crate::protocol::{Response, call};
 use crate::serve::local::Local;
 use crate::serve::majority;
 
@@ -105,8 +105,8 @@ impl Local {
                 report.silent_servers.push(server.name.to_string());
                 continue;
             };
-            // This server may not have applied a restore or a new quota yet. Version 0.5 sends no sizes.
-            if server.server().map(|role| role.rpc_addr) == self.leader() && theirs.quota > 0 {
+            // This server may not have applied a restore or a new quota yet.
+            if server.server().map(|role| role.rpc_addr) == self.leader() {
                 report.quota = theirs.quota;
                 report.quota_is_set = theirs.quota_is_set;
                 report.bytes = theirs.bytes;
@@ -193,9 +193,7 @@ impl Local {
     }
 
     pub(super) async fn report_of(&self, server: &Announcement) -> Option<Report> {
-        let role = server
-            .server()
-            .filter(|_| upgrade::runs(upgrade::V0_5, server))?;
+        let role = server.server()?;
         majority::ask(call::limits(Scope::Server), &self.pool, role.rpc_addr).await
     }
 }

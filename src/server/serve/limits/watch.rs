@@ -5,9 +5,8 @@ use std::sync::atomic::Ordering;
 
 use quorate_api::limits::Report;
 use quorate_api::warnings::{TICK, Warnings};
-use quorate_autojoin::why::{Warning, WarningCode};
 use quorate_base::host::{every, lock};
-use quorate_base::types::{NodeId, bytes};
+use quorate_base::types::{NodeId, Warning, WarningCode, bytes};
 use quorate_state::limits::callers::PERIOD;
 use quorate_state::limits::memory;
 use quorate_state::operator_limits::{Change, SmallServer};

@@ -143,3 +143,11 @@ async fn https_to_a_plain_server_says_so() {
         "{outcome:?}"
     );
 }
+
+#[test]
+fn shown_urls_lack_what_may_be_a_secret() {
+    use super::super::http::{origin, shown};
+    let url = "https://user:pass@hooks.example:8443/T0/key?apikey=key";
+    assert_eq!(shown(url), "https://user:***@hooks.example:8443/T0/key?***");
+    assert_eq!(origin(url), "https://hooks.example:8443/***");
+}

@@ -200,7 +200,7 @@ async fn background_job_outlives_a_check_or_handler_that_ends_normally() {
         let args = ["/bin/sh", "-c", text, fifo.to_str().unwrap()].map(str::to_owned);
         if is_handler {
             let handler = quorate_base::definition::Handler::Program(args.into());
-            hand_over(&handler, 1, &1.into()).await.unwrap();
+            run_handler(&handler, 1, &1.into()).await.unwrap();
         } else {
             assert_eq!(script::run(&args, LIMIT, 8).await, Outcome::passing(""));
         }

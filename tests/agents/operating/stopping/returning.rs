@@ -114,7 +114,10 @@ async fn left_agent_rejoins_only_with_rejoin_flag() {
 
 /// Changes the record of a stopped server, as if it had last run eight days ago.
 fn age(world: &World, n: u8) {
-    let dir = quorate::datadir::DataDir::open(&world.path(&format!("data-{n}"))).unwrap();
+    let dir = quorate_base::datadir::DataDir::open(quorate_base::host::Location::real(
+        world.path(&format!("data-{n}")),
+    ))
+    .unwrap();
     let eight_days_ms = 8 * 24 * 3_600_000;
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)

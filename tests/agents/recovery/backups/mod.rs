@@ -4,6 +4,7 @@
 mod commands;
 mod forks;
 mod restoring;
+mod retired;
 mod stopping;
 mod taking;
 
@@ -23,14 +24,14 @@ const RESTORES: &str = "-hcl=backup { restore_at_bootstrap = true }";
 const TRANSFER_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Servers with the same place for backups.
-pub(in crate::agents) struct Site {
-    pub(in crate::agents) world: World,
-    pub(in crate::agents) url: String,
-    pub(in crate::agents) env: Vec<(String, String)>,
+pub(crate) struct Site {
+    pub(crate) world: World,
+    pub(crate) url: String,
+    pub(crate) env: Vec<(String, String)>,
 }
 
 impl Site {
-    pub(in crate::agents) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let world = World::new();
         std::fs::create_dir(world.path("store")).unwrap();
         world.write("key", &format!("{KEY}\r\n"));
@@ -40,11 +41,11 @@ impl Site {
     }
 
     /// Starts a server that forms a cluster alone, and restores if it can.
-    pub(in crate::agents) fn server(&self, n: u8) -> Agent {
+    pub(crate) fn server(&self, n: u8) -> Agent {
         self.server_with(n, &[RESTORES, "-bootstrap-expect=1"])
     }
 
-    pub(in crate::agents) fn server_with(&self, n: u8, more: &[&str]) -> Agent {
+    pub(crate) fn server_with(&self, n: u8, more: &[&str]) -> Agent {
         let url = format!("-backup-url={}", self.url);
         let block = format!(r#"-hcl=backup {{ key = "{KEY}" interval = "1s" retain = 2 }}"#);
         let flags = [&["-server", &url, &block], more].concat();
@@ -67,7 +68,7 @@ impl Site {
     }
 
     /// Runs a command against agent `n`. `URL` and `KEY` stand for the place and its key.
-    pub(in crate::agents) async fn run(&self, n: u8, line: &str) -> Output {
+    pub(crate) async fn run(&self, n: u8, line: &str) -> Output {
         let key = format!("-key-file={}", self.world.path("key").display());
         let line = line.replace("URL", &self.url).replace("KEY", &key);
         let at = (
@@ -78,14 +79,14 @@ impl Site {
         crate::support::quorate_with(&line.split(' ').collect::<Vec<_>>(), env).await
     }
 
-    pub(in crate::agents) async fn succeeds(&self, n: u8, line: &str) -> String {
+    pub(crate) async fn succeeds(&self, n: u8, line: &str) -> String {
         let output = self.run(n, line).await;
         assert_eq!(output.code, Some(0), "{line}: {output:?}");
         output.stdout
     }
 
     /// The URLs of the backups, the newest of each cluster last.
-    pub(in crate::agents) async fn list(&self) -> Vec<String> {
+    pub(crate) async fn list(&self) -> Vec<String> {
         let all = self.succeeds(1, "snapshot list -format=json URL").await;
         let all: Vec<Value> = serde_json::from_str(&all).unwrap();
         let url = |destination: &Value| destination["URL"].as_str().unwrap().to_owned();
@@ -100,7 +101,7 @@ impl Site {
     }
 
     /// Lets a server go on that waits to restore the backup of `old`.
-    pub(in crate::agents) async fn replace(&self, n: u8, old: &str) {
+    pub(crate) async fn replace(&self, n: u8, old: &str) {
         let said = self
             .succeeds(n, &format!("operator raft replace-cluster {old}"))
             .await;
@@ -119,7 +120,7 @@ pub(crate) async fn back_up(server: &Agent, key: &str, value: &str) -> String {
 }
 
 /// Waits for a verified backup with at least this index, and returns its URL.
-pub(in crate::agents) async fn verified(agent: &Agent, token: &str, index: u64) -> String {
+pub(crate) async fn verified(agent: &Agent, token: &str, index: u64) -> String {
     within(TRANSFER_TIMEOUT, "a backup has the write", || async {
         let (_, report) = agent
             .try_get(&format!("/v1/operator/backups?token={token}"))

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate::state::State;
-use quorate::types::{Health, NodeId, SessionId};
+use quorate_base::types::{Health, NodeId, SessionId};
+use quorate_state::State;
 
 use super::states::{agent_nodes, sessions};
 use super::{Check, Conditions, View};

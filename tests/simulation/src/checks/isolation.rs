@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::state::State;
-use quorate::types::SessionId;
+use quorate_base::types::SessionId;
+use quorate_state::State;
 
 use super::states::{healthy_instances, sessions};
 use super::{Check, Conditions, View};

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate::types::Reason;
+use quorate_base::types::Reason;
 
 use super::{Check, Conditions, View};
 use crate::computer::Computer;

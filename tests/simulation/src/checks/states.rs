@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate::state::{Answer, CatalogNode, Query, SessionsOf, State};
-use quorate::types::{Health, Session, SessionBehavior};
+use quorate_base::types::{Health, Session, SessionBehavior};
+use quorate_state::{Answer, CatalogNode, Query, SessionsOf, State};
 
 use super::{Check, View};
 use crate::computer::Computer;
@@ -151,7 +151,7 @@ const fn all_sessions() -> Query {
     Query::Sessions(SessionsOf::All)
 }
 
-fn holder(state: &State, key: &str) -> Option<quorate::types::SessionId> {
+fn holder(state: &State, key: &str) -> Option<quorate_base::types::SessionId> {
     let key = key.to_owned();
     match query(state, Query::Key { key }) {
         Answer::Locked(entries) => entries.first()?.session,
@@ -185,13 +185,13 @@ pub fn agent_nodes(state: &State) -> Vec<(CatalogNode, Health)> {
     let Answer::CatalogNodes(nodes) = query(state, Query::CatalogNodes) else {
         unreachable!()
     };
-    let Answer::Checks(checks) = query(state, Query::Checks(quorate::state::ChecksOf::State(None)))
+    let Answer::Checks(checks) = query(state, Query::Checks(quorate_state::ChecksOf::State(None)))
     else {
         unreachable!()
     };
     let checks = checks
         .iter()
-        .filter(|it| it.check.id == quorate::state::SERF_HEALTH);
+        .filter(|it| it.check.id == quorate_state::SERF_HEALTH);
     let health: BTreeMap<_, _> = checks
         .map(|it| (it.node.as_str(), it.check.status))
         .collect();

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate::raft::{PeerStatus, Status};
-use quorate::types::RaftId;
+use quorate_base::types::RaftId;
+use quorate_raft::{PeerStatus, Status};
 
 use super::{Check, Conditions, View};
 use crate::computer::Computer;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use quorate::host::{FileSystem, OpenFile, Opening};
+use quorate_base::host::{FileSystem, OpenFile, Opening};
 use rand::RngExt as _;
 use tokio::time::sleep;
 
@@ -68,13 +68,7 @@ impl FileSystem for Disk {
             (Err(error), Opening::Read | Opening::Write) => return Err(error),
             (Err(_), _) => inner.create(path, Node::default())?,
         };
-        let mut file = File {
-            disk: self.clone(),
-            life: inner.life,
-            path: path.to_owned(),
-            node,
-            cursor: 0,
-        };
+        let mut file = File::new(self, inner.life, path, node);
         drop(inner);
         if opening == Opening::Create && !file.node.get().bytes.is_empty() {
             file.set_len(0)?;
@@ -161,7 +155,7 @@ impl FileSystem for Disk {
 
 /// An open file.
 #[derive(Debug)]
-struct File {
+pub(super) struct File {
     disk: Disk,
     /// The process that opened it.
     life: u64,
@@ -171,6 +165,16 @@ struct File {
 }
 
 impl File {
+    pub(super) fn new(disk: &Disk, life: u64, path: &Path, node: Node) -> Self {
+        Self {
+            disk: disk.clone(),
+            life,
+            path: path.to_owned(),
+            node,
+            cursor: 0,
+        }
+    }
+
     fn admit(&self, call: Call) -> io::Result<()> {
         let mut inner = self.disk.inner();
         if inner.life != self.life {

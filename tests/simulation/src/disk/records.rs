@@ -1,48 +1,55 @@
 //! Shows a disk's durable records to a `DataDir`, which can then decode them for the oracle.
 
-use std::io;
-use std::path::Path;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
-use futures_util::future::BoxFuture;
-use quorate::host::Store;
+use quorate_base::host::{FileSystem, OpenFile, Opening};
 
-use super::{DATA, Disk};
+use super::Disk;
+use super::calls::File;
+use super::tree::Node;
 
-/// A store that can only be read.
+/// A file system in which files can only be read, and have the bytes that any power cut would leave.
 #[derive(Debug)]
 pub struct Records(pub Disk);
 
-impl Store for Records {
-    fn read(&self, file: &str) -> io::Result<Option<Vec<u8>>> {
-        let path = Path::new(DATA).join(file);
-        Ok(self.0.inner().tree.read_durable(&path))
+impl FileSystem for Records {
+    fn open(&self, path: &Path, opening: Opening) -> io::Result<Box<dyn OpenFile>> {
+        assert_eq!(opening, Opening::Read);
+        let (inner, copy) = (self.0.inner(), Node::default());
+        copy.get().bytes = inner.tree.read_durable(path).ok_or(ErrorKind::NotFound)?;
+        Ok(Box::new(File::new(&self.0, inner.life, path, copy)))
     }
 
-    fn write(&self, _file: &str, _bytes: &[u8]) -> io::Result<()> {
+    fn list(&self, _dir: &Path) -> io::Result<Vec<PathBuf>> {
         unreachable!()
     }
 
-    fn remove(&self, _file: &str) -> io::Result<()> {
+    fn status(&self, _path: &Path) -> io::Result<(u64, bool)> {
         unreachable!()
     }
 
-    fn append(&self, _entry: Vec<u8>) -> io::Result<()> {
+    fn is_dir(&self, _path: &Path) -> bool {
         unreachable!()
     }
 
-    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
+    fn create_dir_all(&self, _dir: &Path) -> io::Result<()> {
         unreachable!()
     }
 
-    fn journal(&self) -> io::Result<Vec<Vec<u8>>> {
+    fn rename(&self, _from: &Path, _to: &Path) -> io::Result<()> {
         unreachable!()
     }
 
-    fn clear(&self, _folder: &str) -> io::Result<()> {
+    fn remove_file(&self, _path: &Path) -> io::Result<()> {
         unreachable!()
     }
 
-    fn delay(&self) -> BoxFuture<'static, ()> {
+    fn remove_dir_all(&self, _dir: &Path) -> io::Result<()> {
+        unreachable!()
+    }
+
+    fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
         unreachable!()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::Read as _;
 
-use quorate::host::{FileSystem as _, Opening};
+use quorate_base::host::{FileSystem as _, Opening};
 use rand::SeedableRng as _;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Faults that wait for the worst moment. An election or a bootstrap takes a fraction of a second,
 //! which a fault at a random time would hardly ever hit.
 
-use quorate::raft::ServerState;
+use quorate_raft::ServerState;
 use rand::RngExt as _;
 
 use super::kinds::Kind;

@@ -1,7 +1,7 @@
 //! Holds a quiet cluster to the times that the manual gives for the end of a node, a service and a
 //! token.
 
-use quorate::types::Health;
+use quorate_base::types::Health;
 use serde_json::json;
 
 use super::{FAMILY, FORGOTTEN_AFTER, FaultRun};

@@ -1,7 +1,7 @@
 //! Puts a cluster's state back: from a backup, or from the disk of its last server.
 
 use bytes::Bytes;
-use quorate::types::ClusterId;
+use quorate_base::types::ClusterId;
 use serde_json::Value;
 
 use super::{Run, VOTERS_MS};
@@ -89,7 +89,7 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
     world.computers[survivor].kill();
     world.replace_cluster(family);
     world.computers[survivor].disk.with_real_directory(|dir| {
-        quorate::agent::recover::apply(dir).unwrap();
+        quorate_agent::recover::apply(dir).unwrap();
     });
     world.start(survivor);
     for _ in 1..servers.len() {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate::tls::make::{Ca, Wish};
+use quorate_base::tls::make::{Ca, CertificateParameters};
 
 use super::Security;
 use crate::clock::{Clock, DAY_MS};
@@ -30,7 +30,7 @@ impl Security {
             days: 365,
             domains: Vec::new(),
         };
-        let server = Wish {
+        let server = CertificateParameters {
             name: "server.dc1.consul".to_owned(),
             days: 300,
             dns_names: Vec::new(),

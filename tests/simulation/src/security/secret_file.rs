@@ -4,7 +4,8 @@ use std::fs::File;
 use std::process::ExitCode;
 
 use futures_util::FutureExt as _;
-use quorate::cli::{self, Out};
+use quorate::cli;
+use quorate::cli::Out;
 
 use super::Security;
 use crate::clock::{Clock, DAY_MS};

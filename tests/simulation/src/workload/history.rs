@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quorate::types::SessionId;
+use quorate_base::types::SessionId;
 
 use super::locks::{Hold, Renewals};
 use super::registers::Registers;

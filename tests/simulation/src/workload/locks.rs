@@ -1,7 +1,7 @@
 //! Contenders for two locks. A holder releases its lock, destroys its session, or just stops
 //! renewing it.
 
-use quorate::types::SessionId;
+use quorate_base::types::SessionId;
 use serde_json::{Value, json};
 
 use super::{FRESH_MS, Round, When, any};

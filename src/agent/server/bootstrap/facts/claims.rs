@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::machines::{Addresses, Claims, may_claim};
 use quorate_base::host::lock;
 use quorate_gossip::members::other_servers;
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 use tokio::time::{sleep, timeout};
 
 use crate::server::bootstrap::{ASK_DEADLINE, BootstrapDriver};
@@ -52,7 +52,6 @@ impl BootstrapDriver {
         for member in other_servers(&members, self.settings.server.node_id) {
             if let Some(role) = member.says.server()
                 && !rest.is_empty()
-                && upgrade::runs(upgrade::V0_6, &member.says)
             {
                 asking.push(call::own_addresses(rest.clone()).send(
                     &self.deps.pool,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_autojoin::bootstrap::{
     Answer, BootstrapState, Expectation, Ledger, Own, Peer, ProposalStatus, Raft, Says, Server,
-    Unseen, View, is_ignored_by_restore,
+    View, is_ignored_by_restore,
 };
 use quorate_autojoin::peers::FRESH;
 use quorate_base::host::{SyncTimes, lock};
@@ -85,6 +85,8 @@ impl BootstrapDriver {
         };
         let others = members.iter().filter_map(|member| self.peer(member));
         let others = others.filter(is_needed).map(|peer| gate.adjusted(peer));
+        // It borrows the evidence too, and a second borrow would wait behind a writer for ever.
+        let admitted = self.deps.admission.admitted();
         let evidence = self.deps.evidence.borrow();
         let is_fresh = |raft_id: &RaftId, at: &Instant| {
             bound.is_some_and(|bound| bound.has(*raft_id)) && at.elapsed() < FRESH
@@ -92,6 +94,9 @@ impl BootstrapDriver {
         let fates = fates
             .iter()
             .filter(|(raft_id, (_, at))| is_fresh(raft_id, at));
+        let unreached = evidence.silent_machines(&members, &lock(&self.claims));
+        let mut awaited = evidence.untried(&unreached);
+        awaited.extend(evidence.still_awaited(&members).into_keys());
         let mut view = View {
             own: Own {
                 server: self.settings.server.clone(),
@@ -100,8 +105,12 @@ impl BootstrapDriver {
                 raft: self.raft_state(),
             },
             peers: others.map(|peer| (peer.server.node_id, peer)).collect(),
-            unreached: evidence.silent_machines(&members, &lock(&self.claims)),
+            unreached,
             open_sources: evidence.open_sources.clone(),
+            partial_sources: evidence.partial_sources.clone(),
+            awaited,
+            unlisted_by: evidence.unlisted_by(&self.deps.gossip.own()),
+            admitted,
             called,
             fates: fates
                 .map(|(raft_id, (fate, _))| (*raft_id, *fate))
@@ -113,20 +122,10 @@ impl BootstrapDriver {
         view
     }
 
-    /// Collects what the join sources say beyond the view. Call it after [`Self::view`]: a source that
-    /// the view counts as resolved must not lack its starting machines.
-    pub(super) fn unseen(&self) -> Unseen {
-        let partial_sources = self.deps.evidence.borrow().partial_sources.clone();
-        Unseen {
-            partial_sources,
-            starting: self.starting_machines().into_keys().collect(),
-        }
-    }
-
     /// The machines that this server waits for, each with what its provider says about it.
-    pub(super) fn starting_machines(&self) -> BTreeMap<String, String> {
+    pub(super) fn awaited_machines(&self) -> BTreeMap<String, String> {
         let members = self.deps.gossip.members();
-        self.deps.evidence.borrow().still_starting(&members)
+        self.deps.evidence.borrow().still_awaited(&members)
     }
 
     /// Whether the local raft node is empty, has started, or has committed an entry.
@@ -170,7 +169,7 @@ impl BootstrapDriver {
 /// the `bootstrap` and `bootstrap_expect` settings in `role`.
 pub(crate) const fn expectation(role: &ServerRole) -> Expectation {
     match (role.bootstrap, role.expect) {
-        (true, _) => Expectation::Alone,
+        (true, _) => Expectation::Servers(1),
         (false, Some(expect)) => Expectation::Servers(expect),
         (false, None) => Expectation::Nothing,
     }

@@ -18,7 +18,7 @@ use quorate_autojoin::bootstrap::MEMBERS_MAX;
 use quorate_base::datadir::DataDir;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, RaftId, join_with};
-use quorate_providers::decode_text;
+use quorate_providers::internal::decode_text;
 use quorate_raft::Peer;
 use quorate_raft::offline::{Stored, StoredPeer, Upto};
 use ring::digest;

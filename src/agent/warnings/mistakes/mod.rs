@@ -1,0 +1,293 @@
+//! Warns of mistakes in the settings that show in the member list, in refused joins or in
+//! certificates.
+
+pub(super) mod versions;
+
+use std::net::SocketAddr;
+
+use quorate_base::tls::Tls;
+use quorate_base::types::{Announcement, MemberStatus, Reason, Warning, short_list};
+use quorate_gossip::members::alive_servers;
+use quorate_gossip::{ConflictKind, Roster, SeenConflict};
+
+use super::issuer;
+use crate::components::Components;
+use crate::membership::conflicts::{FRESH, TLS_FRESH};
+
+/// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
+pub(super) fn held_clients(components: &Components) -> Option<Warning> {
+    components.server.as_ref()?;
+    let old = components.membership.predecessors().held();
+    let old = old.filter(|_| !components.backups.is_successor())?;
+    Some(Warning::new(
+        format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
+        format!(
+            "Restore the backup, and then run `quorate operator raft replace-cluster {old}` here."
+        ),
+    ))
+}
+
+pub(super) fn same_address(components: &Components) -> Option<Warning> {
+    let (node_id, at) = components.gossip.same_address()?;
+    let (own, members) = (components.gossip.own(), components.gossip.roster());
+    let other = &members.get(node_id)?.says;
+    let (name, addr) = (&own.name, own.gossip_addr);
+    (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
+        let other = &other.name;
+        Warning::new(
+            format!("{other} advertises {addr}, which is also the address of {name}"),
+            format!(
+                "Set `advertise_addr` of {name} and of {other} to the address at which the others \
+                 reach each of them, and restart them."
+            ),
+        )
+    })
+}
+
+pub(super) fn other_cluster(components: &Components) -> Option<Warning> {
+    let (own, members) = (components.gossip.own(), components.gossip.roster());
+    met_in_gossip(components, &own, &members)
+        .or_else(|| other_datacenter(components, &own, &members))
+        .or_else(|| enrolling_stranger(components))
+}
+
+/// An agent of another cluster that was met recently, or that a join source still leads to.
+fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) -> Option<Warning> {
+    // `restore-waiting` has the advice for a disk that may be outdated.
+    let ours = own
+        .cluster
+        .filter(|_| !components.backups.may_be_replaced())?;
+    let sources = components.why.sources();
+    let is_listed = |addr: SocketAddr| {
+        let mut refused = sources.iter().flat_map(|source| &source.refused);
+        refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
+    };
+    let is_current = |seen: &&SeenConflict| {
+        let addr = seen.conflict.theirs.addr;
+        seen.conflict.kind == ConflictKind::Cluster
+            && seen.conflict.theirs.cluster.is_some_and(|it| it != ours)
+            && (seen.last_seen.elapsed() < FRESH || is_listed(addr))
+            && !has_live_member_at(members, addr)
+    };
+    let seen = components.gossip.conflicts().borrow().clone();
+    // The oldest, so that the line stays the same while several agents retry.
+    let other = &seen
+        .iter()
+        .filter(is_current)
+        .min_by_key(|it| it.first_seen)?
+        .conflict
+        .theirs;
+    let theirs = other.cluster?;
+    let line = format!(
+        "{other} at {} belongs to another cluster, {theirs}",
+        other.addr
+    );
+    if components.membership.predecessors().clients_follow(theirs) == Some(true) {
+        let advice = "This cluster is already named as its successor, so its clients follow, and this \
+                      warning ends by itself. Only if one of its servers still runs, stop that and move \
+                      its data directory aside.";
+        return Some(Warning::new(line, advice.to_owned()));
+    }
+    if components.membership.predecessors().contains(theirs) {
+        let advice = "This cluster is named as its successor, and holds its clients until the backup \
+                      is restored. See the warning clients-held or restore-waiting.";
+        return Some(Warning::new(line, advice));
+    }
+    if own
+        .server()
+        .is_some_and(|role| role.bootstrap || role.expect == Some(1))
+    {
+        let advice = format!(
+            "Each server with `-bootstrap` or `bootstrap_expect = 1` may create a cluster of its own. \
+             If two clusters are intended, give each its own tag or list in `retry_join`. If one is, \
+             only one server's data can stay: keep that server, and on each other one stop the agent, \
+             move the data directory aside, set `bootstrap_expect` to the number of servers, and start \
+             it. If that cluster is lost, and this one replaces it, run `quorate operator raft \
+             replace-cluster {theirs}` here."
+        );
+        return Some(Warning::new(line, advice));
+    }
+    let command = "quorate operator raft replace-cluster";
+    let after_recovery = match own.server() {
+        Some(_) => format!(
+            "Run `quorate info` on that agent. If it lists {ours} under `replaces`, as after a \
+             recovery, this server's data is outdated: stop it, and move its data directory aside. \
+             If instead this cluster replaces that one, run `{command} {theirs}` here: its clients \
+             then follow and lose sight of its data."
+        ),
+        None => format!("If that cluster replaces this one, run `{command} {ours}` on its server."),
+    };
+    let advice = format!(
+        "If two clusters are intended, give each its own tag or list in `retry_join`. Otherwise one \
+         may replace the other. {after_recovery}"
+    );
+    Some(Warning::new(line, advice))
+}
+
+/// A server's join source leads to another datacenter. Enough servers with the same wrong
+/// `datacenter` form a cluster and are ready, so the reason `wrong-datacenter` no longer shows.
+fn other_datacenter(
+    components: &Components,
+    own: &Announcement,
+    members: &Roster,
+) -> Option<Warning> {
+    own.server().and(own.cluster)?;
+    let sources = components.why.sources();
+    let mut refusals = sources.iter().flat_map(|source| &source.refused);
+    let refusal = refusals.find(|refusal| {
+        refusal.reason == Reason::WrongDatacenter
+            && !refusal
+                .address
+                .parse()
+                .is_ok_and(|addr| has_live_member_at(members, addr))
+    })?;
+    let name = &own.name;
+    Some(Warning::new(
+        format!("retry_join leads to another datacenter: {}", refusal.error),
+        format!(
+            "If both datacenters are intended, give each its own tag or list in `retry_join`, and \
+             link them with `retry_join_wan`. If {name} belongs in the other one, its servers have \
+             formed a cluster by mistake: stop them, correct `datacenter`, move their data \
+             directories aside, and start them. Otherwise correct `datacenter` at {}.",
+            refusal.address
+        ),
+    ))
+}
+
+fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
+    members
+        .iter()
+        .any(|member| member.says.gossip_addr == addr && member.status == MemberStatus::Alive)
+}
+
+fn enrolling_stranger(components: &Components) -> Option<Warning> {
+    let theirs = issuer(components)?.other_cluster(FRESH)?;
+    Some(Warning::new(
+        format!("a client that asks to enrol says that it belongs to another cluster, {theirs}"),
+        format!(
+            "If this cluster replaces that one, run `quorate operator raft replace-cluster \
+             {theirs}` here. Otherwise correct that client's join addresses; the leader's log \
+             names it."
+        ),
+    ))
+}
+
+pub(super) fn several_bootstrap(components: &Components) -> Option<Warning> {
+    let members = components.gossip.servers();
+    let alone = alive_servers(&members).filter(|(_, role)| role.bootstrap);
+    let names: Vec<_> = alone.map(|(member, _)| &member.says.name).collect();
+    (names.len() > 1).then(|| {
+        Warning::new(
+            format!(
+                "more than one server may create a cluster alone: {}",
+                short_list(names)
+            ),
+            "On these servers, replace `-bootstrap` or `bootstrap_expect = 1` with \
+             `bootstrap_expect` and the number of servers.",
+        )
+    })
+}
+
+/// The other server still gossips, but cannot report. Without a leader, readiness names the fault.
+pub(super) fn server_tls_mismatch(components: &Components) -> Option<Warning> {
+    components.raft_view.borrow().leader?;
+    let (servers, failures) = (
+        components.gossip.servers(),
+        components.tls.troubles(TLS_FRESH),
+    );
+    alive_servers(&servers).find_map(|(member, role)| {
+        let failure = failures.iter().find(|it| {
+            !it.is_caller && it.addr == role.rpc_addr && components.tls.is_mismatch(&it.fault)
+        })?;
+        let name = &member.says.name;
+        Some(Warning::new(
+            format!("TLS with {name} fails: {}", failure.fault),
+            format!(
+                "Give {name} the same secret file as the other servers, or a certificate from their \
+                 CA, and restart it. `quorate info -why` there tells more."
+            ),
+        ))
+    })
+}
+
+/// TLS that is introduced only halfway.
+pub(super) fn unencrypted(components: &Components) -> Option<Warning> {
+    let name = &components.config.node_name;
+    (components.tls.takes_tls() && !components.tls.dials_tls()).then(|| {
+        Warning::new(
+            format!("{name} has a certificate, but connects to servers without TLS"),
+            format!(
+                "Once all servers have certificates, set `verify_outgoing` on {name} and reload."
+            ),
+        )
+    })
+}
+
+/// Every secret file leaves its management token in the data, and a rotated file remembers its earlier
+/// tokens. So any further one is that of an unrelated file. It is not deleted, because that file may
+/// be the right one.
+pub(super) fn other_secret_file(components: &Components) -> Option<Warning> {
+    let file = components.tls.secret()?;
+    let state = components.raft()?.shared_state();
+    let acls = state.acls();
+    let known: Vec<_> = file
+        .backup_secrets()
+        .filter_map(|secret| Some(&acls.by_secret(secret.expose())?.id))
+        .collect();
+    let accessors = acls.tokens_of_secret_files().map(|token| &token.id);
+    let others = short_list(accessors.filter(|accessor| !known.contains(accessor)));
+    (!others.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "this cluster's data was used with an unrelated secret file, whose management token \
+                 still works; its accessor id is {others}"
+            ),
+            "If the file was replaced by mistake, put the earlier one back on all servers, and restart \
+             them. Clients that enrolled under the other file cannot reach the servers, and its backups \
+             need that file. If the present file is the right one, run `quorate acl token delete \
+             -accessor-id=ID`, and enrol such clients again. All other tokens and the gossip key stay \
+             valid when a file is replaced; `quorate keyring` changes that key.",
+        )
+    })
+}
+
+/// The advice is for a planned change of the CA, so it does not fit an unrelated secret file.
+pub(super) fn lacking_ca(components: &Components) -> Option<Warning> {
+    let names = issuer(components)?.nodes_lacking();
+    (!names.is_empty() && other_secret_file(components).is_none()).then(|| {
+        Warning::new(
+            format!(
+                "enrolled nodes lack a CA that this server trusts: {}",
+                short_list(names)
+            ),
+            "Wait with any further step of a change of the CA. These nodes get it once the \
+             leader has it; if they do not, `quorate info -why` on them says why. `quorate \
+             secure-join status` also shows the nodes that do not run.",
+        )
+    })
+}
+
+pub(super) fn expiring(components: &Components) -> Option<Warning> {
+    let mut expiries = [&components.tls, components.settings.https()]
+        .into_iter()
+        .filter_map(Tls::expiry);
+    let line = expiries.find_map(|it| it.warning(components.host.now_ms()))?;
+    let advice = format!(
+        "Renew the certificate of {}, and reload it (`systemctl reload quorate`). \
+         An agent that has enrolled \
+         renews by itself, and logs why it cannot.",
+        components.config.node_name
+    );
+    Some(Warning::new(line, advice))
+}
+
+pub(super) fn ca_expiring(components: &Components) -> Option<Warning> {
+    let mut expiries = [&components.tls, components.settings.https()]
+        .into_iter()
+        .filter_map(Tls::ca_expiry);
+    let line = expiries.find_map(|it| it.warning(components.host.now_ms()))?;
+    let advice = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
+                  `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \
+                  Agents go on trusting an expired CA, but other programs refuse it.";
+    Some(Warning::new(line, advice))
+}

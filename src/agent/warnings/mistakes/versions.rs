@@ -1,0 +1,110 @@
+//! Names the live agents that this one refuses because they are too old (ADR 57). They cannot know
+//! that rule, so their own messages may not tell the cause.
+
+use quorate_base::types::{Announcement, Member, Warning, short_list};
+use quorate_server::protocol::cluster_version::Versions;
+use quorate_server::protocol::upgrade::{OLDEST, is_before};
+use quorate_state::Version;
+
+use crate::components::Components;
+
+/// The servers of this datacenter.
+pub(crate) fn old_servers(components: &Components) -> Option<Warning> {
+    let versions = components
+        .raft()
+        .map(|raft| Versions::observe(raft, &components.gossip));
+    let required = versions.map_or(OLDEST, |versions| versions.required());
+    servers_warning(required, &components.gossip.servers())
+}
+
+fn servers_warning(required: Version, servers: &[Member]) -> Option<Warning> {
+    let older = servers.iter().filter(|server| is_before(required, server));
+    let older = short_list(older.map(|server| with_build(&server.says)));
+    (!older.is_empty()).then(|| {
+        Warning::new(
+            format!("this agent needs version {required} on the servers, so it refuses {older}"),
+            format!(
+                "Upgrade {older} to {required} or later; in a scaling group, also update the image from \
+                 which servers start. If this agent was upgraded too early, start it with its former \
+                 program, and upgrade all agents to {required} first."
+            ),
+        )
+    })
+}
+
+/// On a server, the clients and the servers of linked datacenters.
+pub(crate) fn old_agents(components: &Components) -> Option<Warning> {
+    components.server.as_ref()?;
+    let roster = components.gossip.roster();
+    let clients = roster
+        .iter()
+        .filter(|member| member.says.server().is_none());
+    let linked = components
+        .router
+        .datacenters()
+        .map(|wan| wan.table(|table| table.listed()));
+    let linked = linked.unwrap_or_default();
+    agents_warning(
+        clients,
+        linked.iter().flat_map(|datacenter| &datacenter.servers),
+    )
+}
+
+fn agents_warning<'a, 'b>(
+    clients: impl Iterator<Item = &'a Member>,
+    linked: impl Iterator<Item = &'b Member>,
+) -> Option<Warning> {
+    let is_old = |member: &&Member| is_before(OLDEST, member);
+    let clients = clients
+        .filter(is_old)
+        .map(|client| with_build(&client.says));
+    let linked = linked
+        .filter(is_old)
+        .map(|server| format!("{} in {}", with_build(&server.says), server.says.datacenter));
+    let older = short_list(linked.chain(clients));
+    (!older.is_empty()).then(|| {
+        Warning::new(
+            format!("this server works only with version {OLDEST} or later, so it refuses the requests of {older}"),
+            format!(
+                "Upgrade {older}. In a scaling group, also update the image from which they start."
+            ),
+        )
+    })
+}
+
+fn with_build(says: &Announcement) -> String {
+    format!("{} ({})", says.name, says.build)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use quorate_base::types::MemberStatus::{self, Alive, Failed};
+    use quorate_base::types::testing::server;
+
+    use super::*;
+
+    fn running(number: u8, build: &str, status: MemberStatus) -> Member {
+        let mut member = server(number, &format!("n{number}"), status);
+        Arc::make_mut(&mut member.says).build = build.to_owned();
+        member
+    }
+
+    #[test]
+    fn only_live_agents_before_the_previous_release_are_named() {
+        let members = [
+            running(1, "0.8.0", Alive),
+            running(2, "0.7.0", Failed),
+            running(3, "0.7.1", Alive),
+        ];
+        assert!(servers_warning(OLDEST, &members[..2]).is_none());
+        assert!(agents_warning(members[..2].iter(), members[..2].iter()).is_none());
+        let line = servers_warning(OLDEST, &members).unwrap().line;
+        assert!(line.ends_with("so it refuses n3 (0.7.1)"), "{line}");
+        let line = agents_warning(members.iter(), [].iter()).unwrap().line;
+        assert!(line.ends_with("requests of n3 (0.7.1)"), "{line}");
+        let line = agents_warning([].iter(), members.iter()).unwrap().line;
+        assert!(line.ends_with("requests of n3 (0.7.1) in dc1"), "{line}");
+    }
+}

@@ -1,0 +1,81 @@
+//! Collects the facts about a server's raft node and its bootstrap.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use quorate_api::backups::BackupAvailability;
+use quorate_autojoin::why::{Facts, LostCluster, Stall, unbound_warning};
+use quorate_base::host::lock;
+use quorate_base::types::Member;
+use quorate_gossip::members::{alive, alive_servers, holder};
+use quorate_raft::{Raft, Status};
+
+use crate::components::Components;
+
+/// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
+const SLOW_DISK: Duration = Duration::from_secs(1);
+
+/// Adds what only a server can observe.
+pub(super) fn add_facts(facts: &mut Facts, components: &Components, raft: &Raft, status: &Status) {
+    let (own, members) = (components.gossip.own(), components.gossip.servers());
+    if status.leader.is_some() {
+        components.membership.has_left.store(false, Relaxed);
+    }
+    facts.has_left = components.membership.has_left.load(Relaxed);
+    facts.slow_disks = raft.slow_disks(status, SLOW_DISK);
+    facts.stall = stall(components, status, &facts.slow_disks);
+    let listed = status.peer(status.id).map(|own| own.peer.name.as_str());
+    let holder = holder(&members, status.id, listed);
+    facts.is_copy = holder.is_some_and(|holder| holder.says.node_id != own.node_id);
+    if let Some((_, leader)) = &status.leader {
+        // The leader may have changed since the others were asked.
+        facts.reported.retain(|name, _| *name == leader.name);
+    } else if own.cluster.is_none() {
+        let members = components.gossip.members();
+        facts.listed_clients = listed_clients(components, &members);
+        let listed = components.evidence.borrow().listed.clone();
+        if !listed.contains(&own.gossip_addr) {
+            let bound = components.gossip.local_addr();
+            facts.unbound = unbound_warning(bound, listed, &components.host.addresses());
+        }
+        facts.lost_cluster = lost_cluster(&members);
+        facts.restores_from =
+            (components.backups.first_url()).filter(|_| components.backups.restores);
+        facts.is_store_empty = *lock(&components.backups.finding) == BackupAvailability::Empty;
+    }
+}
+
+fn stall(components: &Components, status: &Status, slow_disks: &[String]) -> Option<Stall> {
+    let stalled = components.peers.table(|table, _| table.stalled());
+    let others = status.peers.iter().filter(|peer| peer.id != status.id);
+    let behind = others.filter(|peer| stalled.contains(&peer.id));
+    let mut behind: Vec<String> = behind.map(|peer| peer.peer.name.clone()).collect();
+    behind.retain(|name| !slow_disks.contains(name));
+    behind.sort();
+    (status.is_leader() && !stalled.is_empty()).then(|| Stall {
+        behind,
+        stops_writes: stalled.contains(&status.id),
+    })
+}
+
+fn listed_clients(components: &Components, members: &[Member]) -> Vec<String> {
+    let listed = &components.evidence.borrow().listed;
+    let clients = alive(members).filter(|member| member.says.server().is_none());
+    let clients = clients.filter(|member| listed.contains(&member.says.gossip_addr));
+    clients.map(|member| member.says.name.to_string()).collect()
+}
+
+/// The cluster of the other members, if none of its servers is alive, and its live clients.
+fn lost_cluster(members: &[Member]) -> Option<LostCluster> {
+    let served: BTreeSet<_> = alive_servers(members)
+        .map(|(it, _)| it.says.cluster)
+        .collect();
+    let mut clusters = members.iter().filter_map(|member| member.says.cluster);
+    let cluster = clusters.find(|cluster| !served.contains(&Some(*cluster)))?;
+    let clients = alive(members).filter(|member| member.says.cluster == Some(cluster));
+    Some(LostCluster {
+        id: cluster,
+        clients: clients.map(|client| client.says.name.to_string()).collect(),
+    })
+}
