@@ -43,9 +43,9 @@ impl Services {
                 rights.extend(resolve(caller).await.map(|it| (token, it)));
             }
             if !is_idle {
-                self.change(|table, at| {
+                self.change(|table, _| {
                     table.alias_rights = Some(rights);
-                    table.refresh_aliases(at);
+                    table.has_stale_aliases = true;
                 });
             }
             drop(tokio::time::timeout(RESOLVE_EVERY, redefined.changed()).await);
@@ -78,6 +78,9 @@ impl Table {
     /// another, so this repeats until no state changes. The number of rounds is limited in case
     /// aliases form a cycle.
     pub(super) fn refresh_aliases(&mut self, at: Moment) {
+        if !std::mem::take(&mut self.has_stale_aliases) {
+            return;
+        }
         let alias = |(id, row): (&String, &CheckRow)| {
             Some((id.clone(), row.aliased()?.clone(), self.rights_of(row)?))
         };
@@ -87,10 +90,10 @@ impl Table {
             for (id, service, rights) in &aliases {
                 let sees = |resource, name: &str| rights.allows(resource, Level::Read, name);
                 let sees_node = sees(Resource::Node, self.node.name.as_str());
-                let others = self.checks.iter().filter(|(other, row)| {
-                    *other != id && (sees_node || !row.check.service_id.is_empty())
+                let others = self.deciding_checks(service).filter(|row| {
+                    row.check.id != *id && (sees_node || !row.check.service_id.is_empty())
                 });
-                let checks = others.map(|(_, row)| Arc::clone(&row.check));
+                let checks = others.map(|row| Arc::clone(&row.check));
                 let checks: Vec<Arc<Check>> = checks.collect();
                 let found = self.services.get(service);
                 let exists = found.is_some_and(|row| sees(Resource::Service, &row.service.name));

@@ -235,6 +235,24 @@ impl Services {
         self.read(Table::entries)
     }
 
+    /// The checks of a service and those of the node, sorted by id, as catalog entries.
+    pub fn deciding_checks(&self, service: &str) -> Vec<CheckEntry> {
+        self.read(|table| {
+            let rows = table.deciding_checks(service);
+            rows.map(|row| table.entry(row)).collect()
+        })
+    }
+
+    /// The services with this name, sorted by id.
+    pub fn services_named(&self, name: &str) -> Vec<Arc<Service>> {
+        self.read(|table| {
+            let all = table.services.values().map(|row| &row.service);
+            all.filter(|service| service.name == name)
+                .cloned()
+                .collect()
+        })
+    }
+
     /// The check with this id, as a catalog entry.
     pub fn check(&self, id: &str) -> Option<CheckEntry> {
         self.read(|table| Some(table.entry(table.checks.get(id)?)))
@@ -261,8 +279,8 @@ impl Services {
         look(&lock(&self.0.table))
     }
 
-    /// Runs `change` on the locked table of services and checks, then wakes the tasks that watch
-    /// the table.
+    /// Runs `change` on the locked table of services and checks. Then refreshes the alias checks,
+    /// once however much has changed, and wakes the tasks that watch the table.
     fn change<T>(&self, change: impl FnOnce(&mut Table, Moment) -> T) -> T {
         let at = Moment {
             now: Instant::now(),
@@ -272,6 +290,7 @@ impl Services {
             let mut table = lock(&self.0.table);
             let (next_deadline, checks_version) = (table.next_deadline, table.checks_version);
             let done = change(&mut table, at);
+            table.refresh_aliases(at);
             let is_earlier = table
                 .next_deadline
                 .is_some_and(|new| next_deadline.is_none_or(|old| new < old));

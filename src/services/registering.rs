@@ -77,7 +77,7 @@ impl Services {
                 table.set_check(check.check(), Some(check), self.origin(), at);
             }
             for id in &removed {
-                table.remove_check(id, at);
+                table.remove_check(id);
             }
         })
         .await
@@ -109,7 +109,7 @@ impl Services {
     /// reappears after a restart.
     pub async fn deregister(&self, id: &str) -> Done {
         let _in_order = self.0.persist_lock.lock().await;
-        let checks = self.change(|table, at| table.remove_service(id, at));
+        let checks = self.change(|table, _| table.remove_service(id));
         let checks = checks.ok_or_else(|| ServicesError::no_service(id))?;
         let mut files = vec![FileChange::no_service(id)];
         files.extend(checks.iter().flat_map(|check| FileChange::no_check(check)));
@@ -122,7 +122,7 @@ impl Services {
     /// As [`Self::deregister`].
     pub async fn deregister_check(&self, id: &str) -> Done {
         let _in_order = self.0.persist_lock.lock().await;
-        if !self.change(|table, at| table.remove_check(id, at)) {
+        if !self.change(|table, _| table.remove_check(id)) {
             return Err(ServicesError::no_check(id));
         }
         self.persist(FileChange::no_check(id).into()).await
@@ -196,7 +196,7 @@ impl Services {
             let add = |table: &mut Table, at| table.set_check(check, None, self.origin(), at);
             return self.store_and_apply(files, add).await;
         }
-        self.change(|table, at| table.remove_check(&id, at));
+        self.change(|table, _| table.remove_check(&id));
         self.persist(FileChange::no_check(&id).into()).await
     }
 
@@ -210,7 +210,7 @@ impl Services {
     /// the next start asks the cloud again. `kind` replaces the check's usual type.
     pub fn set_cloud_notice(&self, notice: Option<&str>, kind: Option<&str>) {
         self.change(|table, at| {
-            table.remove_check(CLOUD_NOTICE, at);
+            table.remove_check(CLOUD_NOTICE);
             if let Some(notice) = notice {
                 let mut check = Check {
                     id: CLOUD_NOTICE.to_owned(),
@@ -237,7 +237,7 @@ impl Services {
             return;
         }
         self.change(|table, at| {
-            table.remove_check(ADDRESS_FAULT, at);
+            table.remove_check(ADDRESS_FAULT);
             if let Some(fault) = fault {
                 let check = Check {
                     id: ADDRESS_FAULT.to_owned(),

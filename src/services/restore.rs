@@ -84,10 +84,10 @@ impl Services {
                 table.set_check(check.check(), Some(check), (Origin::File, caller), at);
             }
             for id in &old_checks {
-                table.remove_check(id, at);
+                table.remove_check(id);
             }
             for id in &old_services {
-                table.remove_service(id, at);
+                table.remove_service(id);
             }
         });
         // Delete any saved API registration that is now overridden by a configuration file. A
@@ -194,7 +194,7 @@ impl Services {
             for state in &states {
                 table.restore_ttl(state, now_ms, at);
             }
-            table.refresh_aliases(at);
+            table.has_stale_aliases = true;
         });
         drop(self.persist(outdated).await);
     }

@@ -300,9 +300,9 @@ impl Services {
                 "the catalog still lists another node with this name as alive, at {address}"
             ));
         }
-        self.change(|table, at| {
+        self.change(|table, _| {
             table.compare(found.as_ref());
-            table.refresh_aliases(at);
+            table.has_stale_aliases = true;
         });
         Ok(())
     }

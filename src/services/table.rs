@@ -130,6 +130,10 @@ pub(super) struct Table {
     pub(super) node_sync: SyncStatus,
     pub(super) services: BTreeMap<String, ServiceRow>,
     pub(super) checks: BTreeMap<String, CheckRow>,
+    /// The ids of the checks of each service. Those of the node are under the empty id.
+    checks_by_service: BTreeMap<String, BTreeSet<String>>,
+    /// Whether something has changed that an alias check may mirror.
+    pub(super) has_stale_aliases: bool,
     /// The ids of the services that the configuration files define.
     pub(super) loaded_services: BTreeSet<String>,
     /// The ids of the services that still have to be removed from the catalog.
@@ -178,6 +182,8 @@ impl Table {
             },
             services: BTreeMap::new(),
             checks: BTreeMap::new(),
+            checks_by_service: BTreeMap::new(),
+            has_stale_aliases: false,
             loaded_services: BTreeSet::new(),
             gone_services: BTreeSet::new(),
             gone_checks: BTreeMap::new(),
@@ -292,36 +298,44 @@ impl Table {
             critical_since,
         };
         self.capacity.taken += row.bytes;
-        let old = self.checks.insert(row.check.id.clone(), row);
-        self.capacity.taken -= old.map_or(0, |old| old.bytes);
-        self.refresh_aliases(at);
+        self.take_check(&row.check.id);
+        let of_service = self.checks_by_service.entry(row.check.service_id.clone());
+        of_service.or_default().insert(row.check.id.clone());
+        self.checks.insert(row.check.id.clone(), row);
+        self.has_stale_aliases = true;
+    }
+
+    /// Takes a check out of the table and its index.
+    fn take_check(&mut self, id: &str) -> Option<CheckRow> {
+        let row = self.checks.remove(id)?;
+        self.capacity.taken -= row.bytes;
+        let of_service = self.checks_by_service.get_mut(&row.check.service_id)?;
+        of_service.remove(id);
+        if of_service.is_empty() {
+            self.checks_by_service.remove(&row.check.service_id);
+        }
+        Some(row)
     }
 
     /// Removes a service with its checks, and returns the ids of the checks; `None` if the service
     /// doesn't exist.
-    pub(super) fn remove_service(&mut self, id: &str, at: Moment) -> Option<Vec<String>> {
+    pub(super) fn remove_service(&mut self, id: &str) -> Option<Vec<String>> {
         self.capacity.taken -= self.services.remove(id)?.bytes;
         self.queue_service_removal(id);
         let checks = self.checks_of(id);
         for check in &checks {
-            self.drop_check(check);
+            self.remove_check(check);
         }
-        self.refresh_aliases(at);
+        self.has_stale_aliases = true;
         Some(checks)
     }
 
     /// Removes a check; false if it doesn't exist.
-    pub(super) fn remove_check(&mut self, id: &str, at: Moment) -> bool {
-        let exists = self.drop_check(id);
-        self.refresh_aliases(at);
-        exists
-    }
-
-    fn drop_check(&mut self, id: &str) -> bool {
-        let Some(row) = self.checks.remove(id) else {
+    pub(super) fn remove_check(&mut self, id: &str) -> bool {
+        let Some(row) = self.take_check(id) else {
             return false;
         };
-        self.capacity.taken -= row.bytes;
+        self.has_stale_aliases = true;
         self.checks_version = self.next();
         self.queue_check_removal(id, &row.check.service_id);
         true
@@ -349,22 +363,26 @@ impl Table {
 
     /// Ids of the checks of a service.
     pub(super) fn checks_of(&self, service: &str) -> Vec<String> {
-        let rows = self.checks.iter();
-        let own = rows.filter(|(_, row)| row.check.service_id == service);
-        own.map(|(id, _)| id.clone()).collect()
+        let ids = self.checks_by_service.get(service);
+        ids.into_iter().flatten().cloned().collect()
+    }
+
+    /// The checks that decide a service's health, sorted by id: its own and those of the node.
+    pub(super) fn deciding_checks(&self, service: &str) -> impl Iterator<Item = &CheckRow> {
+        let owners = ["", service].map(|owner| self.checks_by_service.get(owner));
+        let ids: BTreeSet<&String> = owners.into_iter().flatten().flatten().collect();
+        ids.into_iter().filter_map(|id| self.checks.get(id))
     }
 
     /// Stores a check's result locally. Returns whether the result must be sent to the servers'
     /// catalog immediately.
     pub(super) fn update(&mut self, id: &str, status: Health, output: &str, at: Moment) -> bool {
         let needs_sync = self.set_state(id, status, output, at);
-        if needs_sync {
-            self.refresh_aliases(at);
-        }
+        self.has_stale_aliases |= needs_sync;
         needs_sync
     }
 
-    /// Like [`Self::update`], but doesn't refresh alias checks.
+    /// Like [`Self::update`], but causes no refresh of the alias checks.
     pub(super) fn set_state(&mut self, id: &str, status: Health, output: &str, at: Moment) -> bool {
         let (rules, version) = (self.rules, self.next());
         let Some(row) = self.checks.get_mut(id) else {

@@ -8,7 +8,6 @@ use quorate_api::filter::fields;
 use quorate_base::acl::{Authorizer, Level, Resource};
 use quorate_base::definition::CheckDefinition;
 use quorate_base::types::{Health, Service};
-use quorate_state::CheckEntry;
 
 use super::agent_services::{refuse_registration, reply_after_sync, require};
 use crate::audit::Report;
@@ -144,8 +143,7 @@ pub(crate) async fn health_by_id(context: Context, request: ApiRequest) -> Handl
         let nothing = ServiceHealthJson::<CheckJson>::nothing();
         return answer(&request, &text, StatusCode::NOT_FOUND, &nothing);
     };
-    let checks = context.services().checks();
-    let (aggregated, health) = health(&context, &service, &checks);
+    let (aggregated, health) = health(&context, &service);
     answer(&request, aggregated.as_str(), status(aggregated), &health)
 }
 
@@ -156,10 +154,8 @@ pub(crate) async fn health_by_name(context: Context, request: ApiRequest) -> Han
     context
         .enforce(|authorizer| authorizer.require(Resource::Service, Level::Read, name))
         .await?;
-    let services = context.services().services();
-    let named = services.values().filter(|it| it.name == request.rest);
-    let checks = context.services().checks();
-    let all = named.map(|service| health(&context, service, &checks));
+    let named = context.services().services_named(name);
+    let all = named.iter().map(|service| health(&context, service));
     let (statuses, all): (Vec<AggregatedStatus>, Vec<_>) = all.unzip();
     if let Some(worst) = statuses.into_iter().max() {
         answer(&request, worst.as_str(), status(worst), &all)
@@ -174,13 +170,8 @@ pub(crate) async fn health_by_name(context: Context, request: ApiRequest) -> Han
 fn health(
     context: &Context,
     service: &Service,
-    checks: &[CheckEntry],
 ) -> (AggregatedStatus, ServiceHealthJson<CheckJson>) {
-    let counts = |entry: &&CheckEntry| {
-        let of = &entry.check.service_id;
-        of.is_empty() || *of == service.id
-    };
-    let own: Vec<CheckEntry> = checks.iter().filter(counts).cloned().collect();
+    let own = context.services().deciding_checks(&service.id);
     let aggregated = AggregatedStatus::of(&own);
     let datacenter = context.own.datacenter.clone();
     let service = AgentServiceJson::new(service, datacenter.as_str());

@@ -2,6 +2,7 @@
 //! handler.
 
 use std::process::Stdio;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use quorate_base::definition::{Handler, HttpProbe};
@@ -16,6 +17,9 @@ use super::{Outcome, http};
 
 /// Maximum number of bytes of a handler's output that are kept.
 const OUTPUT_MAX: usize = 4 << 10;
+
+/// Shared by all handlers, because reading the root certificates costs more than a request.
+static TLS: LazyLock<Connector> = LazyLock::new(Connector::default);
 
 /// Why a handler has failed.
 #[derive(Debug)]
@@ -110,8 +114,7 @@ async fn send(
         }
     }
     request.body = answer.to_string();
-    let tls = Connector::default();
-    let Outcome { health, output } = http::run(&request, &tls, within, OUTPUT_MAX).await;
+    let Outcome { health, output } = http::run(&request, &TLS, within, OUTPUT_MAX).await;
     let output = output.replace(&http::shown(&request.url), &http::origin(&request.url));
     if health == Health::Passing {
         Ok(output)

@@ -11,6 +11,7 @@ mod handler;
 mod http;
 mod http2;
 mod output;
+mod room;
 mod script;
 mod socket;
 #[cfg(test)]
@@ -23,9 +24,8 @@ use std::time::Duration;
 
 use quorate_base::log::{debug, info, warn};
 use rand::RngExt as _;
-use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{CatalogFor, Services};
 pub(crate) use address::is_on_loopback;
@@ -33,6 +33,7 @@ pub use handler::{HandlerError, run_handler, shell};
 use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::host::propagate_panic;
 use quorate_base::types::Health;
+use room::{Need, Room};
 pub(super) use tls::Connector;
 
 /// Maximum delay before the first run of a check.
@@ -44,14 +45,6 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Default time that a UDP check waits for a "port unreachable" error. The check passes if no such
 /// error arrives.
 const UDP_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Maximum number of connections that health checks may have open at once. The value is a rough
-/// choice: above the number of checks on a typical agent, and far below the file descriptor limit.
-const SOCKETS_MAX: usize = 256;
-/// Maximum number of check scripts that run at the same time. After the agent stalls, all checks
-/// may be due at once, and running them all could overload the machine. The value is a rough
-/// choice.
-const PROGRAMS_MAX: usize = 32;
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,8 +73,7 @@ impl Outcome {
 
 /// Resources shared by all running checks.
 struct Resources {
-    sockets: Semaphore,
-    programs: Semaphore,
+    room: Room,
     catalog: CatalogFor,
 }
 
@@ -101,8 +93,7 @@ pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
 /// redefined or removed. Never returns.
 pub(super) async fn supervise(services: Services, catalog: CatalogFor) {
     let resources = Arc::new(Resources {
-        sockets: Semaphore::new(SOCKETS_MAX),
-        programs: Semaphore::new(PROGRAMS_MAX),
+        room: Room::default(),
         catalog,
     });
     let mut checks_changed = services.0.checks_changed.subscribe();
@@ -149,6 +140,8 @@ async fn repeat(
     let jitter = || rand::rng().random::<f64>();
     let soon = check.interval.min(FIRST_RUN_DELAY_MAX).mul_f64(jitter());
     let mut pause = check.interval.mul_f64(jitter());
+    let (need, time_limit) = needs(&check);
+    let mut has_hung = false;
     sleep(soon).await;
     loop {
         let max = output_max(
@@ -156,59 +149,66 @@ async fn repeat(
             check.output_max,
         );
         let tls = services.0.connector.load_full();
-        let outcome = resources.run(&check, &tls, max).await;
+        let timed = Box::pin(async {
+            let began = Instant::now();
+            let outcome = probe(&check, &tls, time_limit, max).await;
+            (outcome, began.elapsed())
+        });
+        let (outcome, took) = resources.room.run(need, has_hung, timed).await;
         debug!(target: "agent", check = check.id, status = %outcome.health, "check ran");
         services.report(run, &check.id, &outcome);
         services.note_run(&check.id);
+        has_hung = took >= time_limit && services.is_critical(&check.id);
         sleep(pause).await;
         pause = check.interval;
     }
 }
 
-impl Resources {
-    async fn run(&self, check: &CheckDefinition, tls: &Connector, max: usize) -> Outcome {
-        let within = |usual| {
-            if check.timeout.is_zero() {
-                usual
-            } else {
-                check.timeout
-            }
-        };
-        let (slots, time_limit) = match check.probe {
-            Probe::Script { .. } | Probe::Docker { .. } => (&self.programs, within(SCRIPT_TIMEOUT)),
-            Probe::Udp { .. } => (&self.sockets, within(UDP_TIMEOUT)),
-            _ => (&self.sockets, within(SOCKET_TIMEOUT)),
-        };
-        let _slot = slots.acquire().await;
-        let probing = async {
-            match &check.probe {
-                Probe::Script { args } => script::run(args, time_limit, max).await,
-                Probe::Udp { address } => socket::udp(address, time_limit).await,
-                Probe::Http(http) => http::run(http, tls, time_limit, max).await,
-                Probe::Docker {
-                    container, args, ..
-                } => docker::run(&docker::host(), container, args, tls, max).await,
-                Probe::Tcp { address, tls: with } => socket::tcp(address, with.as_ref(), tls).await,
-                Probe::Grpc { target, tls: with } => {
-                    http2::health(target, with.as_ref(), tls).await
-                }
-                Probe::H2Ping { address, tls: with } => {
-                    http2::ping(address, with.as_ref(), tls).await
-                }
-                probe @ (Probe::Ttl(_) | Probe::Alias { .. } | Probe::OsService { .. }) => {
-                    let kind = probe.kind();
-                    Outcome::critical(format!("checks of type {kind} are not supported"))
-                }
-            }
-        };
-        if let Probe::Script { .. } | Probe::Udp { .. } | Probe::Http(_) = check.probe {
-            // These checks enforce their own timeouts. A script that times out must be killed. A
-            // UDP check passes, because no error came back. An HTTP check may have its status.
-            return probing.await;
-        }
-        let result = timeout(time_limit, probing).await;
-        result.unwrap_or_else(|_elapsed| Outcome::timed_out(time_limit))
+/// What a check's run needs, and how long it may take.
+const fn needs(check: &CheckDefinition) -> (Need, Duration) {
+    let (need, usual) = match check.probe {
+        Probe::Script { .. } | Probe::Docker { .. } => (Need::Program, SCRIPT_TIMEOUT),
+        Probe::Udp { .. } => (Need::Socket, UDP_TIMEOUT),
+        _ => (Need::Socket, SOCKET_TIMEOUT),
+    };
+    if check.timeout.is_zero() {
+        (need, usual)
+    } else {
+        (need, check.timeout)
     }
+}
+
+/// Runs a check once, and keeps `max` bytes of its output.
+async fn probe(
+    check: &CheckDefinition,
+    tls: &Connector,
+    time_limit: Duration,
+    max: usize,
+) -> Outcome {
+    let probing = async {
+        match &check.probe {
+            Probe::Script { args } => script::run(args, time_limit, max).await,
+            Probe::Udp { address } => socket::udp(address, time_limit).await,
+            Probe::Http(http) => http::run(http, tls, time_limit, max).await,
+            Probe::Docker {
+                container, args, ..
+            } => docker::run(&docker::host(), container, args, tls, max).await,
+            Probe::Tcp { address, tls: with } => socket::tcp(address, with.as_ref(), tls).await,
+            Probe::Grpc { target, tls: with } => http2::health(target, with.as_ref(), tls).await,
+            Probe::H2Ping { address, tls: with } => http2::ping(address, with.as_ref(), tls).await,
+            probe @ (Probe::Ttl(_) | Probe::Alias { .. } | Probe::OsService { .. }) => {
+                let kind = probe.kind();
+                Outcome::critical(format!("checks of type {kind} are not supported"))
+            }
+        }
+    };
+    if let Probe::Script { .. } | Probe::Udp { .. } | Probe::Http(_) = check.probe {
+        // These checks enforce their own timeouts. A script that times out must be killed. A
+        // UDP check passes, because no error came back. An HTTP check may have its status.
+        return probing.await;
+    }
+    let result = timeout(time_limit, probing).await;
+    result.unwrap_or_else(|_elapsed| Outcome::timed_out(time_limit))
 }
 
 impl Services {
@@ -229,6 +229,11 @@ impl Services {
             });
             rows.collect()
         })
+    }
+
+    fn is_critical(&self, id: &str) -> bool {
+        let status = self.read(|table| table.checks.get(id).map(|row| row.check.status));
+        status == Some(Health::Critical)
     }
 
     /// Stores the result of running check `id`. The result is discarded if the check was redefined

@@ -706,3 +706,26 @@ async fn registrations_stop_at_the_agents_limit_and_leave_room_for_another_token
     }
     assert_eq!(services.read(|table| table.capacity.taken), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn check_that_moves_to_another_service_decides_only_the_health_of_that() {
+    let world = World::new().await;
+    let ids = |service| {
+        let checks = world.services.deciding_checks(service);
+        checks
+            .iter()
+            .map(|entry| entry.check.id.clone())
+            .collect::<Vec<_>>()
+    };
+    let with_check = |name| json!({"Name": name, "Check": {"CheckID": "moving", "TTL": "30s"}});
+    world.register(with_check("web")).await;
+    world
+        .register(json!({"Name": "proxy", "Check": {"AliasService": "web"}}))
+        .await;
+    assert_eq!(world.health("service:proxy").unwrap().0, Health::Critical);
+    world.register(with_check("db")).await;
+    assert_eq!(world.health("service:proxy").unwrap().0, Health::Passing);
+    world.services.maintain(None, true, "").await.unwrap();
+    assert_eq!(ids("web"), [NODE_MAINTENANCE]);
+    assert_eq!(ids("db"), [NODE_MAINTENANCE, "moving"]);
+}
