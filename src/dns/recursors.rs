@@ -9,7 +9,7 @@ use std::time::Duration;
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, Record, RecordType};
 use quorate_api::warnings::Warnings;
-use quorate_base::host::{Host as _, LogLimiter, Real, descriptor_share, lock};
+use quorate_base::host::{Host as _, LogLimiter, OldestFirst, Real, descriptor_share, lock};
 use quorate_base::log::{debug, warn};
 use quorate_base::types::short_list;
 use quorate_base::types::{Warning, WarningCode};
@@ -17,17 +17,17 @@ use quorate_config::{DnsConfig, RecursorStrategy};
 use rand::seq::SliceRandom as _;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UdpSocket};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use super::{Transport, tcp};
 
-/// Maximum number of concurrent queries to upstream DNS servers. Further queries wait. This limit
-/// is an estimate, and should be reached only if an upstream server hangs.
+/// Maximum number of concurrent queries to upstream DNS servers. A further one ends the oldest, so
+/// names that are never answered hold up no others. With the default timeout, this is room for a
+/// thousand such queries a second.
 ///
 /// Each query needs a socket, so the limit is also capped at 1/12 of the process's file descriptor
 /// limit.
-const IN_FLIGHT_MAX: usize = 256;
+pub(super) const IN_FLIGHT_MAX: usize = 2_048;
 /// So many queries in a row without any response raise a warning. A single name may just be slow.
 const UNANSWERED_MAX: usize = 3;
 /// Length of a DNS header, in bytes.
@@ -45,7 +45,7 @@ pub(super) struct Recursors {
     strategy: RecursorStrategy,
     /// The timeout for each name server.
     query_timeout: Duration,
-    slots: Semaphore,
+    in_flight: Mutex<OldestFirst>,
     failures: Mutex<LogLimiter<()>>,
     unanswered: AtomicUsize,
     warnings: Warnings,
@@ -59,7 +59,7 @@ impl Recursors {
             addrs: settings.recursors.clone(),
             strategy: settings.recursor_strategy,
             query_timeout: settings.recursor_timeout,
-            slots: Semaphore::new(IN_FLIGHT_MAX.min(descriptor_share() / 4)),
+            in_flight: OldestFirst::new(IN_FLIGHT_MAX.min(descriptor_share() / 4)).into(),
             failures: Mutex::default(),
             unanswered: AtomicUsize::new(0),
             warnings,
@@ -73,7 +73,15 @@ impl Recursors {
     /// Forwards a query to each upstream DNS server in turn, until a server answers NOERROR or
     /// NXDOMAIN. Returns that server's response, after restoring the query's original message ID.
     pub(super) async fn ask(&self, question: &[u8], transport: Transport) -> Option<Vec<u8>> {
-        let _slot = self.slots.acquire().await.ok()?;
+        let has_to_end = lock(&self.in_flight).add();
+        tokio::select! {
+            biased;
+            answer = self.ask_in_turn(question, transport) => answer,
+            _ = has_to_end => None,
+        }
+    }
+
+    async fn ask_in_turn(&self, question: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let mut order = self.addrs.clone();
         if self.strategy == RecursorStrategy::Random {
             order.shuffle(&mut rand::rng());

@@ -1,6 +1,7 @@
 //! Answers a DNS message: finds the records and puts the response together.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use hickory_proto::op::{Edns, Message, ResponseCode};
 use hickory_proto::rr::rdata::PTR;
@@ -18,6 +19,7 @@ use super::zone::Zone;
 use super::{Backend, Transport, reverse};
 
 /// Answers queries.
+#[derive(Clone)]
 pub struct Responder {
     pub(crate) settings: DnsConfig,
     pub(crate) datacenter: String,
@@ -25,7 +27,7 @@ pub struct Responder {
     /// if that is set.
     zones: Vec<Zone>,
     pub(crate) backend: Backend,
-    pub(crate) recursors: Recursors,
+    pub(crate) recursors: Arc<Recursors>,
     /// The responder with [`Backend::remote_reader`].
     remote: Option<Box<Self>>,
 }
@@ -44,26 +46,21 @@ impl Responder {
         zones: Vec<Zone>,
         mut backend: Backend,
     ) -> Self {
-        let remote = backend.remote_reader.take().map(|reader| {
-            let backend = Backend {
-                reader,
-                ..backend.clone()
-            };
-            Box::new(Self::new(
-                settings.clone(),
-                datacenter,
-                zones.clone(),
-                backend,
-            ))
-        });
-        Self {
-            remote,
-            recursors: Recursors::new(&settings, backend.warnings.clone()),
+        let remote_reader = backend.remote_reader.take();
+        let local = Self {
+            recursors: Arc::new(Recursors::new(&settings, backend.warnings.clone())),
             settings,
             datacenter: datacenter.to_string(),
             zones,
             backend,
-        }
+            remote: None,
+        };
+        let remote = remote_reader.map(|reader| {
+            let mut remote = local.clone();
+            remote.backend.reader = reader;
+            Box::new(remote)
+        });
+        Self { remote, ..local }
     }
 
     /// The responder for the queries from this address.

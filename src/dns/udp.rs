@@ -1,7 +1,7 @@
 //! DNS over UDP.
 
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -9,22 +9,19 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use hickory_proto::op::ResponseCode;
-use quorate_base::host::{Refused, propagate_panic};
+use quorate_base::host::{OldestFirst, Refused, lock, propagate_panic};
 use quorate_base::log::{debug, warn};
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::datagrams::{Datagrams, ReplyPath};
 use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport, request};
 
-/// Maximum number of queries that may wait on a cluster server or an upstream DNS server. Further
-/// queries get SERVFAIL, so that the client retries elsewhere.
-///
-/// The limit is estimated to be far more than the number of queries in one second. It should be
-/// reached only if no server responds.
-const WAITING_MAX: usize = 1_024;
+/// Maximum number of queries that may wait on a cluster server or an upstream DNS server. A further
+/// one ends the oldest with SERVFAIL, so queries that hang take no room from those that are answered.
+/// Upstream servers can fill only half of it.
+const WAITING_MAX: usize = 2 * super::recursors::IN_FLIGHT_MAX;
 /// Maximum number of tasks that read one socket. More would mostly wake each other.
 const READERS_MAX: usize = 4;
 /// Backoff after a failed receive, so that a persistent error doesn't cause a busy loop.
@@ -36,7 +33,8 @@ pub(super) fn readers(
     socket: Datagrams,
     responder: &Arc<ArcSwap<Responder>>,
 ) -> impl Iterator<Item = impl Future<Output = ()> + use<>> {
-    let (socket, slots) = (Arc::new(socket), Arc::new(Semaphore::new(WAITING_MAX)));
+    let socket = Arc::new(socket);
+    let slots = Arc::new(Mutex::new(OldestFirst::new(WAITING_MAX)));
     let threads = Handle::current().metrics().num_workers().min(READERS_MAX);
     (0..threads).map(move |_| {
         read(
@@ -49,7 +47,11 @@ pub(super) fn readers(
 
 /// Queries that need no waiting are answered inline. A task is spawned only if a query has to wait
 /// on a cluster server or an upstream DNS server.
-async fn read(socket: Arc<Datagrams>, slots: Arc<Semaphore>, responder: Arc<ArcSwap<Responder>>) {
+async fn read(
+    socket: Arc<Datagrams>,
+    slots: Arc<Mutex<OldestFirst>>,
+    responder: Arc<ArcSwap<Responder>>,
+) {
     let mut waiting = JoinSet::new();
     let mut failed = Refused::default();
     let mut buffer = vec![0; QUERY_BYTES_MAX];
@@ -88,21 +90,23 @@ async fn read(socket: Arc<Datagrams>, slots: Arc<Semaphore>, responder: Arc<ArcS
             send(&socket, &reply_path, answer).await;
             continue;
         }
-        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
-            send(
-                &socket,
-                &reply_path,
-                request::refusal(&question, ResponseCode::ServFail),
-            )
-            .await;
-            continue;
-        };
-        let socket = Arc::clone(&socket);
+        let (socket, has_to_end) = (Arc::clone(&socket), lock(&slots).add());
         waiting.spawn(async move {
-            send(&socket, &reply_path, answering.await).await;
-            drop(slot);
+            let answer = tokio::select! {
+                biased;
+                answer = answering => answer,
+                _ = has_to_end => failure(&question),
+            };
+            send(&socket, &reply_path, answer).await;
         });
     }
+}
+
+/// SERVFAIL with the question, without which a resolver would ignore it and wait.
+fn failure(question: &[u8]) -> Option<Vec<u8>> {
+    let mut answer = request::answer(&request::read(question).ok()?);
+    answer.metadata.response_code = ResponseCode::ServFail;
+    answer.to_vec().ok()
 }
 
 async fn send(socket: &Datagrams, reply_path: &ReplyPath, answer: Option<Vec<u8>>) {

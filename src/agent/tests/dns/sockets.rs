@@ -98,10 +98,70 @@ async fn slow_query_does_not_block_others() {
     assert_eq!(receive(&socket).await.answers.len(), 1);
 }
 
+/// More queries than may wait at once.
+const FLOOD: usize = 4_200;
+
+/// Sends a query, and returns its response. Those to earlier queries are skipped.
+async fn ask(socket: &UdpSocket, name: &str) -> Message {
+    socket.send(&question(name, RecordType::A)).await.unwrap();
+    loop {
+        let response = receive(socket).await;
+        if response.queries[0].name.to_string() == name {
+            return response;
+        }
+    }
+}
+
+/// A recursor that answers only for `good.example`, and gives the answer that it does not exist.
+async fn selective_recursor() -> SocketAddr {
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let addr = socket.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut buffer = [0; 512];
+        while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
+            let asked = Message::from_vec(&buffer[..length]).unwrap();
+            if asked.queries[0].name.to_string() == "good.example." {
+                let mut answer = quorate_dns::request::answer(&asked);
+                answer.metadata.response_code = ResponseCode::NXDomain;
+                socket
+                    .send_to(&answer.to_vec().unwrap(), client)
+                    .await
+                    .unwrap();
+            }
+        }
+    });
+    addr
+}
+
+#[tokio::test]
+async fn queries_that_are_never_answered_take_no_room_from_others() {
+    quorate_base::host::raise_descriptor_limit();
+    let recursor = selective_recursor().await;
+    let hcl = format!(r#"recursors = ["{recursor}"], dns_config {{ recursor_timeout = "1h" }}"#);
+    for domain in ["example", "node.consul"] {
+        let (addr, _stop, _serving) = serve(&hcl).await;
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        socket.connect(addr).await.unwrap();
+        let hung = question(&format!("{SILENT}.{domain}."), RecordType::A);
+        for _ in 0..FLOOD / 20 {
+            for _ in 0..20 {
+                socket.send(&hung).await.unwrap();
+            }
+            assert_eq!(ask(&socket, "n1.node.consul.").await.answers.len(), 1);
+            let outside = ask(&socket, "good.example.").await;
+            assert_eq!(outside.metadata.response_code, ResponseCode::NXDomain);
+        }
+    }
+}
+
 #[tokio::test]
 async fn oversized_tcp_query_closes_connection() {
     let (addr, ..) = serve("").await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
+    let mut longest = question("n1.node.consul.", RecordType::A);
+    longest.resize(4 << 10, 0);
+    tcp::write(&mut stream, &longest).await.unwrap();
+    tcp::read(&mut stream, 512).await.unwrap();
     let length = u16::try_from(QUERY_BYTES_MAX + 1).unwrap();
     stream.write_u16(length).await.unwrap();
     assert_eq!(stream.read(&mut [0; 1]).await.unwrap(), 0);
