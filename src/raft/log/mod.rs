@@ -33,8 +33,10 @@ mod writer_tests;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::{LogState, OptionalSend};
@@ -56,6 +58,10 @@ pub use error::LogError;
 /// sent alone. The limit is low enough for a slow peer to respond in time, and high enough that
 /// round trips do not hold back a fast peer.
 pub(super) const READ_BYTES_MAX: usize = 1024 * 1024;
+
+/// How long the record of a commit waits for the next entries, so that the writer's thread is woken
+/// once for both. A server that is killed meanwhile learns of that commit from the leader.
+const COMMIT_DELAY: Duration = Duration::from_millis(10);
 
 /// Receives the log's first failure.
 pub(super) type Failure = watch::Receiver<Option<String>>;
@@ -82,7 +88,28 @@ struct Shared {
     sync_times: SyncTimes,
     vote_times: SyncTimes,
     backlog: Backlog,
+    /// Whether a task waits to call [`Self::flush`].
+    is_flush_due: AtomicBool,
     _open: Open,
+}
+
+impl Shared {
+    /// Hands the records of commits to the disk, unless entries have taken them along.
+    fn flush(&self) {
+        self.is_flush_due.store(false, Ordering::Release);
+        if let (Some(disk), Ok(mut contents)) = (&self.disk, self.contents.lock())
+            && contents.pending_len() > 0
+        {
+            // The next append fails too, and reports it.
+            drop(disk.submit(&mut contents, None));
+        }
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.flush();
+    }
 }
 
 /// Where a log begins and ends.
@@ -147,6 +174,7 @@ impl LogStore {
             voted: watch::Sender::new(false),
             sync_times: sync_times.unwrap_or_default(),
             backlog: Backlog::default(),
+            is_flush_due: AtomicBool::new(false),
             _open: sender,
         });
         (Self { shared }, Closed { open, writer: None })
@@ -330,7 +358,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         };
         contents.write(Record::Action(Action::Commit(committed)))?;
-        self.submit(&mut contents, None)
+        if self.disk().is_none() {
+            return self.submit(&mut contents, None);
+        }
+        if !self.shared.is_flush_due.swap(true, Ordering::AcqRel) {
+            let shared = Arc::downgrade(&self.shared);
+            tokio::spawn(async move {
+                tokio::time::sleep(COMMIT_DELAY).await;
+                shared.upgrade().inspect(|shared| shared.flush());
+            });
+        }
+        Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {

@@ -39,12 +39,13 @@ impl Events {
 
     /// Waits for the first change since [`Self::mark`].
     pub(super) async fn next(&mut self) {
-        let had_committed = self.had_committed;
+        // Raft's status changes several times with each write, so it is watched no longer than needed.
+        let committed = self.raft.wait_for(|status| status.commit.is_some());
         // A closed channel means that the agent is stopping. Then only the timer wakes the loop.
         tokio::select! {
             Ok(()) = self.members.changed() => {}
             Ok(()) = self.evidence.changed() => {}
-            Ok(_) = self.raft.wait_for(|status| status.commit.is_some() != had_committed) => {}
+            Ok(_) = committed, if !self.had_committed => {}
             else => std::future::pending().await,
         }
     }
