@@ -52,4 +52,4 @@ pub use server::recover;
 pub use settings::Reloader;
 pub use settings::changed_files::loaded_files;
 pub use settings::outcome::{RELOAD_OUTCOME, RUNTIME_DIRECTORY};
-pub use tasks::runtime::as_client;
+pub use tasks::runtime::{as_client, runtime_builder};

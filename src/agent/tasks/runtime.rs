@@ -8,6 +8,20 @@ use std::sync::{Once, OnceLock};
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
 
+/// Each lookup of a host name blocks a thread, for half a minute if the name servers are down. With
+/// tokio's limit of 512 threads, the lookups of many checks would hold up all work on files. Threads
+/// start only when they are needed.
+const BLOCKING_THREADS_MAX: usize = 16_384;
+
+/// Prepares a runtime for agents.
+pub fn runtime_builder() -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder
+        .max_blocking_threads(BLOCKING_THREADS_MAX)
+        .enable_all();
+    builder
+}
+
 /// The runtime for users' requests. All agents of a process share it.
 ///
 /// It is the current runtime if that has a single thread, as in the simulation, or if no threads can
@@ -53,9 +67,9 @@ fn shared(runtime: &OnceLock<Option<Runtime>>, name: &str, threads: usize) -> Ha
         return current;
     }
     let runtime = runtime.get_or_init(|| {
-        let mut builder = Builder::new_multi_thread();
+        let mut builder = runtime_builder();
         builder.worker_threads(threads).thread_name(name);
-        builder.enable_all().build().ok()
+        builder.build().ok()
     });
     runtime.as_ref().map_or(current, |it| it.handle().clone())
 }
