@@ -15,7 +15,8 @@ use quorate_base::types::NodeId;
 use quorate_state::acl::Acls;
 use tokio::sync::Semaphore;
 
-/// How many logins may wait for another service at once. A login needs no token.
+/// How many logins may wait for the service of one auth method. A login needs no token. Each method
+/// has its own room, so that a service which hangs keeps out no login of another.
 const PENDING_MAX: usize = 256;
 
 /// Maximum size of a login's `Meta`, which is stored in the token's description.
@@ -25,12 +26,13 @@ const META_BYTES_MAX: usize = 4_096;
 const IDENTITY_CHARS_MAX: usize = 200;
 
 /// The verifier of each auth method, by the method's name. A verifier caches the issuer's keys.
-type Verifiers = HashMap<String, Cached>;
+type Verifiers = HashMap<String, Arc<Cached>>;
 
 #[derive(Debug)]
 struct Cached {
     modify_index: u64,
-    verifier: Arc<Verifier>,
+    verifier: Verifier,
+    pending: Semaphore,
 }
 
 /// A login whose proof is valid.
@@ -41,19 +43,9 @@ pub(super) struct Login {
 }
 
 /// The logins at the leader.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Logins {
     verifiers: Mutex<Verifiers>,
-    pending: Semaphore,
-}
-
-impl Default for Logins {
-    fn default() -> Self {
-        Self {
-            verifiers: Mutex::default(),
-            pending: Semaphore::new(PENDING_MAX),
-        }
-    }
 }
 
 impl Logins {
@@ -78,12 +70,13 @@ impl Logins {
             let text = format!("Meta is larger than {META_BYTES_MAX} bytes");
             return Err(NodeError::Invalid(text));
         }
-        let pending = self.pending.try_acquire();
-        let _pending = pending.map_err(|_full| overloaded("too many logins are in progress"))?;
-        let verifier = self
+        let cached = self
             .verifier(acls, object, method)
             .map_err(NodeError::Failed)?;
-        let claims = verifier
+        let pending = cached.pending.try_acquire();
+        let _pending = pending.map_err(|_full| overloaded("too many logins are in progress"))?;
+        let claims = cached
+            .verifier
             .verify(bearer.expose(), None)
             .await
             .map_err(|failure| {
@@ -118,24 +111,22 @@ impl Logins {
         acls: &Acls,
         object: &Object,
         method: &AuthMethod,
-    ) -> Result<Arc<Verifier>, String> {
+    ) -> Result<Arc<Cached>, String> {
         let mut verifiers = lock(&self.verifiers);
         verifiers.retain(|name, cached| {
             acls.get(Kind::AuthMethod, name)
                 .is_some_and(|method| method.modify_index == cached.modify_index)
         });
-        if let Some(Cached { verifier, .. }) = verifiers.get(&object.id) {
-            return Ok(Arc::clone(verifier));
+        if let Some(cached) = verifiers.get(&object.id) {
+            return Ok(Arc::clone(cached));
         }
-        let verifier = Arc::new(verifier_of(method)?);
-        verifiers.insert(
-            object.id.clone(),
-            Cached {
-                modify_index: object.modify_index,
-                verifier: Arc::clone(&verifier),
-            },
-        );
-        Ok(verifier)
+        let cached = Arc::new(Cached {
+            modify_index: object.modify_index,
+            verifier: verifier_of(method)?,
+            pending: Semaphore::new(PENDING_MAX),
+        });
+        verifiers.insert(object.id.clone(), Arc::clone(&cached));
+        Ok(cached)
     }
 }
 
@@ -271,4 +262,40 @@ pub(super) fn check_binding(acls: &Acls, rule: &BindingRule) -> Result<(), Strin
     };
     let checked = template.check_name(&sample.to_lowercase());
     checked.map_err(|why| invalid("BindName", &format!("{text:?} {why}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_api::ErrorKind;
+    use quorate_state::Import;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn logins_that_wait_for_one_method_leave_room_for_another() {
+        let mut import = Import::default();
+        for name in ["hung", "other"] {
+            let method = AuthMethod {
+                kind: "jwt".to_owned(),
+                config: r#"{"JWKSURL": "https://issuer.invalid"}"#.into(),
+                ..AuthMethod::default()
+            };
+            import.acl(Object::new(name, "", Body::AuthMethod(method)));
+        }
+        let (state, logins) = (import.finish(1).unwrap(), Logins::default());
+        let (object, method) = method_of(state.acls(), "hung").unwrap();
+        let hung = logins.verifier(state.acls(), object, method).unwrap();
+        hung.pending.forget_permits(PENDING_MAX);
+        // A malformed token is refused without asking its issuer.
+        let (bearer, meta) = ("malformed".into(), BTreeMap::new());
+        for (name, kind) in [
+            ("hung", ErrorKind::Overloaded),
+            ("other", ErrorKind::Denied),
+        ] {
+            let login = logins
+                .log_in(state.acls(), name, &bearer, &meta, "dc1", 0)
+                .await;
+            assert_eq!(login.err().unwrap().kind(), kind);
+        }
+    }
 }
