@@ -97,6 +97,17 @@ mod tests {
     }
 
     #[test]
+    fn document_may_reach_the_limits() {
+        parse::<Value>(&("[".repeat(32) + &"]".repeat(32))).unwrap();
+        // A list of 999 values, and copies of it, which need no parsing.
+        let list = format!("- &a [{}]\n", vec!["1"; 999].join(","));
+        let with_copies =
+            |count| parse::<serde::de::IgnoredAny>(&(list.clone() + &"- *a\n".repeat(count)));
+        with_copies(990).unwrap();
+        with_copies(1_000).unwrap_err();
+    }
+
+    #[test]
     fn invalid_or_oversized_document_is_rejected() {
         let deep = "[".repeat(DEPTH_MAX + 1) + &"]".repeat(DEPTH_MAX + 1);
         // Nine nested lists, each ten times the previous one.

@@ -3,6 +3,9 @@
 //! A cache miss goes to the servers. A background task then keeps the entry current with blocking
 //! reads. While that fails, the entry still answers, and reports its age, and the agent warns. If
 //! retrying cannot help, the entry is dropped.
+//!
+//! A server may have no room for the blocking read. The entry is then *unwatched*: each use asks a
+//! server whether it is still current, and it answers by itself only if no server does.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -34,6 +37,13 @@ const WAIT: Duration = Duration::from_mins(1);
 /// Delay before retrying a failed refresh.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// After about this long, an unwatched entry asks for room again. Two million of them then send
+/// 7,000 requests a second.
+const UNWATCHED_DELAY: Duration = Duration::from_mins(10);
+
+/// How long the use of an unwatched entry waits for a server. A resolver gives up after a few seconds.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Cached results, keyed by caller and read.
 #[derive(Debug, Default)]
 pub(super) struct Cache {
@@ -42,7 +52,7 @@ pub(super) struct Cache {
 
 #[derive(Debug)]
 struct Entry {
-    latest: watch::Receiver<Latest>,
+    latest: watch::Sender<Latest>,
     last_used: Instant,
     _refreshing: AbortOnDropHandle<()>,
 }
@@ -57,8 +67,16 @@ struct Latest {
 /// Why an entry is not being refreshed.
 #[derive(Debug, Clone)]
 struct Failure {
+    /// When the result was last known to be current.
     since: Instant,
     error: NodeError,
+}
+
+impl Latest {
+    fn is_unwatched(&self) -> bool {
+        let kind = self.failure.as_ref().map(|failure| failure.error.kind());
+        kind == Some(ErrorKind::Overloaded)
+    }
 }
 
 impl Entry {
@@ -79,7 +97,7 @@ impl Cache {
         if upstream.node.access().is_revoked(&upstream.caller) {
             return Ok((upstream.current(None).await?, None));
         }
-        let (mut latest, mut is_hit) = if let Some(latest) = self.get(&key) {
+        let (entry, mut is_hit) = if let Some(latest) = self.get(&key) {
             (latest, true)
         } else {
             let reading = upstream.current(None).await?;
@@ -87,6 +105,11 @@ impl Cache {
             self.trim(upstream.node.workers().memory());
             (latest, false)
         };
+        let is_unwatched = entry.borrow().is_unwatched();
+        let is_checked = is_unwatched && Box::pin(check(upstream, &entry)).await?;
+        is_hit &= !is_checked;
+        let mut latest = entry.subscribe();
+        drop(entry);
         if let Some(min) = options
             .min_index
             .filter(|min| latest.borrow().reading.index <= *min)
@@ -96,10 +119,11 @@ impl Cache {
                 |now: &Latest| now.reading.index > min && !Arc::ptr_eq(&now.reading.data, &seen);
             let began = Instant::now();
             // On a timeout, respond with the unchanged result.
-            let changed = timeout(options.wait, latest.wait_for(is_new)).await;
-            match changed.map(|changed| changed.is_ok()) {
+            let changing = latest.wait_for(|now| is_new(now) || now.is_unwatched());
+            let changed = timeout(options.wait, changing).await;
+            match changed.map(|changed| changed.is_ok_and(|now| !now.is_unwatched())) {
                 Ok(true) => is_hit = false,
-                // The entry was evicted, or its caller was refused.
+                // The entry is unwatched or was evicted, or its caller was refused.
                 Ok(false) => {
                     let wait = options.wait.saturating_sub(began.elapsed());
                     let next = Box::pin(upstream.next(min, wait, options.max_stale));
@@ -112,7 +136,7 @@ impl Cache {
             mut reading,
             failure,
         } = latest.borrow().clone();
-        let unsure_since = failure.map(|failure| failure.since);
+        let unsure_since = failure.map(|failure| failure.since).filter(|_| !is_checked);
         let mut age = unsure_since.map_or(Duration::ZERO, |since| since.elapsed());
         if !reading.known_leader {
             age += Duration::from_millis(reading.last_contact_ms);
@@ -124,7 +148,7 @@ impl Cache {
         Ok((reading, is_hit.then_some(age)))
     }
 
-    fn get(&self, key: &[u8]) -> Option<watch::Receiver<Latest>> {
+    fn get(&self, key: &[u8]) -> Option<watch::Sender<Latest>> {
         let mut entries = lock(&self.entries);
         let entry = entries.get_mut(key)?;
         entry.last_used = Instant::now();
@@ -136,16 +160,20 @@ impl Cache {
         key: SlotKey,
         upstream: &Upstream,
         reading: Reading,
-    ) -> watch::Receiver<Latest> {
+    ) -> watch::Sender<Latest> {
         let mut entries = lock(&self.entries);
         if let Some(entry) = entries.get(&key) {
             return entry.latest.clone();
         }
-        let (sender, latest) = watch::channel(Latest {
+        let latest = watch::Sender::new(Latest {
             reading,
             failure: None,
         });
-        let refreshing = tokio::spawn(refresh(Arc::downgrade(self), upstream.clone(), sender));
+        let refreshing = tokio::spawn(refresh(
+            Arc::downgrade(self),
+            upstream.clone(),
+            latest.clone(),
+        ));
         let entry = Entry {
             latest: latest.clone(),
             last_used: Instant::now(),
@@ -181,6 +209,7 @@ impl Cache {
     pub(super) fn warning(&self) -> Option<Warning> {
         let oldest = lock(&self.entries)
             .values()
+            .filter(|entry| !entry.latest.borrow().is_unwatched())
             .filter_map(|entry| entry.latest.borrow().failure.clone())
             .min_by_key(|failure| failure.since)?;
         Some(Warning::new(
@@ -212,6 +241,22 @@ fn is_final(error: &NodeError) -> bool {
     error.is_refusal() || matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Invalid)
 }
 
+/// Brings an unwatched entry up to date. Returns whether a server has answered in time.
+async fn check(upstream: &Upstream, latest: &watch::Sender<Latest>) -> Result<bool, NodeError> {
+    let reading = match timeout(CHECK_TIMEOUT, upstream.current(None)).await {
+        Ok(Ok(reading)) => reading,
+        Ok(Err(error)) if is_final(&error) => return Err(error),
+        Ok(Err(_)) | Err(_) => return Ok(false),
+    };
+    latest.send_modify(|latest| {
+        // Without a failure, a blocking read has got room meanwhile, and may have a newer result.
+        if let Some(failure) = &mut latest.failure {
+            (latest.reading, failure.since) = (reading, Instant::now());
+        }
+    });
+    Ok(true)
+}
+
 /// Keeps an entry current until it is idle.
 async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<Latest>) {
     let slot = upstream.slot();
@@ -238,22 +283,25 @@ async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<L
 /// Waits for an entry's next result, and records failures until then. `None` after a final error.
 async fn next_reading(upstream: &Upstream, latest: &watch::Sender<Latest>) -> Option<Reading> {
     let index = latest.borrow().reading.index;
-    let mut error = match upstream
-        .poll(&upstream.slot(), index, WAIT)
-        .0
-        .outcome()
-        .await
-    {
+    let mut error = match upstream.refresh(index, WAIT).await {
         Ok(polled) => {
             let unchanged = || Arc::clone(&latest.borrow().reading.data);
             return Some(polled.with(polled.data.clone().unwrap_or_else(unchanged)));
         }
         Err(error) => error,
     };
-    let since = Instant::now();
     let mut pause = RETRY_DELAY / 10;
     while !is_final(&error) {
-        latest.send_modify(|latest| latest.failure = Some(Failure { since, error }));
+        latest.send_modify(|latest| {
+            let since = latest
+                .failure
+                .as_ref()
+                .map_or_else(Instant::now, |old| old.since);
+            latest.failure = Some(Failure { since, error });
+        });
+        if latest.borrow().is_unwatched() {
+            pause = UNWATCHED_DELAY.mul_f64(rand::random_range(0.5..1.5));
+        }
         sleep(pause).await;
         pause = RETRY_DELAY;
         // A blocking read would not tell that the servers are back.

@@ -21,8 +21,10 @@ mod decoding;
 pub mod enrolment;
 pub mod filter;
 pub mod fleet;
+pub mod keys;
 pub mod limits;
 pub mod login;
+mod lookups;
 pub mod node;
 pub mod query;
 mod queue;
@@ -42,8 +44,9 @@ mod workers;
 pub use access::{
     AccessControl, Edit, Replication, ReplicationStatus, Resolution, enforce, rehearse,
 };
-pub use budget::allocate;
+pub use budget::{Reservation, allocate};
 pub use decoding::check_result_size;
+pub use lookups::RecentLookups;
 pub use node::{Consistency, Node, NodeError};
 pub use queue::{FairQueue, Turn};
 pub use quorate_base::acl::ApiCaller;

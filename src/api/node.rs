@@ -27,7 +27,7 @@ use super::audit::AgentChange;
 use super::backups::{self, Replaced, Replacement};
 use super::fleet::FleetOverview;
 use super::wan::Wan;
-use super::{AccessControl, ApiCaller, Outcome, Select, Workers, enrolment, limits};
+use super::{AccessControl, ApiCaller, Outcome, Reading, Select, Workers, enrolment, limits};
 
 /// Why a request failed. These messages are sent to API clients, so they match Consul's wording
 /// wherever Consul has the same error.
@@ -222,7 +222,19 @@ pub struct SavedSnapshot {
 }
 
 /// A snapshot's metadata and its archive, streamed from the server.
-pub type SnapshotDownload = (SavedSnapshot, BoxStream<'static, Result<Bytes, NodeError>>);
+pub type SnapshotDownload = (SavedSnapshot, Chunks);
+
+/// What a server produces only as fast as it is read.
+pub type Chunks = BoxStream<'static, Result<Bytes, NodeError>>;
+
+/// The keys below a prefix at one moment, as a JSON list that comes from `source`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct StreamedKeys<S> {
+    pub source: S,
+    pub reading: Reading<()>,
+    /// Whether ACLs hide something.
+    pub is_filtered: bool,
+}
 
 /// Statistics by section and name, as `quorate info` prints them.
 pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
@@ -295,6 +307,13 @@ pub trait Node: Send + Sync + 'static {
 
     /// Requests a snapshot of the state from a server.
     fn save_snapshot(&self, consistency: Consistency) -> Pending<'_, SnapshotDownload>;
+
+    /// Streams the keys below a prefix from a server; `None` if they are few enough for one read.
+    fn stream_keys(
+        &self,
+        prefix: String,
+        consistency: Consistency,
+    ) -> Pending<'_, Option<StreamedKeys<Chunks>>>;
 
     /// Counts the objects in this server's state machine by kind, such as nodes and services.
     /// Returns an empty list on a client agent.

@@ -17,7 +17,8 @@ use super::selection::Data;
 use super::upstream::Upstream;
 use super::wan::{FailedOver, Failover, Wan};
 use super::{
-    AccessControl, ApiCaller, Consistency, Node, NodeError, Reading, Resolution, Slots, Workers,
+    AccessControl, ApiCaller, Consistency, Node, NodeError, Reading, RecentLookups, Resolution,
+    Slots, Workers,
 };
 
 /// How to read.
@@ -40,6 +41,7 @@ pub struct Reader {
     caller: ApiCaller,
     node: Arc<dyn Node>,
     slots: Slots,
+    lookups: RecentLookups,
     cache: Arc<Cache>,
 }
 
@@ -54,6 +56,7 @@ impl Reader {
     pub fn new(node: Arc<dyn Node>) -> Self {
         Self {
             caller: ApiCaller::default(),
+            lookups: RecentLookups::new(node.workers().memory()),
             node,
             slots: Slots::default(),
             cache: Arc::default(),
@@ -144,6 +147,7 @@ impl Reader {
         let upstream = Upstream {
             node: Arc::clone(&self.node),
             slots: self.slots.clone(),
+            lookups: self.lookups.clone(),
             caller: self.caller(),
             selection: query.selection,
             consistency: options.consistency,

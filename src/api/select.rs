@@ -20,6 +20,14 @@ pub struct Select {
     pub known_index: Option<u64>,
 }
 
+impl Select {
+    /// Whether this is the blocking read that keeps a cached result current. Nobody waits for it, and
+    /// the cache can do without.
+    pub const fn is_refresh(&self) -> bool {
+        self.min_index.is_some() && self.known_index.is_some()
+    }
+}
+
 /// A result with its index and staleness.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Reading<D = Arc<Selected>> {

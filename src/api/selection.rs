@@ -277,14 +277,14 @@ impl Selection {
         self.is_key() || self.is_txn()
     }
 
-    /// Whether this is the plain lookup of one service, which DNS repeats all the time.
+    /// Whether this is the plain lookup of one service, or runs a prepared query, which DNS repeats all the time.
     pub fn is_lookup(&self) -> bool {
         let is_service = matches!(
             self.subject,
             Subject::Query(Query::Instances { service: Some(_) })
                 | Subject::WithoutOutputs(Query::Instances { service: Some(_) })
         );
-        is_service && self.is_unfiltered() && self.is_versioned()
+        (is_service || self.executes().is_some()) && self.is_unfiltered() && self.is_versioned()
     }
 
     /// Estimates the rows that [`Self::run`] visits, counting no further than about `limit`.
@@ -373,6 +373,14 @@ impl Selection {
                     })
                 })?)
             }
+            // Only if nothing can be hidden, because `is_filtered` would tell the tags of what is.
+            Subject::Query(Query::Instances { service })
+            | Subject::WithoutOutputs(Query::Instances { service })
+                if authorizer.is_none() =>
+            {
+                let has_tags = |service: &Service| self.criteria.accepts_tags(service);
+                Answer::Instances(state.instances_where(service.as_deref(), has_tags))
+            }
             Subject::Query(query) | Subject::WithoutOutputs(query) => {
                 state.answer_for(query, &view)
             }
@@ -460,10 +468,13 @@ impl Criteria {
         wanted.all(|(name, value)| node.info.meta.get(name) == Some(value))
     }
 
-    fn accepts(&self, instance: &Instance) -> bool {
-        let own = &instance.service.service.tags;
-        let has = |tag: &String| own.iter().any(|own| own.eq_ignore_ascii_case(tag));
+    fn accepts_tags(&self, service: &Service) -> bool {
+        let has = |tag: &String| service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag));
         self.tags.iter().all(has)
+    }
+
+    fn accepts(&self, instance: &Instance) -> bool {
+        self.accepts_tags(&instance.service.service)
             && self.accepts_node(&instance.node)
             && (!self.is_passing || instance.health() == Health::Passing)
     }

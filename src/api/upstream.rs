@@ -4,23 +4,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::select::mismatch;
 use super::sharing::Flight;
 use super::{
-    ApiCaller, Consistency, ErrorKind, Node, NodeError, Outcome, Reading, Select, Selection, Slot,
-    Slots,
+    ApiCaller, Consistency, ErrorKind, Node, NodeError, Outcome, Reading, RecentLookups, Select,
+    Selection, Slot, Slots,
 };
 
 /// The pause after a blocking read has failed, so that a persistent failure is no busy loop.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// While servers have no room for the read, the pause doubles up to this. The read then sees a change
+/// that much later.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// One read of one caller, which can be sent any number of times.
 #[derive(Clone)]
 pub(super) struct Upstream {
     pub(super) node: Arc<dyn Node>,
     pub(super) slots: Slots,
+    pub(super) lookups: RecentLookups,
     pub(super) caller: ApiCaller,
     pub(super) selection: Selection,
     pub(super) consistency: Consistency,
@@ -58,18 +62,36 @@ impl Upstream {
             self.node.select(&self.caller, select).await?
         } else {
             let slot = self.slot();
-            let send = || self.clone().send(Arc::clone(&slot), None, Duration::ZERO);
-            slot.batch(send).outcome().await?
+            let is_first = slot.latest().is_none();
+            let send = || {
+                self.clone()
+                    .send(Arc::clone(&slot), self.select(None, Duration::ZERO))
+            };
+            let reading = slot.batch(send).outcome().await?;
+            if is_first && self.selection.is_lookup() {
+                self.lookups.keep(&slot);
+            }
+            reading
         };
         let shown = reading.with(());
         Ok(shown.with(reading.data.ok_or_else(mismatch)?))
     }
 
     /// Joins or starts a blocking read. Also returns whether this call started it.
-    pub(super) fn poll(&self, slot: &Arc<Slot>, index: u64, wait: Duration) -> (Arc<Flight>, bool) {
-        slot.poll(index, || {
-            self.clone().send(Arc::clone(slot), Some(index), wait)
-        })
+    fn poll(&self, slot: &Arc<Slot>, index: u64, wait: Duration) -> (Arc<Flight>, bool) {
+        let select = || self.select(Some(index), wait);
+        slot.poll(index, || self.clone().send(Arc::clone(slot), select()))
+    }
+
+    /// Waits for a change of the cached result with this `index`. See [`Select::is_refresh`].
+    pub(super) async fn refresh(&self, index: u64, wait: Duration) -> Outcome {
+        let slot = self.slot();
+        let select = || Select {
+            known_index: Some(index),
+            ..self.select(Some(index), wait)
+        };
+        let send = || self.clone().send(Arc::clone(&slot), select());
+        slot.poll(index, send).0.outcome().await
     }
 
     /// Returns the result once it differs from the one at `index`, or after `wait`. Keeps waiting
@@ -81,6 +103,7 @@ impl Upstream {
         max_stale: Option<Duration>,
     ) -> Result<Reading, NodeError> {
         let (slot, deadline) = (self.slot(), Instant::now() + wait);
+        let mut pause = RETRY_PAUSE;
         loop {
             // Most keys have a single watcher. It saves a task by sending its own request.
             let (polling, is_own) = if self.selection.is_key() && Arc::strong_count(&slot) == 1 {
@@ -105,7 +128,11 @@ impl Upstream {
                     _ => break,
                 },
                 Ok(Err(error)) if is_temporary(&error) => {
-                    Box::pin(sleep(RETRY_PAUSE)).await;
+                    Box::pin(sleep_until(deadline.min(Instant::now() + pause))).await;
+                    pause = match error.kind() {
+                        ErrorKind::Overloaded => (pause * 2).min(RETRY_PAUSE_MAX),
+                        _ => RETRY_PAUSE,
+                    };
                     let current = Box::pin(self.current(max_stale)).await;
                     let is_final = match &current {
                         Ok(reading) => reading.index > index,
@@ -124,15 +151,14 @@ impl Upstream {
         Box::pin(self.current(max_stale)).await
     }
 
-    async fn send(self, slot: Arc<Slot>, min_index: Option<u64>, wait: Duration) -> Outcome {
+    async fn send(self, slot: Arc<Slot>, mut select: Select) -> Outcome {
         let is_versioned = self.selection.is_versioned();
         let known = slot
             .latest()
-            .filter(|_| is_versioned && min_index.is_none());
-        let select = Select {
-            known_index: known.as_ref().map(|(index, _)| *index),
-            ..self.select(min_index, wait)
-        };
+            .filter(|_| is_versioned && select.min_index.is_none());
+        if let Some((index, _)) = &known {
+            select.known_index = Some(*index);
+        }
         let mut reading = self.node.select(&self.caller, select).await?;
         reading.data = match reading.data {
             Some(data) if is_versioned => Some(slot.record(reading.index, data)),

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_base::host::{Host, Real, lock, run_blocking};
 use quorate_state::limits::budget::{Budget, Form};
 use quorate_state::limits::queue::FirstRequest;
-use quorate_state::limits::{CallerId, Rule, WAIT_MAX, WRITES_CAPACITY, queue_wait};
+use quorate_state::limits::{CallerId, REQUEST_BYTES, Rule, WAIT_MAX, WRITES_CAPACITY, queue_wait};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::budget::Reservation;
@@ -22,6 +22,8 @@ const MEDIUM_BYTES_MAX: usize = 16 << 20;
 pub const ROW_BYTES: usize = 256;
 /// The budget for large values is the agent's memory divided by this.
 const MEMORY_PER_BUDGET: usize = 4;
+/// The same for the blocking reads of other agents, and once more for the refreshes of their caches.
+const MEMORY_PER_WAITING_BUDGET: usize = 8;
 /// How often a request that waits for memory tries again.
 const MEMORY_POLL: Duration = Duration::from_millis(50);
 
@@ -43,6 +45,8 @@ struct Shared {
     /// Writes to other datacenters, which hang when those are cut off.
     remote_writes: FairQueue,
     budget: Arc<Mutex<Budget>>,
+    blocking_reads: Arc<Mutex<Budget>>,
+    refreshes: Arc<Mutex<Budget>>,
     refusals: Refusals,
     memory: usize,
 }
@@ -67,12 +71,15 @@ impl Workers {
     }
 
     fn new(cores: usize, memory: usize) -> Self {
+        let budget = |divisor| Arc::new(Mutex::new(Budget::new(memory / divisor)));
         let shared = Shared {
             medium_threads: FairQueue::new(cores.div_ceil(2), FirstRequest::Waits),
             large_threads: FairQueue::new(cores.div_ceil(4), FirstRequest::Waits),
             writes: FairQueue::new(WRITES_CAPACITY, FirstRequest::Starts),
             remote_writes: FairQueue::new(WRITES_CAPACITY, FirstRequest::Starts),
-            budget: Arc::new(Budget::new(memory / MEMORY_PER_BUDGET).into()),
+            budget: budget(MEMORY_PER_BUDGET),
+            blocking_reads: budget(MEMORY_PER_WAITING_BUDGET),
+            refreshes: budget(MEMORY_PER_WAITING_BUDGET),
             refusals: Refusals::default(),
             memory,
         };
@@ -237,6 +244,29 @@ impl Workers {
             )
         })?;
         Ok(Reservation { budget, held })
+    }
+
+    /// Counts a blocking read of another agent, whose request has this many `bytes`, until the
+    /// reservation is dropped. Caches have a budget of their own, because they would fill any.
+    ///
+    /// # Errors
+    /// [`overloaded`], if too many wait already.
+    pub fn reserve_wait(&self, bytes: usize, is_refresh: bool) -> Result<Reservation, NodeError> {
+        let budget = Arc::clone(if is_refresh {
+            &self.shared.refreshes
+        } else {
+            &self.shared.blocking_reads
+        });
+        // The frame, the decoded request and the key of its slot each hold a filter.
+        let bytes = REQUEST_BYTES + 3 * bytes;
+        let held = lock(&budget).reserve(self.caller, Form::Waiting, bytes, None);
+        let why = "too many blocking queries are waiting";
+        match held {
+            Some(held) => Ok(Reservation { budget, held }),
+            // The cache then asks when it is used, so the operator has nothing to do.
+            None if is_refresh => Err(refusals::error(Rule::Memory, why)),
+            None => Err(self.refusals().refuse(Rule::Memory, why)),
+        }
     }
 
     /// Runs `encode` on about this many `bytes`. A large result counts as held until its last clone

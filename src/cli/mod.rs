@@ -38,6 +38,7 @@ mod out;
 mod parse;
 mod preflight;
 mod process;
+mod progress;
 mod reload;
 mod rotation;
 mod rtt;

@@ -132,7 +132,7 @@ pub enum ConfigError {
         hint: String,
     },
     /// Too many settings.
-    #[error("{place}: more than {max} settings are given")]
+    #[error("{place}: more than {max} values are given; register some services through the API")]
     Many {
         /// The place where the limit was reached.
         place: String,

@@ -19,10 +19,10 @@ use super::report::Report;
 use super::settings::{self, Empty, Kind, Setting};
 use super::syntax::{Entry, Tree};
 
-/// Maximum number of values in all configuration files and flags combined. Values are merged one at
-/// a time, so an unlimited number could make loading slow. The limit is far higher than the number
-/// of known settings.
-const VALUES_MAX: usize = 4096;
+/// Maximum number of values in all configuration files and flags combined. A service is one value,
+/// and so is each element of a list. Values are merged one at a time, so an unlimited number could
+/// make loading slow.
+const VALUES_MAX: usize = 20_000;
 
 /// Maps singular block names to the list settings that they add to. For example, a `service` block
 /// is appended to `services`.
@@ -58,6 +58,10 @@ impl figment::Provider for Layer {
 /// layer, and later layers override earlier ones.
 pub(super) struct Layers<'r> {
     given: Vec<Layer>,
+    /// How many values files and flags have given.
+    count: usize,
+    /// Where the first value beyond [`VALUES_MAX`] is.
+    first_beyond: Option<Place>,
     report: &'r mut Report,
 }
 
@@ -65,14 +69,23 @@ impl<'r> Layers<'r> {
     pub(super) const fn new(report: &'r mut Report) -> Self {
         Self {
             given: Vec::new(),
+            count: 0,
+            first_beyond: None,
             report,
         }
     }
 
-    /// Returns the collected configuration values in merge order. Also returns the errors and
-    /// warnings found so far.
-    pub(super) fn finish(self) -> (Vec<Layer>, &'r mut Report) {
-        (self.given, self.report)
+    /// Returns the collected configuration values in merge order.
+    ///
+    /// # Errors
+    /// There are too many. Checking the others would only report the dropped ones as missing.
+    pub(super) fn finish(self) -> Result<Vec<Layer>, ConfigError> {
+        self.first_beyond.map_or(Ok(self.given), |place| {
+            Err(ConfigError::Many {
+                place: place.to_string(),
+                max: VALUES_MAX,
+            })
+        })
     }
 
     /// The errors and warnings so far.
@@ -185,19 +198,16 @@ impl<'r> Layers<'r> {
     }
 
     fn keep(&mut self, setting: &'static Setting, value: Value, place: Place) {
-        if self.given.len() == VALUES_MAX {
-            self.report.error(ConfigError::Many {
-                place: place.to_string(),
-                max: VALUES_MAX,
-            });
+        self.count += usize::from(place != Place::Default);
+        if self.count > VALUES_MAX {
+            self.first_beyond.get_or_insert(place);
+            return;
         }
-        if self.given.len() <= VALUES_MAX {
-            self.given.push(Layer {
-                setting,
-                value,
-                place,
-            });
-        }
+        self.given.push(Layer {
+            setting,
+            value,
+            place,
+        });
     }
 
     /// Adds the settings in a configuration block. `prefix` is the block's dotted path, and is

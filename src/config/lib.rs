@@ -250,8 +250,10 @@ impl Unchecked {
         let mut loaded_files = LoadedFiles::default();
         loaded_files.add(&paths);
         add_sources(given, &mut layers);
-        let (layers, _report) = layers.finish();
-        let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
+        let merged = layers
+            .finish()
+            .and_then(Merged::new)
+            .map_err(ConfigErrors::one)?;
         files::warn_of_skipped(&merged, &mut report);
         Ok(Self {
             merged,

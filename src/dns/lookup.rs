@@ -9,7 +9,7 @@ use futures_util::future::{BoxFuture, join_all};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{Name, Record, RecordType};
 use quorate_api::query::{self, Typed};
-use quorate_api::{Consistency, ErrorKind, Options, ReadResult, Reader, Resolution};
+use quorate_api::{Consistency, Criteria, ErrorKind, Options, ReadResult, Reader, Resolution};
 use quorate_base::acl::{Authorizer, Level, Resource};
 use quorate_base::log::debug;
 use quorate_base::types::duration;
@@ -24,7 +24,7 @@ use super::zone::Zone;
 /// The service name under which the cluster's servers are registered in the catalog.
 const SERVERS: &str = "consul";
 /// Maximum number of host names that are resolved for one response. Each may need a query to a
-/// recursor, and one response must not take more than a quarter of those that may be in flight.
+/// recursor, and one response must take only a small part of those that may be in flight.
 const HOSTS_MAX: usize = 64;
 /// Maximum length of a CNAME chain that is followed within the domain. Matches Consul.
 const CNAME_DEPTH_MAX: u8 = 3;
@@ -53,7 +53,7 @@ impl Responder {
     async fn authority(&self, question: &Question<'_>) -> Records {
         let lookup = query::instances(SERVERS.to_owned()).without_outputs();
         let answer = self.find(lookup).await.ok();
-        let servers: Vec<_> = answer.iter().flat_map(|it| self.served(it, None)).collect();
+        let servers: Vec<_> = answer.iter().flat_map(|it| self.served(it)).collect();
         let ttl = seconds(self.settings.node_ttl);
         let mut records = records::name_servers(&servers, &Question { ttl, ..*question });
         if question.kind == RecordType::SOA {
@@ -150,8 +150,12 @@ impl Responder {
             },
             Target::Service { name, tag } => {
                 let lookup = query::instances(name.clone()).without_outputs();
+                let lookup = lookup.with(Criteria {
+                    tags: tag.iter().cloned().collect(),
+                    ..Criteria::default()
+                });
                 let answer = self.find_in(reader, lookup).await?;
-                let served = self.served(&answer, tag.as_deref());
+                let served = self.served(&answer);
                 let ttl = records::ttl(&self.settings.service_ttl, name);
                 let Some(preference) = &self.backend.preference else {
                     return self.of_instances(served, ttl, question);
@@ -223,30 +227,24 @@ impl Responder {
         Ok(records::of_service(instances, &question))
     }
 
-    /// Selects the service instances for a DNS response: those that are healthy and match `tag`.
+    /// Selects the service instances for a DNS response: those that are healthy.
     /// Draws them one by one in random order, because a response often has room for only three.
     fn served<'a>(
         &self,
         answer: &'a ReadResult<Vec<Instance>>,
-        tag: Option<&str>,
     ) -> impl Iterator<Item = &'a Instance> {
         let mut left: Vec<&Instance> = answer.value().into_iter().flatten().collect();
         let only_passing = self.settings.only_passing;
-        let is_served = move |instance: &Instance, health| {
-            records::is_served(instance, health, tag, only_passing)
-        };
+        let is_served = move |health| records::is_served(health, only_passing);
         // A machine that is about to end is better than no answer.
-        let health = if left
-            .iter()
-            .any(|instance| is_served(instance, instance.health()))
-        {
+        let health = if left.iter().any(|instance| is_served(instance.health())) {
             Instance::health
         } else {
             records::health_without_drain
         };
         (0..left.len())
             .map(move |_| left.swap_remove(rand::random_range(..left.len())))
-            .filter(move |instance| is_served(instance, health(instance)))
+            .filter(move |instance| is_served(health(instance)))
     }
 
     const fn consistency(&self) -> Consistency {

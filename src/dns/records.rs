@@ -120,20 +120,13 @@ pub(super) fn health_without_drain(instance: &Instance) -> Health {
         .unwrap_or(Health::Passing)
 }
 
-/// Whether an instance of this `health` may be returned, and has the requested tag.
-pub(super) fn is_served(
-    instance: &Instance,
-    health: Health,
-    tag: Option<&str>,
-    only_passing: bool,
-) -> bool {
-    let is_healthy = match health {
+/// Whether an instance of this `health` may be returned.
+pub(super) const fn is_served(health: Health, only_passing: bool) -> bool {
+    match health {
         Health::Passing => true,
         Health::Warning => !only_passing,
         Health::Critical => false,
-    };
-    let mut tags = instance.service.service.tags.iter();
-    is_healthy && tag.is_none_or(|tag| tags.any(|own| own.eq_ignore_ascii_case(tag)))
+    }
 }
 
 /// The TTL for a service's records. An exact name match wins, then the longest matching wildcard

@@ -177,6 +177,15 @@ mod tests {
     }
 
     #[test]
+    fn keyring_holds_nine_keys() {
+        let ninth = keys(1, &[2, 3, 4, 5, 6, 7, 8]).changed(&KeyChange::Install(key(9)));
+        ninth
+            .unwrap()
+            .changed(&KeyChange::Install(key(10)))
+            .unwrap_err();
+    }
+
+    #[test]
     fn change_is_idempotent_and_never_removes_the_primary_key() {
         use KeyChange::{Install, Remove, Use};
         for (change, expected) in [

@@ -24,8 +24,8 @@ pub use client::{
     Access, AccessError, Client, ClientError, Got, Seen, Token, noting_acls, plain_http,
 };
 pub use json::agent::{
-    KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,
-    SelfConfigJson, SelfJson, VersionJson,
+    MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson, SelfConfigJson, SelfJson,
+    VersionJson,
 };
 pub use json::autopilot::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,

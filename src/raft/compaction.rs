@@ -6,6 +6,10 @@
 //! Entries differ in size by a factor of 100,000, so bytes count too. The log may hold one *budget*
 //! of bytes after the last snapshot, and one before it. The budget is the size of that snapshot: a
 //! longer log would take longer to replay or to send than a snapshot.
+//!
+//! A restore passes a whole backup through the log. Its upload causes no snapshot, which would only
+//! store it again. Its end causes one, after which the whole log goes, so that a start reads the
+//! restored state once.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,7 +43,11 @@ const THRESHOLDS_MAX: u64 = 8;
 
 /// The sizes of the entries that were applied since startup and are not purged yet.
 #[derive(Debug, Default)]
-pub(super) struct LogSizes(Mutex<VecDeque<Run>>);
+pub(super) struct LogSizes {
+    runs: Mutex<VecDeque<Run>>,
+    /// See [`Self::restored`].
+    restored: AtomicU64,
+}
 
 /// Consecutive entries of about [`MARK_BYTES`].
 #[derive(Debug)]
@@ -52,16 +60,29 @@ impl LogSizes {
     /// Counts an entry that is being applied.
     pub(super) fn record(&self, entry: &Entry) {
         let bytes = u64::try_from(encoded_len(entry)).unwrap_or(u64::MAX);
-        let (mut runs, last) = (lock(&self.0), entry.log_id.index());
+        let (mut runs, last) = (lock(&self.runs), entry.log_id.index());
         match runs.back_mut().filter(|run| run.bytes < MARK_BYTES) {
             Some(run) => (run.last, run.bytes) = (last, run.bytes.saturating_add(bytes)),
             None => runs.push_back(Run { last, bytes }),
         }
     }
 
+    /// Notes that the entry at `index` has ended the restore of a backup with this many `bytes`. A
+    /// small one is replayed as quickly as any other entries.
+    pub(super) fn record_restore(&self, index: u64, bytes: usize) {
+        if u64::try_from(bytes).is_ok_and(|bytes| bytes >= BUDGET_MIN) {
+            self.restored.store(index + 1, Ordering::Relaxed);
+        }
+    }
+
+    /// The index after the last large restore; 0 if there was none.
+    pub(super) fn restored(&self) -> u64 {
+        self.restored.load(Ordering::Relaxed)
+    }
+
     /// The bytes of the entries from index `start` on.
     fn since(&self, start: u64) -> u64 {
-        let runs = lock(&self.0);
+        let runs = lock(&self.runs);
         let later = runs.iter().rev().take_while(|run| run.last >= start);
         later.map(|run| run.bytes).sum()
     }
@@ -69,7 +90,7 @@ impl LogSizes {
     /// Returns the index from which the entries before `end` fit into `budget`, and forgets the
     /// earlier ones.
     fn trim(&self, end: u64, budget: u64) -> u64 {
-        let (mut runs, mut bytes) = (lock(&self.0), 0);
+        let (mut runs, mut bytes) = (lock(&self.runs), 0);
         let mut covered = runs.iter().rev().filter(|run| run.last < end);
         let too_old = covered.find(|run| {
             bytes += run.bytes;
@@ -125,13 +146,16 @@ impl Compaction {
                 self.purge(covered).await.ok()?;
             }
             let entries = count(applied.get()).saturating_sub(covered);
-            let budgets = self.published.log_sizes.since(covered) / self.budget();
+            let uploaded = u64::try_from(self.published.shared_state().upload_bytes());
+            let budget = self.budget().saturating_add(uploaded.unwrap_or(u64::MAX));
+            let budgets = self.published.log_sizes.since(covered) / budget;
+            let is_restored = self.published.log_sizes.restored() > covered;
             let is_due =
                 entries >= threshold && entries >= self.published.key_count() / KEYS_PER_ENTRY;
-            let is_overdue = entries / threshold >= THRESHOLDS_MAX || budgets > 0;
+            let is_overdue = entries / threshold >= THRESHOLDS_MAX || budgets > 0 || is_restored;
             // openraft ignores a snapshot request while it is already writing a snapshot. So
             // request again when that snapshot is done, or after another threshold or budget.
-            let round = Some((covered, entries / threshold, budgets));
+            let round = Some((covered, entries / threshold, budgets, is_restored));
             if triggered != round && (is_due || is_overdue) {
                 triggered = round;
                 raft.trigger().snapshot().await.ok()?;
@@ -148,7 +172,9 @@ impl Compaction {
     pub(super) async fn purge(&self, covered: u64) -> Result<(), Fatal<TypeConfig>> {
         let by_bytes = self.published.log_sizes.trim(covered, self.budget());
         let by_count = covered.saturating_sub(self.config.trailing_logs);
-        if let Some(last) = by_bytes.max(by_count).checked_sub(1) {
+        let by_restore = Some(self.published.log_sizes.restored()).filter(|end| *end <= covered);
+        let start = by_bytes.max(by_count).max(by_restore.unwrap_or_default());
+        if let Some(last) = start.checked_sub(1) {
             self.raft.trigger().purge_log(last).await?;
         }
         self.kept_from.fetch_max(by_bytes, Ordering::Relaxed);

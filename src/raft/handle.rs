@@ -471,6 +471,15 @@ impl Raft {
         }
     }
 
+    /// Waits until a snapshot holds the last large restore, so that a start need not replay it.
+    pub async fn restore_is_stored(&self) {
+        let restored = self.inner.published.log_sizes.restored();
+        let covered = |status: &Status| status.snapshot.map_or(0, |(index, _)| index + 1);
+        let mut watch = self.watch_status();
+        // If raft has stopped, there is nothing to wait for.
+        drop(watch.wait_for(|status| covered(status) >= restored).await);
+    }
+
     /// Triggers a snapshot, and waits until a snapshot covers every entry applied before this call.
     ///
     /// # Errors

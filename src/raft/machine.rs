@@ -197,6 +197,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 // Nobody has added what a restore brings.
                 let is_restore = self.state.restore_index() != restored;
                 let growth = if is_restore {
+                    let index = self.applied.map_or(0, |log_id| log_id.index());
+                    self.published
+                        .log_sizes
+                        .record_restore(index, self.state.bytes());
                     Growth::default()
                 } else {
                     self.state.sizes().since(before)

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use quorate_base::acl::Object;
 use quorate_base::types::{
-    AutopilotConfig, Check, Coordinate, Health, META_ON_CONSUL, Service, Session,
+    AutopilotConfig, Check, Coordinate, Health, META_ON_CONSUL, Service, Session, SessionId,
 };
 
 use super::catalog::lower;
 use super::session::locks::Lock;
-use super::{Changes, LockedEntry, NodeInfo, PreparedQuery, SERF_HEALTH, State};
+use super::{Changes, KvEntry, NodeInfo, PreparedQuery, SERF_HEALTH, State};
 
 /// The indexes at which a row was created and last modified.
 pub type RowIndexes = (u64, u64);
@@ -24,12 +24,14 @@ pub struct Import {
 }
 
 impl Import {
-    pub fn key(&mut self, row: &LockedEntry) {
-        self.state.kv.insert(&row.entry);
-        let (session, count) = (row.session, row.lock_index);
+    pub fn key(&mut self, entry: &KvEntry) {
+        self.state.kv.insert(entry);
+    }
+
+    /// Records who holds the lock of a key, and how often it was acquired.
+    pub fn lock(&mut self, key: &str, session: Option<SessionId>, count: u64) {
         if session.is_some() || count > 0 {
-            let lock = Lock { session, count };
-            self.state.tables.locks.set(&row.entry.key, lock);
+            self.state.tables.locks.set(key, Lock { session, count });
         }
     }
 

@@ -50,6 +50,7 @@ pub use counted::{memory_of, memory_up_to};
 pub use enrolment::EnrolmentCommand;
 pub use events::UserEvent;
 pub use import::{Import, RowIndexes};
+pub use kv::streamed::OnKey;
 pub use operator_limits::LimitsCommand;
 pub use prepared::{
     PreparedAnswer, PreparedCommand, PreparedFound, PreparedQuery, PreparedRead, PreparedRequest,

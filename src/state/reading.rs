@@ -94,6 +94,16 @@ impl State {
         entries.map(|entry| self.locked(entry)).collect()
     }
 
+    /// Like [`Self::locked_below`], but one by one.
+    pub fn keys_below<'a>(
+        &'a self,
+        prefix: &'a str,
+        view: &'a View<'_>,
+    ) -> impl Iterator<Item = LockedEntry> {
+        let rows = self.kv.shown(prefix, view);
+        rows.map(|row| self.locked(row.entry()))
+    }
+
     pub(super) fn locked(&self, entry: KvEntry) -> LockedEntry {
         let lock = self.tables.locks.get(&entry.key);
         LockedEntry {
@@ -138,6 +148,15 @@ impl State {
 
     /// The instances of `service`, or of all services if `service` is `None`.
     pub(super) fn instances(&self, service: Option<&str>) -> Vec<Instance> {
+        self.instances_where(service, |_| true)
+    }
+
+    /// Like [`Self::instances`], but collects nodes and checks only for those that `keep` accepts.
+    pub fn instances_where(
+        &self,
+        service: Option<&str>,
+        keep: impl Fn(&Service) -> bool,
+    ) -> Vec<Instance> {
         let service = service.map(lower);
         let instance_keys: Vec<(&Key, &Key)> = if let Some(name) = &service {
             self.tables.catalog.instance_keys(name.as_str()).collect()
@@ -146,10 +165,11 @@ impl State {
             all.map(|(_, node, id)| (node, id)).collect()
         };
         let mut nodes: BTreeMap<&Key, NodeWithChecks> = BTreeMap::new();
-        let mut instances = Vec::with_capacity(instance_keys.len());
+        let mut instances = Vec::new();
         for (node, id) in instance_keys {
             let catalog = &self.tables.catalog;
-            let Some(service) = catalog.service(node, id.as_str()) else {
+            let service = catalog.service(node, id.as_str());
+            let Some(service) = service.filter(|entry| keep(&entry.service)) else {
                 continue;
             };
             if !nodes.contains_key(node) {

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::codec::{DecodeError, Layout, read_value};
-use super::{Answer, Applied, Changes, NodeEntry, Query, Removals, State, Tables};
+use super::codec::{DecodeError, Layout, Section, read_value};
+use super::{Answer, Applied, Changes, Kv, NodeEntry, OnKey, Query, Removals, State, Tables};
 
 /// The magic bytes at the start of a backup of the state. They are followed by the format version,
 /// as one digit.
@@ -86,11 +86,44 @@ impl io::Read for Chunks {
     }
 }
 
+/// Reads the header of a backup, and returns the layout of what follows.
+fn read_header(from: &mut impl BufRead) -> Result<Layout, DecodeError> {
+    let layout = match read_value::<([u8; 7], u8)>(from) {
+        Ok((MAGIC, digit)) => Layout::of(Layout::BACKUPS, digit.wrapping_sub(b'0').into()),
+        Err(error @ DecodeError::Io(_)) => return Err(error),
+        _ => None,
+    };
+    layout.ok_or(DecodeError::Foreign)
+}
+
 impl State {
     /// Writes the state as a backup, in many small pieces. Omits the removed servers, the limits and
     /// the cluster version, because those are specific to this cluster. Also omits the contacts of
     /// enrolled nodes and the links between node CAs, which the leader records again.
     pub fn export(&self, to: &mut impl Write) -> io::Result<()> {
+        Layout::Tagged.write(&self.begin_export(to)?, to)
+    }
+
+    /// Like [`Self::export`], for the result of [`Self::import_without_keys`]. `keys` has to pass
+    /// `count` keys to its argument.
+    pub fn export_with_keys(
+        &self,
+        count: usize,
+        keys: impl FnOnce(&mut OnKey<'_>) -> io::Result<()>,
+        to: &mut impl Write,
+    ) -> io::Result<()> {
+        let (state, mut keys) = (self.begin_export(to)?, Some(keys));
+        for section in Layout::Tagged.write_head(&state, to)? {
+            match keys.take_if(|_| section == Section::Kv) {
+                Some(keys) => state.kv.write_with_rows(count, keys, to)?,
+                None => section.write(&state, to)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the header of a backup, and returns the state that follows it.
+    fn begin_export(&self, to: &mut impl Write) -> io::Result<Self> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
         state.limits = super::operator_limits::Limits::default();
@@ -100,7 +133,7 @@ impl State {
         state.acls.lineage = super::acl::Lineage::default();
         to.write_all(&MAGIC)?;
         write!(to, "{}", Layout::BACKUP_VERSION)?;
-        Layout::Tagged.write(&state, to)
+        Ok(state)
     }
 
     /// The state without coordinates and events, which change even while nobody uses the cluster, and
@@ -123,12 +156,23 @@ impl State {
 
     /// Reads what [`Self::export`] wrote, and nothing after it.
     pub fn import(from: &mut impl BufRead) -> Result<Self, DecodeError> {
-        let layout = match read_value::<([u8; 7], u8)>(from) {
-            Ok((MAGIC, digit)) => Layout::of(Layout::BACKUPS, digit.wrapping_sub(b'0').into()),
-            Err(error @ DecodeError::Io(_)) => return Err(error),
-            _ => None,
-        };
-        let state = layout.ok_or(DecodeError::Foreign)?.read(from)?;
+        let state = read_header(from)?.read(from)?;
+        state.check_index().map_err(DecodeError::Invalid)?;
+        Ok(state)
+    }
+
+    /// Like [`Self::import`], but passes the keys to `on_key` instead of holding them.
+    pub fn import_without_keys(
+        from: &mut impl BufRead,
+        on_key: &mut OnKey<'_>,
+    ) -> Result<Self, DecodeError> {
+        let mut state = Self::default();
+        for section in read_header(from)?.read_head(from)? {
+            match section {
+                Section::Kv => state.kv = Kv::read_without_rows(from, on_key)?,
+                other => other.read(&mut state, from)?,
+            }
+        }
         state.check_index().map_err(DecodeError::Invalid)?;
         Ok(state)
     }
@@ -212,6 +256,17 @@ impl State {
     /// The index of the last restore; 0 if there was none.
     pub const fn restore_index(&self) -> u64 {
         self.tables.restores.index
+    }
+
+    /// The bytes of the backup that is being uploaded; 0 if there is none.
+    pub fn upload_bytes(&self) -> usize {
+        let chunks = self
+            .tables
+            .restores
+            .upload
+            .iter()
+            .flat_map(|upload| &upload.chunks);
+        chunks.map(Bytes::len).sum()
     }
 
     /// Applies one step of restoring a backup. A restore spans several log entries, which all carry

@@ -156,6 +156,7 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
     let bind = config.server_bind();
     let mut limits = Limits::default();
     limits.connections = base.host.connections_max();
+    limits.follow_memory(base.host.memory());
     limits.drain = config.leave_drain_time;
     let identity = base.identity.clone();
     let listener = Listener::bind(&*base.host, bind, identity, limits)?;

@@ -17,6 +17,7 @@ use quorate_api::audit::AgentChange;
 use quorate_api::enrolment::Operation;
 use quorate_api::fleet::{FleetOverview, NodeCount};
 use quorate_api::node::Pending;
+use quorate_api::node::{Chunks, StreamedKeys};
 use quorate_api::wan::Wan;
 use quorate_api::{
     AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Workers, backups,
@@ -405,6 +406,15 @@ impl Node for AgentNode {
 
     fn save_snapshot(&self, consistency: Consistency) -> Pending<'_, SnapshotDownload> {
         snapshot::save(Arc::clone(&self.components), self.caller(), consistency).boxed()
+    }
+
+    fn stream_keys(
+        &self,
+        prefix: String,
+        consistency: Consistency,
+    ) -> Pending<'_, Option<StreamedKeys<Chunks>>> {
+        let components = Arc::clone(&self.components);
+        snapshot::stream_keys(components, self.caller(), prefix, consistency).boxed()
     }
 
     fn state_counts(&self) -> Vec<(&'static str, usize)> {

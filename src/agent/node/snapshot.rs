@@ -1,5 +1,5 @@
-//! Streams a snapshot from a server to an HTTP client. Chunks are fetched only as fast as the
-//! client reads them.
+//! Streams a snapshot, or many keys, from a server to an HTTP client. Chunks are fetched only as fast
+//! as the client reads them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use quorate_api::ApiCaller;
+use quorate_api::node::{Chunks, Read, StreamedKeys};
+use quorate_api::{ApiCaller, ErrorKind};
 use quorate_base::types::chain;
 use quorate_http::{Consistency, NodeError, SnapshotDownload};
 use quorate_server::protocol::call;
 use quorate_server::protocol::wan::Part;
+use quorate_state::Query;
 
 use crate::components::Components;
 
@@ -29,6 +31,43 @@ pub(crate) async fn save(
         .router
         .ask_for(caller.clone(), call::save_snapshot(consistency))
         .await?;
+    Ok((saved, download(components, caller, server, id).await?))
+}
+
+/// Asks a server for the keys below a prefix; `None` if an ordinary read has to fetch them.
+pub(crate) async fn stream_keys(
+    components: Arc<Components>,
+    caller: ApiCaller,
+    prefix: String,
+    consistency: Consistency,
+) -> Result<Option<StreamedKeys<Chunks>>, NodeError> {
+    let call = call::stream_keys(Read {
+        query: Query::Tree { prefix },
+        consistency,
+        min_index: None,
+        wait: Duration::ZERO,
+    });
+    let offered = match components.router.ask_for(caller.clone(), call).await {
+        Err(error) if error.kind() == ErrorKind::TooOld => None,
+        offered => offered?,
+    };
+    let Some(offered) = offered else {
+        return Ok(None);
+    };
+    let (server, id) = offered.source;
+    Ok(Some(StreamedKeys {
+        source: download(components, caller, server, id).await?,
+        reading: offered.reading,
+        is_filtered: offered.is_filtered,
+    }))
+}
+
+async fn download(
+    components: Arc<Components>,
+    caller: ApiCaller,
+    server: SocketAddr,
+    id: u64,
+) -> Result<Chunks, NodeError> {
     // Fetch the first chunk before the HTTP response starts, while an error message can still be
     // returned to the client.
     let first = fetch(&components, &caller, server, id).await?;
@@ -39,7 +78,7 @@ pub(crate) async fn save(
             Ok((!chunk.is_empty()).then_some((chunk, (components, caller))))
         },
     );
-    Ok((saved, stream::iter([Ok(first)]).chain(rest).boxed()))
+    Ok(stream::iter([Ok(first)]).chain(rest).boxed())
 }
 
 async fn fetch(
@@ -65,7 +104,7 @@ async fn fetch(
         );
     }
     let fetched = call
-        .send(components.router.pool(), server, CHUNK_TIMEOUT)
+        .send(components.router.bulk(), server, CHUNK_TIMEOUT)
         .await;
-    fetched.map_err(|error| NodeError::Failed(format!("snapshot from {server}: {}", chain(&error))))
+    fetched.map_err(|error| NodeError::Failed(format!("download from {server}: {}", chain(&error))))
 }

@@ -256,6 +256,11 @@ impl Router {
         &self.pool
     }
 
+    /// The connections for large responses.
+    pub(crate) const fn bulk(&self) -> &Pool {
+        &self.bulk
+    }
+
     /// Whether this agent is a server that is shutting down, so that requests should go to another
     /// server.
     pub(crate) fn is_stopping(&self) -> bool {
@@ -350,6 +355,8 @@ impl Router {
             Attempt::Answer(_) | Attempt::Fatal(NodeError::Invalid(_)) => true,
             Attempt::Fatal(error) => {
                 error.is_refusal()
+                    // The caches of a large fleet fill every server, so moving on would never end.
+                    || (request.is_refresh() && error.is_limit())
                     || matches!(
                         error.kind(),
                         ErrorKind::QuotaExceeded | ErrorKind::RateLimited

@@ -50,7 +50,7 @@ impl Parser {
     }
 
     fn one(&mut self, depth: usize) -> Result<Expression, FilterError> {
-        if depth >= DEPTH_MAX {
+        if depth > DEPTH_MAX {
             return Err(FilterError::Deep);
         }
         if self.take_keyword("not") {

@@ -53,7 +53,7 @@ pub use quorate_providers::Environment;
 pub use real::{Real, boot_id, host_name, interface_of, ipv6_loopback_for};
 pub use regular::open_regular;
 pub use sockets::listening_sockets;
-pub use stream::{Counter, Hashed, chunked};
+pub use stream::{Allowance, Counter, Hashed, chunked};
 pub use sync_times::SyncTimes;
 pub use timer::every;
 pub use whole_file::{create_file, replace_file};

@@ -1,5 +1,6 @@
 //! Adapters for streams that are too large to hold in memory.
 
+use std::cell::Cell;
 use std::io::{self, Read, Write};
 
 use bytes::Bytes;
@@ -56,6 +57,48 @@ impl Write for Counter {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+/// How many bytes may be read before the next [`Self::renew`]. It bounds what a parser holds in memory
+/// between two items of a stream of any length.
+#[derive(Debug)]
+pub struct Allowance {
+    bytes: usize,
+    left: Cell<usize>,
+}
+
+impl Allowance {
+    pub const fn new(bytes: usize) -> Self {
+        let left = Cell::new(bytes);
+        Self { bytes, left }
+    }
+
+    pub fn renew(&self) {
+        self.left.set(self.bytes);
+    }
+
+    pub fn is_spent(&self) -> bool {
+        self.left.get() == 0
+    }
+
+    /// Returns a reader that fails once the allowance is spent.
+    pub fn limit<R: Read>(&self, from: R) -> impl Read + use<'_, R> {
+        Limited(from, self)
+    }
+}
+
+struct Limited<'a, R>(R, &'a Allowance);
+
+impl<R: Read> Read for Limited<'_, R> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        let Self(from, allowance) = self;
+        if allowance.is_spent() {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        let count = from.read(buf)?;
+        allowance.left.update(|left| left.saturating_sub(count));
+        Ok(count)
     }
 }
 

@@ -2,7 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_http::{Client, LockedKvJson};
+use quorate_api::keys::LockedKvJson;
+use quorate_http::Client;
 use serde::de::DeserializeOwned;
 
 use super::{PATH, missing_key, one_key};

@@ -4,9 +4,11 @@
 //! `/app/mode` as `app/mode`.
 
 mod delete;
+mod entries;
+mod export;
 mod get;
+mod import;
 mod put;
-mod transfer;
 
 use std::fs::File;
 use std::io::Read;
@@ -20,8 +22,8 @@ pub(super) enum Kv {
     Get(get::Get),
     Put(put::Put),
     Delete(delete::Delete),
-    Export(transfer::Export),
-    Import(transfer::Import),
+    Export(export::Export),
+    Import(import::Import),
 }
 
 impl Kv {

@@ -1,15 +1,21 @@
 //! `snapshot inspect`: summarizes a snapshot file. It needs no agent, and never prints KV values.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use quorate_api::archive::Archive;
 use quorate_base::acl::Kind;
-use quorate_state::{Answer, ChecksOf, PreparedRead, Query, SessionsOf, State};
+use quorate_base::host::run_blocking;
+use quorate_base::types::encoded_len;
+use quorate_http::archive::load_without_keys;
+use quorate_state::{Answer, ChecksOf, KvEntry, PreparedRead, Query, SessionsOf, State};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::format::Format;
+use crate::cli::progress::reporting;
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
 
@@ -51,9 +57,34 @@ impl Inspect {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let compressed = super::fetch(super::only(&self.files)?, None, &self.keys, world).await?;
         let invalid = |error| Failure::new(format!("Error reading snapshot: {error}"));
-        let Archive { meta, state } = quorate_http::archive::load(compressed).map_err(invalid)?;
+        // A duplicate shares the position in the file, and so shows how much was read.
+        let file = compressed.get_ref().try_clone().ok();
+        let progress = |time: Duration| {
+            let position = file.as_ref().and_then(super::position);
+            let part =
+                position.map(|(read, all)| format!(": read {} of {} MiB", read >> 20, all >> 20));
+            format!(
+                "Verifying for {} s{}",
+                time.as_secs(),
+                part.unwrap_or_default()
+            )
+        };
+        let (mut types, mut prefixes) = (Tally::default(), self.by_prefix());
+        let reading = run_blocking(move || {
+            let archive = load_without_keys(compressed, usize::MAX, &mut |entry| {
+                types.add("KVS", [&entry]);
+                if let Some(prefixes) = &mut prefixes {
+                    prefixes.add(&entry);
+                }
+                Ok(())
+            })?;
+            Ok((archive, types, prefixes.map(|prefixes| prefixes.tally)))
+        });
+        let read = reporting(&mut world.out, reading, progress).await;
+        let read = read.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::Interrupted)));
+        let (Archive { meta, state }, mut types, keys) = read.map_err(invalid)?;
         let (state, report) = state;
-        let (types, keys) = (by_type(&state), self.by_prefix(&state));
+        add_types(&state, &mut types);
         if self.format.is_json() {
             let mut shown = json!({
                 "Meta": meta, "Stats": types.json(), "TotalSize": types.total(),
@@ -86,30 +117,36 @@ impl Inspect {
         Ok(())
     }
 
-    fn by_prefix(&self, state: &State) -> Option<Tally> {
-        if !self.kvdetails && self.kvdepth.is_none() && self.kvfilter.is_none() {
-            return None;
-        }
-        let prefix = self.kvfilter.clone().unwrap_or_default();
-        let (_, Answer::Entries(entries)) = state.query(&Query::KvList { prefix }) else {
-            return None;
-        };
-        let mut tally = Tally::default();
-        for entry in &entries {
-            let segments = entry.key.split('/').take(self.kvdepth.unwrap_or(2));
-            tally.add(&segments.collect::<Vec<_>>().join("/"), [entry]);
-        }
-        Some(tally)
+    fn by_prefix(&self) -> Option<Prefixes> {
+        let is_wanted = self.kvdetails || self.kvdepth.is_some() || self.kvfilter.is_some();
+        is_wanted.then(|| Prefixes {
+            filter: self.kvfilter.clone().unwrap_or_default(),
+            depth: self.kvdepth.unwrap_or(2),
+            tally: Tally::default(),
+        })
     }
 }
 
-/// Counts the snapshot's entries by type. The type names match Consul's, so nodes, services and
+/// Counts the keys that begin with `filter` by their first `depth` segments.
+struct Prefixes {
+    filter: String,
+    depth: usize,
+    tally: Tally,
+}
+
+impl Prefixes {
+    fn add(&mut self, entry: &KvEntry) {
+        if entry.key.starts_with(&self.filter) {
+            let segments: Vec<_> = entry.key.split('/').take(self.depth).collect();
+            self.tally.add(&segments.join("/"), [entry]);
+        }
+    }
+}
+
+/// Counts all entries except keys by type. The type names match Consul's, so nodes, services and
 /// checks all count as `Register`.
-fn by_type(state: &State) -> Tally {
-    let mut tally = Tally::default();
-    let prefix = String::new();
+fn add_types(state: &State, tally: &mut Tally) {
     for query in [
-        Query::KvList { prefix },
         Query::Nodes,
         Query::Instances { service: None },
         Query::Checks(ChecksOf::State(None)),
@@ -118,7 +155,6 @@ fn by_type(state: &State) -> Tally {
         Query::Autopilot,
     ] {
         match state.query(&query).1 {
-            Answer::Entries(all) => tally.add("KVS", all),
             Answer::Nodes(all) => tally.add("Register", all),
             Answer::Instances(all) => tally.add("Register", all.iter().map(|it| &it.service)),
             Answer::Checks(all) => tally.add("Register", all.iter().map(|it| &it.check)),
@@ -143,7 +179,6 @@ fn by_type(state: &State) -> Tally {
     }
     let prepared = state.read_prepared(&PreparedRead::List);
     tally.add("PreparedQuery", prepared.unwrap_or_default().queries);
-    tally
 }
 
 impl Tally {
@@ -151,7 +186,7 @@ impl Tally {
         for entry in entries {
             let (count, bytes) = self.0.entry(name.to_owned()).or_default();
             *count += 1;
-            *bytes += postcard::to_allocvec(&entry).map_or(0, |encoded| encoded.len());
+            *bytes += encoded_len(&entry);
         }
     }
 

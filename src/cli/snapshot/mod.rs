@@ -8,19 +8,14 @@ mod stored;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Seek as _};
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
-
 use super::connect::{AgentOptions, ServerOptions};
+use super::progress::{PROGRESS_INTERVAL, reporting};
 use super::{Failure, World};
 
 /// How much of a file is read, and uploaded, at a time. Large enough to make system calls cheap.
 const BUFFER_BYTES: usize = 256 * 1024;
-
-/// How often a restore reports its progress. Most restores end before the first report.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Snapshot {
@@ -79,16 +74,8 @@ impl Restore {
         params.extend(self.acls.then_some(("acls", "")));
         // A duplicate shares the position in the file, and so shows how much was uploaded.
         let file = compressed.get_ref().try_clone().ok();
-        let mut sent = pin!(client.stream("/v1/snapshot", &params, Some(compressed)));
-        let started = Instant::now();
-        let answer = loop {
-            match timeout(PROGRESS_INTERVAL, &mut sent).await {
-                Ok(answer) => break answer,
-                Err(_elapsed) => world
-                    .out
-                    .problem(progress(file.as_ref(), started.elapsed())),
-            }
-        };
+        let sent = client.stream("/v1/snapshot", &params, Some(compressed));
+        let answer = reporting(&mut world.out, sent, |time| progress(file.as_ref(), time)).await;
         let mut answer = answer.map_err(Failure::context("Error restoring snapshot"))?;
         let mut report = Vec::new();
         // The restore has succeeded, even if the report is cut off.
@@ -117,15 +104,19 @@ async fn own_datacenter(client: &quorate_http::Client) -> Result<String, Failure
 
 /// Says how far a restore has come. The position in a pipe is unknown.
 fn progress(file: Option<&File>, elapsed: Duration) -> String {
-    let position = |mut file: &File| Some((file.stream_position().ok()?, file.metadata().ok()?));
     let stage = match file.and_then(position) {
-        Some((sent, all)) if sent < all.len() => {
-            format!("uploaded {} of {} MiB", sent >> 20, all.len() >> 20)
+        Some((sent, all)) if sent < all => {
+            format!("uploaded {} of {} MiB", sent >> 20, all >> 20)
         }
         Some(_) => "uploaded; the agent verifies the snapshot and sends it to the servers".into(),
         None => "uploading and restoring".into(),
     };
     format!("Restoring for {} s: {stage}", elapsed.as_secs())
+}
+
+/// How many bytes of a file have been read, and how many it has.
+fn position(mut file: &File) -> Option<(u64, u64)> {
+    Some((file.stream_position().ok()?, file.metadata().ok()?.len()))
 }
 
 /// The FILE argument. Fails unless exactly one was given.

@@ -66,6 +66,21 @@ async fn import_accepts_any_case_null_and_line_breaks() {
 }
 
 #[tokio::test]
+async fn import_writes_nothing_after_a_mistake_and_stops_at_a_refused_key() {
+    let agent = DevAgent::with(&["--hcl=limits { kv_max_value_size = 3 }"]).await;
+    let entries = |last: &str| {
+        format!(r#"[{{"key": "a"}}, {{"key": "b", "value": "{last}"}}, {{"key": "c"}}]"#)
+    };
+    let damaged = run(&agent, &["kv", "import", &entries("?")]).await;
+    assert!(damaged.stderr.contains("key b is no base64"), "{damaged:?}");
+    assert!(agent.keys().await.is_empty());
+    let refused = run(&agent, &["kv", "import", &entries("bG9uZw==")]).await;
+    assert!(refused.stderr.contains("for key b"), "{refused:?}");
+    assert_eq!(refused.stdout, "Imported: a\n");
+    assert_eq!(agent.keys().await.len(), 1);
+}
+
+#[tokio::test]
 async fn event_needs_a_name_and_a_watch_a_type() {
     let agent = DevAgent::start().await;
     let fired = run(&agent, &["event", "-name=deploy", "now"]).await;

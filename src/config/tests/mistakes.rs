@@ -390,12 +390,25 @@ fn unreadable_file_does_not_stop_validation() {
 }
 
 #[test]
-fn too_many_values_are_rejected() {
-    let many = "\"a\", ".repeat(5000);
-    let told = mistakes(&[DATA, &format!("--hcl=retry_join = [{many}]")]);
+fn file_may_have_one_mebibyte() {
+    for (len, is_refused) in [(1 << 20, false), ((1 << 20) + 1, true)] {
+        let files = Files::new(&[("spaces.hcl", &" ".repeat(len))]);
+        let told = mistakes(&[DATA, &files.flag("spaces.hcl"), "--bind=x"]);
+        assert_eq!(told[0].contains("is larger than"), is_refused, "{told:?}");
+    }
+}
+
+#[test]
+fn values_beyond_the_limit_are_the_only_mistake() {
+    let with = |count| {
+        let many = format!("--hcl=recursors = [{}]", "\"192.0.2.1\", ".repeat(count));
+        mistakes(&[&many, "--node=a b"])
+    };
+    assert!(with(19_999).iter().any(|told| told.contains("data_dir")));
+    let told = with(20_000);
     assert_eq!(told.len(), 1, "{told:?}");
     assert!(
-        told[0].ends_with("more than 4096 settings are given"),
+        told[0].contains("more than 20000 values are given"),
         "{told:?}"
     );
 }

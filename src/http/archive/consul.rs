@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_base::acl::Kind;
 use quorate_base::types::{Health, Loose, duration};
-use quorate_state::{Import, KvEntry, LockedEntry, NodeInfo, PreparedQuery, RowIndexes, State};
+use quorate_state::{Import, KvEntry, NodeInfo, OnKey, PreparedQuery, RowIndexes, State};
 use rmpv::Value;
 
 use super::records::{self, bytes, field, invalid, json};
@@ -23,14 +23,20 @@ use crate::v1::coordinate::CoordinateJson;
 /// The first byte of Consul's state: a msgpack map with one entry.
 pub(super) const FIRST_BYTE: u8 = 0x81;
 
+/// The type of the records that hold keys.
+const KEY: u8 = 2;
+
 /// Why a record cannot be imported.
 pub(super) type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-/// Reads a whole `state.bin`.
+/// Reads a whole `state.bin`. With `on_key`, the keys go there, and the state has none.
 ///
 /// # Errors
 /// `InvalidData` if it is damaged or cannot be imported, and any error of `from`.
-pub(super) fn read(from: &mut impl BufRead) -> io::Result<(State, Report)> {
+pub(super) fn read(
+    from: &mut impl BufRead,
+    mut on_key: Option<&mut OnKey<'_>>,
+) -> io::Result<(State, Report)> {
     let last_index = field(&records::value(from)?, "LastIndex").as_u64();
     let mut reader = Reader {
         last_index: last_index.ok_or_else(|| invalid("its header has no LastIndex"))?,
@@ -38,8 +44,16 @@ pub(super) fn read(from: &mut impl BufRead) -> io::Result<(State, Report)> {
         report: Report::default(),
     };
     while let Some((kind, record)) = records::next(from)? {
-        let added = reader.add(kind, &record);
-        added.map_err(|error| invalid(format!("record of type {kind}: {error}")))?;
+        let unusable = |error| invalid(format!("record of type {kind}: {error}"));
+        if kind != KEY {
+            reader.add(kind, &record).map_err(unusable)?;
+            continue;
+        }
+        let entry = reader.key(&record).map_err(unusable)?;
+        match &mut on_key {
+            Some(on_key) => on_key(entry)?,
+            None => reader.import.key(&entry),
+        }
     }
     reader.import.mark_clients().map_err(invalid)?;
     let state = reader.import.finish(reader.last_index);
@@ -60,7 +74,6 @@ impl Reader {
         let name = |name| text(record, name);
         match kind {
             0 => self.registration(record)?,
-            2 => self.key(record)?,
             3 => self.session(record)?,
             6 => self.coordinates(record)?,
             7 => self.query(record)?,
@@ -111,7 +124,8 @@ impl Reader {
         (created, modified)
     }
 
-    fn key(&mut self, record: &Value) -> Outcome {
+    /// Imports the lock of a key, and returns the key.
+    fn key(&mut self, record: &Value) -> Outcome<KvEntry> {
         let Some(key) = field(record, "Key").as_str() else {
             let key = text(record, "Key");
             return Err(format!("the key {key:?} is not UTF-8; rename it in Consul").into());
@@ -122,22 +136,19 @@ impl Reader {
         }
         let session = Some(text(record, "Session")).filter(|id| !id.is_empty());
         let (create_index, modify_index) = self.indexes(record);
-        self.import.key(&LockedEntry {
-            entry: KvEntry {
-                key: key.to_owned(),
-                value: Bytes::copy_from_slice(bytes(value)),
-                flags: number(record, "Flags")?,
-                create_index,
-                modify_index,
-            },
-            lock_index: number(record, "LockIndex")?,
-            session: session.as_deref().map(str::parse).transpose()?,
-        });
+        let session = session.as_deref().map(str::parse).transpose()?;
+        self.import.lock(key, session, number(record, "LockIndex")?);
         self.report.imported("keys");
         if session.is_some() {
             self.report.imported("locks");
         }
-        Ok(())
+        Ok(KvEntry {
+            key: key.to_owned(),
+            value: Bytes::copy_from_slice(bytes(value)),
+            flags: number(record, "Flags")?,
+            create_index,
+            modify_index,
+        })
     }
 
     fn session(&mut self, record: &Value) -> Outcome {

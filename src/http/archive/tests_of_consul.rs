@@ -34,7 +34,7 @@ fn state_bin(records: &[(u8, Value)]) -> Vec<u8> {
 }
 
 fn import(records: &[(u8, Value)]) -> (State, String) {
-    let (state, report) = consul::read(&mut &state_bin(records)[..]).unwrap();
+    let (state, report) = consul::read(&mut &state_bin(records)[..], None).unwrap();
     (state, report.text())
 }
 
@@ -53,6 +53,12 @@ fn truncated_snapshot_is_rejected_but_is_valid_prefix() {
         assert!(load(&SAVED[..len]).is_err(), "{len}");
         check_start(&SAVED[..len]).unwrap();
     }
+}
+
+#[test]
+fn conversion_without_holding_the_keys_gives_the_same_state() {
+    let [whole, streamed] = tests::both_exports(SAVED);
+    assert_eq!(whole, streamed);
 }
 
 #[test]
@@ -91,7 +97,7 @@ fn legacy_type_is_accepted_only_beside_the_management_policy() {
     let management = json!([{"ID": quorate_base::acl::MANAGEMENT_ID}]);
     for (policies, is_accepted) in [(management, true), (json!([]), false)] {
         let token = json!({"AccessorID": SESSION, "SecretID": "s", "Type": "management", "Policies": policies});
-        let read = consul::read(&mut &state_bin(&[(17, token)])[..]);
+        let read = consul::read(&mut &state_bin(&[(17, token)])[..], None);
         assert_eq!(read.is_ok(), is_accepted);
     }
 }
@@ -181,6 +187,16 @@ fn entries_that_cannot_be_stored_are_reported_by_name() {
 }
 
 #[test]
+fn record_may_have_eight_mebibytes() {
+    // The header of a binary value takes five bytes.
+    for (len, is_read) in [((8 << 20) - 5, true), ((8 << 20) - 4, false)] {
+        let mut bytes = Vec::new();
+        rmpv::encode::write_value(&mut bytes, &vec![0_u8; len].into()).unwrap();
+        assert_eq!(records::value(&mut &bytes[..]).is_ok(), is_read);
+    }
+}
+
+#[test]
 fn damaged_or_unsupported_state_is_refused() {
     let raw = |bytes: &[u8]| [&state_bin(&[]), bytes].concat();
     let one = |kind, record| state_bin(&[(kind, record)]);
@@ -212,7 +228,10 @@ fn damaged_or_unsupported_state_is_refused() {
         (raw(&[&[2][..], &[0x91; 1_000]].concat()), "32 levels"),
         (raw(&too_long), "exceeds 8388608 bytes"),
     ] {
-        let found = decode(&mut &bytes[..]).unwrap().unwrap_err().to_string();
+        let found = decode(&mut &bytes[..], None)
+            .unwrap()
+            .unwrap_err()
+            .to_string();
         assert!(found.contains(error), "{found}");
     }
 }
@@ -228,7 +247,7 @@ proptest! {
         for (at, byte) in changes {
             *at.get_mut(&mut bytes) = byte;
         }
-        if let Ok((state, _)) = consul::read(&mut &bytes[..]) {
+        if let Ok((state, _)) = consul::read(&mut &bytes[..], None) {
             let mut export = Vec::new();
             state.export(&mut export).unwrap();
             prop_assert!(State::import(&mut &export[..]).unwrap() == state);

@@ -225,11 +225,7 @@ impl Client {
         rest: &str,
         params: &[(&str, &str)],
     ) -> Result<Option<Got>, ClientError> {
-        match self.get(endpoint, rest, params).await {
-            Ok(got) => Ok(Some(got)),
-            Err(ClientError::Status { status: 404, body }) if body.is_empty() => Ok(None),
-            Err(error) => Err(error),
-        }
+        unless_missing(self.get(endpoint, rest, params).await)
     }
 
     /// Like [`Client::get`], but a 404 response with an empty body counts as success. That response
@@ -403,6 +399,14 @@ impl Client {
     /// the caller must supply the timeout.
     async fn ping(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
+    }
+}
+
+/// Turns a 404 response without a body into `None`.
+fn unless_missing<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match result {
+        Err(ClientError::Status { status: 404, body }) if body.is_empty() => Ok(None),
+        result => result.map(Some),
     }
 }
 

@@ -10,8 +10,9 @@ use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 use quorate_api::limits::WARNING_HEADER;
 use reqwest::{Body, Method, Response, StatusCode};
+use tokio::runtime::Handle;
 
-use super::{Client, ClientError, innermost, read, status_error};
+use super::{Client, ClientError, innermost, read, status_error, unless_missing};
 
 /// A timeout that in practice never expires. It is needed because reqwest lets a request replace
 /// the client's timeout, but not disable it.
@@ -31,6 +32,35 @@ impl Download {
     pub async fn next(&mut self) -> Result<Option<Bytes>, String> {
         let chunk = self.0.chunk().await;
         chunk.map_err(|error| innermost(&error, None))
+    }
+
+    /// The body for a parser that blocks, and so has to run on another thread than the runtime's.
+    pub fn into_reader(self) -> impl io::Read + Send {
+        Blocking {
+            download: self,
+            chunk: Bytes::new(),
+            runtime: Handle::current(),
+        }
+    }
+}
+
+struct Blocking {
+    download: Download,
+    chunk: Bytes,
+    runtime: Handle,
+}
+
+impl io::Read for Blocking {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.is_empty() {
+            let next = self.runtime.block_on(self.download.next());
+            match next.map_err(io::Error::other)? {
+                Some(chunk) => self.chunk = chunk,
+                None => return Ok(0),
+            }
+        }
+        let part = self.chunk.split_to(buf.len().min(self.chunk.len()));
+        part.as_ref().read(buf)
     }
 }
 
@@ -70,11 +100,29 @@ impl Client {
         let method = upload.as_ref().map_or(Method::GET, |_| Method::PUT);
         let body = upload.map_or_else(|| Bytes::new().into(), |file| Body::wrap(Upload(file)));
         let answer = self.begin(method, url, body, TEN_YEARS).await?;
-        let status = answer.status();
-        if status == StatusCode::OK {
-            return Ok(Download(answer));
-        }
-        let body = read(answer).await.unwrap_or_else(Bytes::from);
-        Err(status_error(status, &body))
+        download(answer).await
     }
+
+    /// Like [`Client::find`], but streams the response and has no timeout.
+    pub async fn find_streamed(
+        &self,
+        endpoint: &str,
+        rest: &str,
+        params: &[(&str, &str)],
+    ) -> Result<Option<Download>, ClientError> {
+        let url = self.url(endpoint, rest, params)?;
+        let answer = self
+            .begin(Method::GET, url, Bytes::new(), TEN_YEARS)
+            .await?;
+        unless_missing(download(answer).await)
+    }
+}
+
+async fn download(answer: Response) -> Result<Download, ClientError> {
+    let status = answer.status();
+    if status == StatusCode::OK {
+        return Ok(Download(answer));
+    }
+    let body = read(answer).await.unwrap_or_else(Bytes::from);
+    Err(status_error(status, &body))
 }

@@ -5,11 +5,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_api::node::{Own, RaftConfiguration, RaftPeer, Stats};
 use quorate_base::types::{Announcement, CONSUL_VERSION, Member, NodeId, Role};
-use quorate_state::{KvEntry, LockedEntry, NodeEntry};
+use quorate_state::NodeEntry;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -251,61 +249,6 @@ impl From<NodeEntry> for NodeJson {
             meta: record.meta.into_iter().collect(),
             create_index: entry.create_index,
             modify_index: entry.modify_index,
-        }
-    }
-}
-
-/// A key with its value.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct KvJson {
-    /// How many times the key's lock has been acquired.
-    pub lock_index: u64,
-    /// The key.
-    pub key: String,
-    /// A number that clients may store with the value.
-    pub flags: u64,
-    /// The value in base64; null if it is empty.
-    pub value: Option<String>,
-    /// The raft index at which the key was created.
-    pub create_index: u64,
-    /// The raft index of its last change.
-    pub modify_index: u64,
-}
-
-impl From<KvEntry> for KvJson {
-    fn from(entry: KvEntry) -> Self {
-        Self {
-            lock_index: 0,
-            key: entry.key,
-            flags: entry.flags,
-            value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
-            create_index: entry.create_index,
-            modify_index: entry.modify_index,
-        }
-    }
-}
-
-/// A KV entry, together with the session that holds its lock, if any.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct LockedKvJson {
-    /// The key.
-    #[serde(flatten)]
-    pub kv: KvJson,
-    /// The session that holds the key's lock; omitted if the key is not locked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session: Option<String>,
-}
-
-impl From<LockedEntry> for LockedKvJson {
-    fn from(locked: LockedEntry) -> Self {
-        Self {
-            kv: KvJson {
-                lock_index: locked.lock_index,
-                ..locked.entry.into()
-            },
-            session: locked.session.map(|id| id.to_string()),
         }
     }
 }

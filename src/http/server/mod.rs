@@ -254,6 +254,7 @@ impl Api {
         }
         builder
             .timer(HeaderTimer::new())
+            .max_header_size(HEAD_BYTES_MAX)
             .max_buf_size(HEAD_BYTES_MAX)
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);

@@ -26,8 +26,8 @@ use quorate_api::audit::AgentChange;
 use quorate_api::backups::{self, Replaced, Replacement};
 use quorate_api::fleet::FleetOverview;
 use quorate_api::node::{
-    Abandoned, AutopilotReport, Node, NodeError, Own, PeerName, Pending, RaftConfiguration,
-    RaftPeer, SnapshotDownload,
+    Abandoned, AutopilotReport, Chunks, Node, NodeError, Own, PeerName, Pending, RaftConfiguration,
+    RaftPeer, SnapshotDownload, StreamedKeys,
 };
 use quorate_api::wan::{Wan, no_path};
 use quorate_api::{
@@ -82,6 +82,8 @@ pub struct FakeNode {
     pub workers: Workers,
     /// The age of the results of stale reads, in milliseconds.
     pub stale_ms: u64,
+    /// If true, blocking reads are refused for lack of room.
+    pub is_full: Mutex<bool>,
     /// A read of this never completes.
     pub silent: Option<Query>,
     /// The fake's state machine, paired with the index of the latest write to it.
@@ -111,6 +113,7 @@ impl Default for FakeNode {
             http: HttpConfig::default(),
             workers: Workers::default(),
             stale_ms: 3,
+            is_full: Mutex::default(),
             silent: None,
             state: watch::Sender::new((10, state())),
         }
@@ -306,6 +309,11 @@ impl Node for FakeNode {
             if self.silent == Some(select.selection.query()) {
                 return pending().await;
             }
+            if select.min_index.is_some() && *self.is_full.lock().unwrap() {
+                return Err(quorate_api::overloaded(
+                    "too many blocking queries are waiting",
+                ));
+            }
             let mut state = self.state.subscribe();
             if let Some(min) = select.min_index {
                 self.waits.notify_one();
@@ -393,6 +401,10 @@ impl Node for FakeNode {
 
     fn save_snapshot(&self, _consistency: Consistency) -> Pending<'_, SnapshotDownload> {
         lacking("snapshots")
+    }
+
+    fn stream_keys(&self, _: String, _: Consistency) -> Pending<'_, Option<StreamedKeys<Chunks>>> {
+        ready(Ok(None)).boxed()
     }
 
     fn state_counts(&self) -> Vec<(&'static str, usize)> {

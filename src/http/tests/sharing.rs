@@ -147,6 +147,73 @@ async fn cache_follows_changes_and_reports_its_age_without_servers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn entry_without_room_at_the_server_is_checked_when_used_and_outlasts_an_outage() {
+    let (reader, fake) = reader();
+    let read = async |options| {
+        let found = reader.read(tree(), options).await.unwrap();
+        (
+            found.value().unwrap().len(),
+            found.cache_age.map(|age| age.as_secs()),
+        )
+    };
+    *fake.is_full.lock().unwrap() = true;
+    assert_eq!(read(cached()).await, (0, None));
+    sleep(MINUTE * 4).await;
+    assert_eq!(reads(&fake), (1, 1), "a refusal causes no further requests");
+    fake.set("a", b"1");
+    assert_eq!(read(cached()).await, (1, None));
+    assert!(reader.cache_warning().is_none());
+
+    fake.fail(NodeError::NoServers);
+    sleep(MINUTE / 2).await;
+    assert_eq!(read(cached()).await, (1, Some(30)));
+
+    *fake.failure.lock().unwrap() = None;
+    *fake.is_full.lock().unwrap() = false;
+    sleep(MINUTE * 15).await;
+    fake.set("b", b"2");
+    sleep(MINUTE / 2).await;
+    assert_eq!(read(cached()).await, (2, Some(0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn blocking_read_without_room_at_the_server_sees_a_change_and_asks_rarely() {
+    for is_cached in [false, true] {
+        let (reader, fake) = reader();
+        *fake.is_full.lock().unwrap() = true;
+        let began = tokio::time::Instant::now();
+        let options = Options {
+            is_cached,
+            ..blocking(10, MINUTE * 5)
+        };
+        let (found, ()) = tokio::join!(reader.read(tree(), options), async {
+            sleep(MINUTE).await;
+            fake.set("a", b"1");
+        });
+        assert_eq!(found.unwrap().value().unwrap().len(), 1);
+        assert!(began.elapsed().as_secs() <= 65);
+        assert!(reads(&fake).0 < 25, "{:?}", reads(&fake));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_lookup_names_the_result_that_it_has_until_the_agent_is_idle() {
+    use quorate_state::testing::{on_node, service};
+    let (reader, fake) = reader();
+    fake.state.send_modify(|(index, state)| {
+        state.apply(*index, &on_node("n", service("web", "web"), Vec::new()));
+    });
+    for pause in [1, 60, 0] {
+        let lookup = query::instances("web".to_owned());
+        reader.read(lookup, Options::default()).await.unwrap();
+        sleep(Duration::from_secs(pause)).await;
+    }
+    let reads = fake.reads.lock().unwrap();
+    let known: Vec<_> = reads.iter().map(|read| read.known_index).collect();
+    assert_eq!(known, [None, Some(10), None]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn idle_cache_entry_stops_polling() {
     let (reader, fake) = reader();
     reader.read(tree(), cached()).await.unwrap();

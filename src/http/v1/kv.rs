@@ -3,15 +3,16 @@
 //! The key is the percent-decoded path after `/v1/kv/`. It may contain any printable character,
 //! including repeated slashes. A read that finds nothing under such a key tries the cleaned key.
 
+use axum::body::Body;
 use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use quorate_api::keys::LockedKvJson;
 use quorate_api::query::{self, Typed};
-use quorate_api::{Options, ReadResult};
+use quorate_api::{Consistency, Options, ReadResult};
 use quorate_base::types::SessionId;
 use quorate_state::{Applied, Command};
 
-use crate::json::agent::LockedKvJson;
 use crate::listing;
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
@@ -51,6 +52,10 @@ async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
         }
     };
     let options = request.params.options(request.random)?;
+    let may_stream = is_tree && options.min_index.is_none() && request.params.has("stream");
+    if may_stream && let Some(reply) = Box::pin(stream(context, &request.rest, options)).await? {
+        return Ok(reply);
+    }
     let found = match &request.cleaned_rest {
         None => listing::read_with(context, query(request.rest.clone()), options).await?,
         Some(cleaned) => {
@@ -74,6 +79,28 @@ async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
         }
     };
     Ok(reply.with_freshness(&found.reading, options.consistency))
+}
+
+/// Passes on the keys under a prefix as a server writes them; `None` if an ordinary read will do.
+async fn stream(
+    context: &Context,
+    prefix: &str,
+    options: Options,
+) -> Result<Option<Reply>, Refusal> {
+    // A server that is too far behind would have begun its download in vain.
+    let consistency = match options.max_stale {
+        Some(_) => Consistency::Default,
+        None => options.consistency,
+    };
+    let streamed = context
+        .node
+        .stream_keys(prefix.to_owned(), consistency)
+        .await?;
+    Ok(streamed.map(|keys| {
+        Reply::stream("application/json", Body::from_stream(keys.source))
+            .with_filtered(keys.is_filtered && context.reader.caller().has_secret())
+            .with_freshness(&keys.reading, consistency)
+    }))
 }
 
 /// Lists the names under a prefix; with `?locked`, those of the keys whose lock is held. As in

@@ -151,7 +151,9 @@ async fn execute(context: &Context, request: &ApiRequest, name: &str) -> Handler
     shown.insert("ResultsFilteredByACLs", json!(is_filtered));
     let (reading, age) = (found.reading.clone(), found.cache_age);
     let age = age.filter(|_| elsewhere.count == 0);
-    let size = reading.data.size() + encoded_len(&elsewhere);
+    let count = content(found.value()?)?.instances.len().max(1);
+    let shown_count = limit.map_or(count, |limit| limit.min(count));
+    let size = reading.data.size() / count * shown_count + encoded_len(&elsewhere);
     let style = Style::of(params.has("pretty"));
     // Each response has its own order, so it cannot be shared.
     let encode = move || {

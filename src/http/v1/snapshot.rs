@@ -14,15 +14,16 @@ use quorate_api::archive::Archive;
 use quorate_api::limits::quota_warning;
 use quorate_api::{Options, Resolution, query};
 use quorate_base::acl::{Kind, Level, Object, Resource};
-use quorate_base::host::{Counter, chunked};
+use quorate_base::host::chunked;
 use quorate_base::log::info;
 use quorate_state::acl::{ListFilter, Lookup};
-use quorate_state::{Command, RestoreStep};
+use quorate_state::{Command, OnKey, RestoreStep};
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::catalog::write;
+use crate::archive::load_without_keys;
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
 use crate::server::request::ApiRequest;
@@ -41,6 +42,10 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 /// How much of an upload is checked while it arrives, in bytes. This reaches past `meta.json` into
 /// the state.
 const HEAD_BYTES: usize = 16 * 1024;
+
+/// Decoded, a catalog takes up to 14 times its size in a snapshot. A client verifies one that is no
+/// larger than its memory divided by this.
+const MEMORY_PER_CATALOG: usize = 32;
 
 const KINDS: [Kind; 5] = [
     Kind::Policy,
@@ -83,7 +88,7 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         },
         Some(other) => return Err(Refusal::bad(format!("Invalid acls value {other:?}"))),
     };
-    // Run one restore at a time, because each needs disk space and decodes a whole state.
+    // Run one restore at a time, because each needs disk space and memory.
     let guard = Arc::clone(&context.restoring).lock_owned().await;
     let file = receive(&context, request.into_body()).await?;
     // Restore in a separate task, which keeps running if the client disconnects. Otherwise a
@@ -92,7 +97,11 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         let _guard = guard;
         let current = current_acls(&context).await?;
         // Decode the whole archive first, so that a corrupt snapshot never reaches the raft log.
-        let verified = blocking(move || verify(file, current)).await;
+        let others_max = match context.own.server() {
+            Some(_) => usize::MAX,
+            None => context.reader.workers().memory() / MEMORY_PER_CATALOG,
+        };
+        let verified = blocking(move || verify(file, others_max, current)).await;
         let verified = verified.map_err(|error| unreadable(&error))?;
         // The restore keeps the quota, but may delete the token that can read it.
         let limits = context.node.limits().await.ok();
@@ -163,7 +172,7 @@ struct Verified {
     index: u64,
     taken_ms: Option<u64>,
     export: Export,
-    /// The number of bytes that `export` writes.
+    /// About how many bytes `export` writes.
     len: usize,
     /// What the state counts against the quota.
     state_bytes: usize,
@@ -175,9 +184,17 @@ struct Verified {
 
 /// Decodes an upload. Consul's state is converted here, so that the log has only one format. For the
 /// same reason the `current` ACL objects are added here: servers of all versions apply the result alike.
-fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
+///
+/// The keys stay in the file, which the export reads again.
+fn verify(mut file: File, others_max: usize, current: Vec<Object>) -> io::Result<Verified> {
+    let (mut key_count, mut key_bytes) = (0, 0);
     file.rewind()?;
-    let archive = crate::archive::load(&file)?;
+    let archive = load_without_keys(&file, others_max, &mut |entry| {
+        key_count += 1;
+        key_bytes += entry.stored_bytes();
+        Ok(())
+    })?;
+    file.rewind()?;
     let (mut state, report) = archive.state;
     let mut report = report.map(|report| report.text());
     if state.keep_acls(current) {
@@ -187,21 +204,19 @@ fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
     let acls = KINDS.into_iter().flat_map(|kind| state.acls().all(kind));
     let acls = acls.filter(|it| it.token().is_none_or(|it| it.expires.is_none()));
     let acls = acls.map(version).collect();
-    let state_bytes = state.bytes();
-    let (export, len): (Export, _) = if report.is_some() {
-        let mut len = Counter::default();
-        state.export(&mut len)?;
-        (Box::new(move |mut to| state.export(&mut to)), len.0)
+    let state_bytes = state.bytes() + key_bytes;
+    let export: Export = if report.is_some() {
+        let keys =
+            move |on_key: &mut OnKey<'_>| load_without_keys(file, others_max, on_key).map(drop);
+        Box::new(move |mut to| state.export_with_keys(key_count, keys, &mut to))
     } else {
-        file.rewind()?;
-        let copy = |to: &mut dyn Write| Archive::unpack(file, |it| io::copy(it, to)).map(drop);
-        (Box::new(copy), archive.meta.size)
+        Box::new(|to| Archive::unpack(file, |it| io::copy(it, to)).map(drop))
     };
     Ok(Verified {
         index: archive.meta.index,
         taken_ms: archive.meta.taken_ms(),
         export,
-        len,
+        len: archive.meta.size,
         state_bytes,
         report,
         acls,
@@ -261,6 +276,12 @@ async fn blocking<T: Send + 'static>(
 }
 
 fn unreadable(error: &io::Error) -> Refusal {
+    if error.kind() == io::ErrorKind::OutOfMemory {
+        return Refusal::bad(
+            "the snapshot's catalog and ACL objects are too large for this client's memory; \
+             restore it through a server",
+        );
+    }
     Refusal::failed(format!("failed to read snapshot file: {error}"))
 }
 

@@ -1,13 +1,13 @@
 //! `/v1/txn`: applies several operations atomically.
 
 use axum::http::StatusCode;
+use quorate_api::keys::LockedKvJson;
 use quorate_api::{Options, query};
 use quorate_base::types::{ErrorKind, Loose, decode, encoded_len, is_blank};
 use quorate_state::{Applied, Command, KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::json::agent::LockedKvJson;
 use crate::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::json::catalog_body::{check_of, node_of, service_of, valid_service};
 use crate::json::unknown::refuse_all;

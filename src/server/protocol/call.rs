@@ -22,7 +22,8 @@ use quorate_state::{Applied, Command, RemovalEntry, SessionEntry};
 
 use super::wan::{Greeting, Hello, Part, WanRequest};
 use super::{
-    Payload, RaftAnswer, RaftMessage, Request, Response, Time, WireError, decode, encode_request,
+    OfferedKeys, Payload, RaftAnswer, RaftMessage, Request, Response, Time, WireError, decode,
+    encode_request,
 };
 use crate::rpc::{Pool, RpcError};
 
@@ -122,6 +123,9 @@ calls! {
     }
     select(select: Select) -> Reading<Payload> {
         Request::Select(select), Response::Selected(reading) => reading
+    }
+    stream_keys(read: Read) -> Option<OfferedKeys> {
+        Request::StreamKeys(read), Response::StreamedKeys(offered) => offered.map(|offered| *offered)
     }
     chunk(id: u64, offset: usize) -> bytes::Bytes {
         Request::Chunk { id, offset }, Response::Chunk(chunk) => chunk

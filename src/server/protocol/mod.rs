@@ -21,7 +21,7 @@ use quorate_api::audit::AgentChange;
 use quorate_api::fleet::{Fleet, NodeReport};
 use quorate_api::node::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
-    SavedSnapshot,
+    SavedSnapshot, StreamedKeys,
 };
 use quorate_api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
 use quorate_autojoin::bootstrap;
@@ -153,6 +153,8 @@ pub enum Request {
     AdmittedServers,
     /// Tells a server to admit these servers.
     AdmitServers(Vec<NodeId>),
+    /// Offers the keys of a `Query::Tree` in chunks like a snapshot, if they are many.
+    StreamKeys(Read),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -229,11 +231,25 @@ impl Request {
         }
     }
 
+    /// Whether this is a read that waits for a change.
+    pub const fn is_blocking_read(&self) -> bool {
+        match self {
+            Self::Select(select) => select.min_index.is_some(),
+            Self::Read(read) => read.min_index.is_some(),
+            _ => false,
+        }
+    }
+
+    /// See [`Select::is_refresh`].
+    pub const fn is_refresh(&self) -> bool {
+        matches!(self, Self::Select(select) if select.is_refresh())
+    }
+
     /// Whether this is a read that any server may answer.
     pub fn is_stale(&self) -> bool {
         match self {
             Self::Select(select) => select.consistency == Consistency::Stale,
-            Self::Read(read) => read.consistency == Consistency::Stale,
+            Self::Read(read) | Self::StreamKeys(read) => read.consistency == Consistency::Stale,
             _ => false,
         }
     }
@@ -360,7 +376,12 @@ pub enum Response {
     SyncEpoch(u64),
     /// The response to `AdmittedServers`.
     AdmittedServers(Vec<NodeId>),
+    /// The response to `StreamKeys`; `None` if the keys are few enough for a `Select`.
+    StreamedKeys(Option<Box<OfferedKeys>>),
 }
+
+/// Keys that a server offers, with its address and the id for `SnapshotChunk`.
+pub type OfferedKeys = StreamedKeys<(SocketAddr, u64)>;
 
 /// The result of a `Select`.
 #[derive(Debug, Clone, Serialize, Deserialize)]

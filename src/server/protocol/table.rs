@@ -97,6 +97,7 @@ impl Request {
             Self::Write(command)          => (V0_8, Data, Content, Some(how_to_verify(command))),
             Self::Read(read)              => (query_since(&read.query), Data, Content, None),
             Self::Select(select)          => (select.selection.plain_query().map_or(V0_8, query_since), Data, Content, None),
+            Self::StreamKeys(_)           => (V0_9, Data, Content, None),
             Self::RenewSession(_)         => (V0_8, Data, Content, None),
             // A snapshot holds all secrets.
             Self::SaveSnapshot(_)         => (V0_8, Data, Rule(Acl, Write), None),

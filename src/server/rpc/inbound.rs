@@ -15,6 +15,7 @@ use futures_util::{FutureExt as _, StreamExt, TryFutureExt as _};
 use quorate_base::host::{Stream, propagate_panic};
 use quorate_base::tls::{Fault, NodePeer};
 use tokio::io::ReadHalf;
+use tokio::sync::{OwnedSemaphorePermit, TryAcquireError};
 use tokio::task::coop::{Unconstrained, unconstrained};
 use tokio::time::Instant;
 use tokio_util::codec::FramedRead;
@@ -23,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::listener::Shared;
 use super::outbox::{BATCH_MAX, Outbox, let_others_queue};
-use super::{Caller, Dispatch, Refusal, Work};
+use super::{Caller, Dispatch, Lane, Refusal, Work};
 
 /// Maximum length of a [`Refusal`] reason on the wire, in bytes. Longer reasons are truncated.
 const REASON_BYTES_MAX: usize = 4 << 10;
@@ -34,6 +35,7 @@ struct Done {
     /// The request's size. It is subtracted from `Inbound::running_bytes` when the request
     /// completes.
     bytes: usize,
+    lane: Lane,
     answer: Result<Bytes, Refusal>,
 }
 
@@ -48,6 +50,8 @@ pub(super) struct Inbound<S> {
     running: FuturesUnordered<Unconstrained<BoxFuture<'static, Done>>>,
     /// The running requests that are dropped if their caller goes, by id.
     cancellable: HashMap<u64, AbortHandle>,
+    /// How many of the requests in `running` are ordinary.
+    ordinary: usize,
     /// Payload bytes of the requests in `running`.
     running_bytes: usize,
     /// One more than the id of the last request read. At shutdown, the peer is told that requests
@@ -64,6 +68,7 @@ impl<S: Dispatch> Inbound<S> {
             node,
             running: FuturesUnordered::new(),
             cancellable: HashMap::new(),
+            ordinary: 0,
             running_bytes: 0,
             next_id: 0,
             outbox: Outbox::default(),
@@ -213,18 +218,7 @@ impl<S: Dispatch> Inbound<S> {
             self.send(Kind::Refusal, id, Fault::not_enrolled().into());
             return;
         }
-        let permit = Arc::clone(&self.shared.running_total).try_acquire_owned();
-        let permit = permit.ok();
-        let has_room = permit.is_some()
-            || self
-                .shared
-                .is_server(&self.caller.remote, self.caller.may_be_server);
-        if !has_room || self.running.len() >= self.shared.limits.running {
-            self.send(Kind::Busy, id, Bytes::new());
-            return;
-        }
         let bytes = payload.len();
-        self.running_bytes = self.running_bytes.saturating_add(bytes);
         let caller = Caller {
             cluster,
             ..self.caller.clone()
@@ -233,7 +227,14 @@ impl<S: Dispatch> Inbound<S> {
             mut reply,
             runtime,
             is_cancellable,
+            lane,
         } = Arc::clone(&self.shared.service).dispatch(caller, payload);
+        let Ok(permit) = self.enter(lane) else {
+            self.send(Kind::Busy, id, Bytes::new());
+            return;
+        };
+        self.ordinary += usize::from(lane == Lane::Ordinary);
+        self.running_bytes = self.running_bytes.saturating_add(bytes);
         if is_cancellable {
             let (work, handle) = abortable(reply);
             self.cancellable.insert(id, handle);
@@ -246,9 +247,34 @@ impl<S: Dispatch> Inbound<S> {
         }
         let request = reply.map(move |answer| {
             drop(permit);
-            Done { id, bytes, answer }
+            Done {
+                id,
+                bytes,
+                lane,
+                answer,
+            }
         });
         self.running.push(unconstrained(request.boxed()));
+    }
+
+    /// Takes a place in a lane, unless the request needs none. Fails if the lane is full.
+    fn enter(&self, lane: Lane) -> Result<Option<OwnedSemaphorePermit>, TryAcquireError> {
+        let places = match lane {
+            Lane::Ordinary if self.ordinary >= self.shared.limits.running => {
+                return Err(TryAcquireError::NoPermits);
+            }
+            Lane::Ordinary => &self.shared.ordinary,
+            Lane::Renewals => &self.shared.renewals,
+            Lane::Budgeted => return Ok(None),
+        };
+        let is_server = || {
+            self.shared
+                .is_server(&self.caller.remote, self.caller.may_be_server)
+        };
+        match Arc::clone(places).try_acquire_owned() {
+            Err(_) if is_server() => Ok(None),
+            place => place.map(Some),
+        }
     }
 
     /// Queues the responses to further requests that need no waiting.
@@ -262,8 +288,17 @@ impl<S: Dispatch> Inbound<S> {
     }
 
     /// Queues the response to a finished request.
-    fn answer(&mut self, Done { id, bytes, answer }: Done) {
+    fn answer(
+        &mut self,
+        Done {
+            id,
+            bytes,
+            lane,
+            answer,
+        }: Done,
+    ) {
         let is_read = self.cancellable.remove(&id).is_some();
+        self.ordinary -= usize::from(lane == Lane::Ordinary);
         self.running_bytes = self.running_bytes.saturating_sub(bytes);
         match answer {
             // A blocking read may have waited for minutes.

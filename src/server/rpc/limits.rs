@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_base::host::descriptor_share;
+use quorate_state::limits::REQUEST_BYTES;
 
 /// Size limits, concurrency limits and timeouts for RPC connections. Agents use
 /// [`Limits::default`]; tests use smaller limits.
@@ -18,12 +19,12 @@ pub struct Limits {
     /// A quarter of them, but at most 512, is kept for servers and handshakes. A connection that
     /// sends nothing loses its slot when the handshake times out, or when a new one needs it.
     pub connections: usize,
-    /// Maximum number of concurrent requests per connection; further requests get a "busy"
-    /// response. Default 65,536, since a client agent forwards all its blocking queries over one
+    /// Maximum number of concurrent ordinary requests per connection; further ones get a "busy"
+    /// response. Default 65,536, since a follower forwards the requests of all its clients over one
     /// connection.
     pub running: usize,
-    /// Maximum number of concurrent requests across all connections. Default 262,144. Requests
-    /// of servers are taken beyond it, so that raft goes on.
+    /// Maximum number of concurrent requests of one lane across all connections. Default 262,144; see
+    /// [`Limits::follow_memory`]. Requests of servers are taken beyond it, so that raft goes on.
     pub running_total: usize,
     /// Maximum total payload size of a connection's running requests. At the limit, reading pauses
     /// until a request completes. Default 128 MiB, which is two frames of maximum size.
@@ -53,6 +54,14 @@ pub struct Limits {
     pub idle: Duration,
     /// How long running requests may continue after the listener starts to shut down. Default 1 s.
     pub drain: Duration,
+}
+
+impl Limits {
+    /// Lets the requests of a lane take a sixteenth of a server's `memory`, as when they pile up
+    /// during an election.
+    pub fn follow_memory(&mut self, memory: usize) {
+        self.running_total = self.running_total.min(memory / 16 / REQUEST_BYTES);
+    }
 }
 
 impl Default for Limits {

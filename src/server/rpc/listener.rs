@@ -115,7 +115,8 @@ impl Listener {
             identity,
             limits,
             enrolments,
-            running_total: Arc::new(Semaphore::new(limits.running_total)),
+            ordinary: Arc::new(Semaphore::new(limits.running_total)),
+            renewals: Arc::new(Semaphore::new(limits.running_total)),
             slots: Slots::new(limits.connections),
             stop: CancellationToken::new(),
         });
@@ -180,8 +181,9 @@ pub(super) struct Shared<S> {
     pub(super) identity: Identity,
     pub(super) limits: Limits,
     enrolments: Option<Arc<dyn Enrolments>>,
-    /// Limits concurrent requests across all connections. Each running request holds one permit.
-    pub(super) running_total: Arc<Semaphore>,
+    /// The lanes that all connections share. Each running request holds one permit of its lane.
+    pub(super) ordinary: Arc<Semaphore>,
+    pub(super) renewals: Arc<Semaphore>,
     slots: Slots,
     /// Cancelled when the listener starts to shut down.
     pub(super) stop: CancellationToken,

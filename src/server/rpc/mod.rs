@@ -78,6 +78,18 @@ pub struct Work {
     pub runtime: Option<Handle>,
     /// Whether it is dropped when its caller gives up or disconnects. It must then change nothing.
     pub is_cancellable: bool,
+    pub lane: Lane,
+}
+
+/// Which limit counts a running request. A full lane delays no request of another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lane {
+    /// [`Limits::running`] and [`Limits::running_total`].
+    Ordinary,
+    /// A second [`Limits::running_total`], for requests without which callers lose their locks.
+    Renewals,
+    /// None here, because the handler has a budget for such requests.
+    Budgeted,
 }
 
 impl From<Reply> for Work {
@@ -87,6 +99,7 @@ impl From<Reply> for Work {
             reply,
             runtime: None,
             is_cancellable: false,
+            lane: Lane::Ordinary,
         }
     }
 }
@@ -98,8 +111,9 @@ impl From<Reply> for Work {
 /// cancel-safe, but it needs its own time limit. A panic ends [`Listener::serve`] with the same panic.
 pub trait Dispatch: Send + Sync + 'static {
     /// Returns the work for a request. The connection waits meanwhile, so this should do little
-    /// more than decode the request. The listener has checked that both agents have the same cluster
-    /// id, or that at least one of them has not joined a cluster yet.
+    /// more than decode the request. The work is dropped without being started if its lane is full.
+    /// The listener has checked that both agents have the same cluster id, or that at least one of
+    /// them has not joined a cluster yet.
     fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work;
 
     /// The names and addresses of the servers, for which the port keeps room. Asked only when a

@@ -261,7 +261,7 @@ fn describe(request: &Request) -> (String, Vec<String>) {
     let (operation, objects) = match request {
         Request::Write(command) => describe_write(command),
         Request::Select(select) => describe_read(&select.selection.query()),
-        Request::Read(read) => describe_read(&read.query),
+        Request::Read(read) | Request::StreamKeys(read) => describe_read(&read.query),
         Request::Acl(Edit::Put { object, is_new, .. }) => {
             let verb = if *is_new { "create" } else { "update" };
             let name = object

@@ -130,6 +130,9 @@ impl Local {
             Request::Read(read) => Box::pin(self.reads.read(Admitted { caller, authorizer }, read))
                 .await
                 .unwrap_or_else(|rejection| rejection),
+            Request::StreamKeys(read) => Box::pin(self.stream_keys(caller, authorizer, read))
+                .await
+                .unwrap_or_else(|rejection| rejection),
             Request::Resolve(accessor) => {
                 let grant = self.guard().resolve(caller, accessor.as_deref());
                 grant.map_or_else(Response::Failed, |grant| Response::Grant(Box::new(grant)))

@@ -21,14 +21,14 @@ use quorate_state::acl::{Pull, Question, View};
 use quorate_state::limits::{Caller, forwarded_read_time};
 use quorate_state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica};
 use super::limits::{Limiter, Links};
 use super::reads::{Reads, barrier};
 use super::session_timers::SessionTimers;
-use super::snapshots::Snapshots;
+use super::snapshots::{Content, Snapshots};
 use super::stopping::StoppingServers;
 use super::sync_epochs::SyncEpochs;
 use super::transfers::Transfers;
@@ -61,6 +61,7 @@ pub struct Local {
     pub(super) acls: Arc<AclAdmin>,
     transfers: Transfers,
     session_ttl_min: Duration,
+    rpc_hold_timeout: Duration,
     pub limiter: Arc<Limiter>,
     pub links: Arc<Links>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
@@ -126,6 +127,7 @@ impl Local {
             timers: Arc::default(),
             snapshots: Arc::default(),
             session_ttl_min: config.session_ttl_min,
+            rpc_hold_timeout: config.rpc_hold_timeout,
             links: Arc::default(),
             stopping_servers: Arc::default(),
             admitted_servers: Arc::default(),
@@ -339,7 +341,7 @@ impl Local {
             return Response::Failed(error);
         }
         let mut response = if let Some((id, takes_acls)) = restore {
-            Box::pin(self.replica().restore(id, takes_acls)).await
+            Box::pin(self.restore(id, takes_acls)).await
         } else {
             self.write_visible(command, sender, authorizer).await
         };
@@ -349,12 +351,19 @@ impl Local {
                 rehearse(authorizer, |strict| View::check_results(strict, applied));
             }
         }
-        if restore.is_some() {
-            Box::pin(self.acls.maintain(true)).await;
-        }
         if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {
             self.timers.renew(session);
         }
+        response
+    }
+
+    /// Ends an operator's restore. A restart often follows, so this also waits for the snapshot of the
+    /// new state, as long as the sender surely waits for the response.
+    async fn restore(&self, id: u64, takes_acls: bool) -> Response {
+        let deadline = Instant::now() + self.rpc_hold_timeout;
+        let response = self.replica().restore(id, takes_acls).await;
+        self.acls.maintain(true).await;
+        let _only_slows_a_start = timeout_at(deadline, self.raft.restore_is_stored()).await;
         response
     }
 
@@ -411,9 +420,9 @@ impl Local {
             known_leader: status.leader.is_some(),
             last_contact_ms: millis(age),
         };
-        let offered = self
-            .snapshots
-            .offer(move |to| Archive::pack(&state, status.term, now_ms, to));
+        let offered = self.snapshots.offer(Content::Archive, move |to| {
+            Archive::pack(&state, status.term, now_ms, to)
+        });
         offered.map_or_else(Response::Failed, |id| Response::Snapshot(addr, id, saved))
     }
 

@@ -43,6 +43,7 @@ mod reads;
 pub mod session_timers;
 mod snapshots;
 pub mod stopping;
+mod streamed_keys;
 mod sync_epochs;
 mod transfers;
 pub(crate) mod voters;

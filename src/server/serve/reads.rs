@@ -4,18 +4,17 @@
 //! leaves this server when the server has lost its quorum. Callers share a result only if ACLs let
 //! them see the same.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, pending};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use quorate_api::node::{Consistency, Found, NodeError, Read};
 use quorate_api::{
-    INLINE_BYTES_MAX, ROW_BYTES, Reading, Select, Selected, Selection, Slot, Slots, Versioned,
-    Workers,
+    INLINE_BYTES_MAX, ROW_BYTES, Reading, RecentLookups, Select, Selected, Selection, Slot, Slots,
+    Versioned, Workers,
 };
 use quorate_base::acl::{ApiCaller, Authorizer, Kind, Level, Resource, Rule};
-use quorate_base::host::lock;
 use quorate_base::types::duration::millis;
 use quorate_raft::{Freshness, Raft, ReadError, ServerState};
 use quorate_state::acl::{ListFilter, Lookup};
@@ -37,9 +36,6 @@ const STALE_STAY: Duration = Duration::from_secs(2);
 /// noticed, and a busy parent folder costs each such watcher one request a second.
 const NEIGHBOUR_PAUSE: Duration = Duration::from_secs(1);
 
-/// How many bytes of looked-up services are kept although no read waits for them.
-const LOOKUP_BYTES_MAX: usize = 8 << 20;
-
 /// The response that ends a request early.
 pub(super) type Rejection = Response;
 
@@ -55,12 +51,12 @@ struct Update {
     data: Option<Arc<Selected>>,
 }
 
-/// The slots of recently looked-up services. The same services are asked for again and again, and
-/// rarely change.
-#[derive(Debug, Default)]
-struct Lookups {
-    slots: Vec<Arc<Slot>>,
-    bytes: usize,
+impl Update {
+    fn unless_known(mut self, select: &Select) -> Self {
+        self.data
+            .take_if(|_| select.known_index == Some(self.index));
+        self
+    }
 }
 
 /// The reads of one server.
@@ -73,7 +69,7 @@ pub(super) struct Reads {
     /// See [`quorate_state::limits::forwarded_read_time`].
     pub(super) forwarded_time: Duration,
     slots: Slots,
-    lookups: Mutex<Lookups>,
+    lookups: RecentLookups,
 }
 
 impl Reads {
@@ -85,13 +81,13 @@ impl Reads {
         forwarded_time: Duration,
     ) -> Self {
         Self {
+            lookups: RecentLookups::new(workers.memory()),
             raft,
             workers,
             guard,
             stopping,
             forwarded_time,
             slots: Slots::default(),
-            lookups: Mutex::default(),
         }
     }
 
@@ -164,17 +160,15 @@ impl Reads {
                 authorizer,
             };
             let found = Box::pin(self.next(readmitted, select, 0)).await;
-            return found.map_err(failed);
+            return Ok(found.map_err(failed)?.unless_known(select));
         }
         let (index, data) = self
             .current(admitted.caller, selection, &authorizer)
             .await
             .map_err(failed)?;
         let index = index_for(selection, index, &authorizer);
-        Ok(Update {
-            index,
-            data: Some(data).filter(|_| select.known_index != Some(index)),
-        })
+        let data = Some(data);
+        Ok(Update { index, data }.unless_known(select))
     }
 
     /// Under the default policy `allow`, counts a read whose result `deny` would take away.
@@ -228,7 +222,7 @@ impl Reads {
     }
 
     /// Checks that this server may answer with this consistency.
-    async fn admit(&self, consistency: Consistency) -> Result<(), Rejection> {
+    pub(super) async fn admit(&self, consistency: Consistency) -> Result<(), Rejection> {
         match consistency {
             Consistency::Default => barrier(&self.raft, Freshness::Lease).await?,
             Consistency::Consistent => barrier(&self.raft, Freshness::Quorum).await?,
@@ -356,18 +350,7 @@ impl Reads {
             }
         }
         let slot = self.slot(selection, authorizer);
-        let is_first_lookup = selection.is_lookup() && slot.latest().is_none();
-        let (index, data) = self.shared(caller, &slot, selection, authorizer).await?;
-        // Keep only services that exist. Otherwise, made-up names would displace them.
-        if is_first_lookup && !data.is_empty() && data.size() <= LOOKUP_BYTES_MAX {
-            let mut lookups = lock(&self.lookups);
-            if lookups.bytes > LOOKUP_BYTES_MAX {
-                *lookups = Lookups::default();
-            }
-            lookups.bytes += data.size() + ROW_BYTES;
-            lookups.slots.push(slot);
-        }
-        Ok((index, data))
+        self.shared(caller, &slot, selection, authorizer).await
     }
 
     /// The current result, computed once for all holders of `slot`.
@@ -387,6 +370,25 @@ impl Reads {
         {
             return Ok(latest);
         }
+        let is_first_lookup = selection.is_lookup() && slot.latest().is_none();
+        let computed = self
+            .compute(caller, slot, selection, authorizer, state)
+            .await?;
+        if is_first_lookup {
+            self.lookups.keep(slot);
+        }
+        Ok(computed)
+    }
+
+    /// Brings `slot` up to date: at once if the result is small, and otherwise on a worker's thread.
+    async fn compute(
+        &self,
+        caller: &ApiCaller,
+        slot: &Arc<Slot>,
+        selection: &Selection,
+        authorizer: &Authorizer,
+        state: Arc<State>,
+    ) -> Result<Versioned, NodeError> {
         let filtering = selection.filtering(authorizer);
         let workers = self.workers.for_caller(caller);
         if selection.rows(&state, filtering, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
@@ -434,7 +436,7 @@ impl Reads {
         Ok((computed.index, computed.data.ok_or(NodeError::NoLeader)?))
     }
 
-    fn reading<D>(&self, index: u64, data: D) -> Reading<D> {
+    pub(super) fn reading<D>(&self, index: u64, data: D) -> Reading<D> {
         let contact = self.raft.contact();
         let age = contact.age.or_else(|| self.raft.state_age());
         let is_frozen = contact.state != ServerState::Leader && self.raft.is_frozen();

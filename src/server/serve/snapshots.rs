@@ -1,4 +1,4 @@
-//! Snapshots that a server produces while an agent downloads them.
+//! Snapshots, and large lists of keys, that a server produces while an agent downloads them.
 //!
 //! A snapshot archive may not fit in one RPC frame, so the agent fetches it in chunks from the
 //! server that created it. The server produces the archive only as fast as it is fetched, and gives up
@@ -20,9 +20,9 @@ use tokio::time::timeout;
 /// that a chunk does not hold up other responses for long. A download holds four chunks at most.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// Maximum number of concurrent snapshot downloads. This lets seven servers each run a backup job
-/// while an operator saves a snapshot too.
-const ARCHIVES_MAX: usize = 8;
+/// Maximum number of concurrent downloads of each [`Content`]. This lets seven servers each run a
+/// backup job while an operator saves a snapshot too.
+const DOWNLOADS_MAX: usize = 8;
 
 /// A snapshot download is cancelled if no chunk is requested for this long. With 512 KiB chunks, a
 /// download may be as slow as 9 KiB/s.
@@ -30,35 +30,45 @@ const IDLE_MAX: Duration = Duration::from_mins(1);
 
 type Chunks = mpsc::Receiver<Result<Bytes, NodeError>>;
 
+/// What is downloaded. Each has its own room, so that no reader of keys can prevent a backup.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Content {
+    Archive,
+    Keys,
+}
+
 /// The downloads in progress.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
-    slots: Arc<Semaphore>,
+    archives: Arc<Semaphore>,
+    keys: Arc<Semaphore>,
     downloads: Mutex<BTreeMap<u64, Chunks>>,
 }
 
 impl Default for Snapshots {
     fn default() -> Self {
         Self {
-            slots: Arc::new(Semaphore::new(ARCHIVES_MAX)),
+            archives: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            keys: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             downloads: Mutex::default(),
         }
     }
 }
 
 impl Snapshots {
-    /// Starts building an archive on a blocking thread, and returns its id.
+    /// Starts producing a download on a blocking thread, and returns its id.
     pub(crate) fn offer(
         self: &Arc<Self>,
+        content: Content,
         pack: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
     ) -> Result<u64, NodeError> {
-        let slot = Arc::clone(&self.slots)
-            .try_acquire_owned()
-            .map_err(|_none| {
-                NodeError::Failed(format!(
-                    "{ARCHIVES_MAX} snapshots are being saved; try again later"
-                ))
-            })?;
+        let (slots, busy) = match content {
+            Content::Archive => (&self.archives, "snapshots are being saved"),
+            Content::Keys => (&self.keys, "large lists of keys are being read"),
+        };
+        let slot = Arc::clone(slots).try_acquire_owned().map_err(|_none| {
+            NodeError::Failed(format!("{DOWNLOADS_MAX} {busy}; try again later"))
+        })?;
         let id = rand::random();
         let (sender, receiver) = mpsc::channel(1);
         lock(&self.downloads).insert(id, receiver);
@@ -72,7 +82,7 @@ impl Snapshots {
 
     /// The next chunk of an archive. An empty chunk marks the end.
     pub(crate) async fn next(&self, id: u64) -> Result<Bytes, NodeError> {
-        let gone = || NodeError::Failed("the server has dropped the snapshot; save again".into());
+        let gone = || NodeError::Failed("the server has dropped the download; start again".into());
         let mut chunks = lock(&self.downloads).remove(&id).ok_or_else(gone)?;
         let chunk = chunks.recv().await.ok_or_else(gone)??;
         if !chunk.is_empty() {
@@ -102,10 +112,12 @@ mod tests {
     #[tokio::test]
     async fn archive_is_produced_as_it_is_fetched_and_a_failure_is_reported() {
         let snapshots = Arc::new(Snapshots::default());
-        let endless = snapshots.offer(|to| io::copy(&mut io::repeat(7), to).map(drop));
+        let endless = snapshots.offer(Content::Archive, |to| {
+            io::copy(&mut io::repeat(7), to).map(drop)
+        });
         let chunk = snapshots.next(endless.unwrap()).await.unwrap();
         assert_eq!(chunk.len(), CHUNK_BYTES);
-        let failing = snapshots.offer(|_| Err(io::Error::other("on purpose")));
+        let failing = snapshots.offer(Content::Archive, |_| Err(io::Error::other("on purpose")));
         let error = snapshots.next(failing.unwrap()).await.unwrap_err();
         assert!(error.to_string().contains("on purpose"), "{error}");
     }
@@ -113,8 +125,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn abandoned_downloads_are_limited_and_expire() {
         let snapshots = Arc::new(Snapshots::default());
-        let offer = || snapshots.offer(|to| to.write_all(&vec![7; CHUNK_BYTES + 1]));
-        let ids: Vec<u64> = (0..ARCHIVES_MAX).map(|_| offer().unwrap()).collect();
+        let offer = || {
+            snapshots.offer(Content::Archive, |to| {
+                to.write_all(&vec![7; CHUNK_BYTES + 1])
+            })
+        };
+        let ids: Vec<u64> = (0..DOWNLOADS_MAX).map(|_| offer().unwrap()).collect();
         offer().unwrap_err();
         tokio::time::sleep(IDLE_MAX * 2).await;
         snapshots.next(ids[0]).await.unwrap_err();

@@ -40,13 +40,13 @@ macro_rules! sections {
                 }
             }
 
-            fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
+            pub(crate) fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
                 match self {
                     $(Self::$name => write_value(&state.$($field).+, to),)+
                 }
             }
 
-            fn read(self, state: &mut State, from: &mut impl BufRead) -> Result<(), DecodeError> {
+            pub(crate) fn read(self, state: &mut State, from: &mut impl BufRead) -> Result<(), DecodeError> {
                 match self {
                     $(Self::$name => state.$($field).+ = read_value(from)?,)+
                 }
@@ -166,29 +166,37 @@ impl Layout {
 
     /// Writes the state in many small pieces, so `to` should be buffered.
     pub fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
-        let sections = match self {
-            Self::Fixed(sections) => sections.to_vec(),
+        let sections = self.write_head(state, to)?;
+        sections.iter().try_for_each(|it| it.write(state, to))
+    }
+
+    /// Writes what precedes the sections, and returns those.
+    pub(crate) fn write_head(self, state: &State, to: &mut impl Write) -> io::Result<Vec<Section>> {
+        match self {
+            Self::Fixed(sections) => Ok(sections.to_vec()),
             Self::Tagged => {
                 let sections = used(state);
                 let tags: Vec<&str> = sections.iter().map(|section| section.tag()).collect();
-                write_value(&tags, to)?;
-                sections
+                write_value(&tags, to).map(|()| sections)
             }
-        };
-        sections.iter().try_for_each(|it| it.write(state, to))
+        }
     }
 
     /// Reads what [`Self::write`] wrote, and nothing after it.
     pub fn read(self, from: &mut impl BufRead) -> Result<State, DecodeError> {
-        let sections = match self {
-            Self::Fixed(sections) => sections.to_vec(),
-            Self::Tagged => read_tags(from)?,
-        };
         let mut state = State::default();
-        for section in sections {
+        for section in self.read_head(from)? {
             section.read(&mut state, from)?;
         }
         Ok(state)
+    }
+
+    /// Reads what precedes the sections, and returns those.
+    pub(crate) fn read_head(self, from: &mut impl BufRead) -> Result<Vec<Section>, DecodeError> {
+        match self {
+            Self::Fixed(sections) => Ok(sections.to_vec()),
+            Self::Tagged => read_tags(from),
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 mod folders;
 mod prefixes;
 pub(super) mod row;
+pub(super) mod streamed;
 pub(super) mod tombstones;
 
 use bytes::Bytes;

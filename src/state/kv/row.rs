@@ -20,6 +20,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::KvEntry;
 
+/// The memory of a row besides its key and value: the indexes, the headers of the allocation, and the
+/// pointer in a half-empty leaf.
+const OVERHEAD: usize = 80;
+
 /// A key and its [`Content`], encoded with postcard. Rows are compared by their keys alone.
 #[derive(Clone)]
 pub(crate) struct Row(Arc<[u8]>);
@@ -87,8 +91,6 @@ impl Row {
     /// The memory that the row takes. Its indexes count a fixed amount, so that writing a value of
     /// the same length is no growth.
     pub(super) fn bytes(&self) -> usize {
-        /// The indexes, the headers of the allocation, and the pointer in a half-empty leaf.
-        const OVERHEAD: usize = 80;
         self.key_bytes().len() + self.content().value.len() + OVERHEAD
     }
 
@@ -106,6 +108,13 @@ impl Row {
             create_index: content.create_index,
             modify_index: content.modify_index,
         }
+    }
+}
+
+impl KvEntry {
+    /// What the entry counts against the quota.
+    pub const fn stored_bytes(&self) -> usize {
+        self.key.len() + self.value.len() + OVERHEAD
     }
 }
 

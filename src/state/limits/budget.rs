@@ -7,13 +7,15 @@ use std::collections::BTreeMap;
 
 use super::CallerId;
 
-/// The two forms in which a read holds memory, often at the same time.
+/// The forms in which a read holds memory, often at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Form {
     /// What a server has computed.
     Result,
     /// Encoded bytes that are being sent or received.
     Response,
+    /// The request itself, while it waits for a change.
+    Waiting,
 }
 
 /// Where a value is counted.

@@ -28,6 +28,9 @@ const LOCAL_WAIT_MAX: Duration = Duration::from_secs(30);
 const RETURN_TRIP: Duration = Duration::from_secs(1);
 /// The bytes of writes that one agent has in progress before callers take turns.
 pub const WRITES_CAPACITY: usize = 4 << 20;
+/// About the memory that a server needs for another agent's request while it waits. Measured with
+/// blocking reads.
+pub const REQUEST_BYTES: usize = 6 << 10;
 /// Applying one row takes about as long as replicating this many bytes.
 pub const BYTES_PER_ROW_WRITTEN: usize = 1 << 10;
 

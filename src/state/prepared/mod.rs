@@ -271,14 +271,19 @@ impl State {
         measured.collect()
     }
 
-    /// See [`Self::index_of`]. Any part of the catalog may change what a query finds.
+    /// See [`Self::index_of`].
     pub(super) fn index_of_prepared(&self, read: &PreparedRead) -> u64 {
-        let PreparedRead::Execute { .. } = read else {
+        let PreparedRead::Execute { name, near, .. } = read else {
             return self.prepared.index;
         };
-        let catalog = self.index_of(&Query::Instances { service: None });
-        catalog
-            .max(self.tables.coordinates.index())
+        let Some(query) = self.resolve_query(name) else {
+            return self.prepared.index;
+        };
+        let is_sorted = !near.as_ref().unwrap_or(&query.service.near).is_empty();
+        let distances = is_sorted.then(|| self.tables.coordinates.index());
+        let service = Some(query.service.service);
+        self.index_of(&Query::Instances { service })
+            .max(distances.unwrap_or_default())
             .max(self.prepared.index)
     }
 

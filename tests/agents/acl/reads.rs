@@ -41,6 +41,28 @@ async fn lists_are_filtered_before_grouping_and_before_an_expression() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
+async fn streamed_keys_are_filtered_like_others() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    for number in 0..35 {
+        put(
+            &server,
+            &format!("kv/open/{number}"),
+            json!("x".repeat(500_000)),
+        )
+        .await;
+    }
+    put(&server, "kv/secret", json!(1)).await;
+    let token = Token::create(&server, "key_prefix open/ read").await;
+    let plain = get(&server, &token.secret, "kv/?recurse").await;
+    let streamed = get(&server, &token.secret, "kv/?recurse&stream").await;
+    assert!(streamed.is_filtered && streamed.text == plain.text.trim_end());
+    assert!(plain.text.contains("open/34") && !plain.text.contains("secret"));
+    assert_eq!(get(&server, "", "kv/?recurse&stream").await.status, 404);
+}
+
+#[tokio::test]
 async fn transaction_does_not_reveal_hidden_key() {
     let world = World::new();
     let server = server(&world, "deny").await;

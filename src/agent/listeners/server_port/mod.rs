@@ -14,7 +14,7 @@ use quorate_api::{Edit, ErrorKind};
 use quorate_base::acl::Pass;
 use quorate_base::log::info;
 use quorate_base::tls::Fault;
-use quorate_base::types::{Member, MemberStatus};
+use quorate_base::types::{Member, MemberStatus, encoded_len};
 use quorate_gossip::members::alive_servers;
 use quorate_http::{Consistency, NodeError};
 use quorate_server::protocol::generations::Generations;
@@ -22,7 +22,7 @@ use quorate_server::protocol::table::{Class, Right};
 use quorate_server::protocol::upgrade::check_sender;
 use quorate_server::protocol::wan::{Target, WanRequest};
 use quorate_server::protocol::{self, Envelope, Request, Response};
-use quorate_server::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
+use quorate_server::rpc::{Caller, Certified, Dispatch, Lane, Refusal, Reply, Work};
 use quorate_server::serve::local::Local;
 use quorate_state::Command;
 
@@ -78,7 +78,17 @@ impl ServerPort {
             self.components.peers.table(|table, _| table.note_request());
         }
         user.origin = Some(self.origin(&caller, user.origin.take()));
-        Ok(reply(serve(self, user, envelope.is_last_hop, request)))
+        let waiting = request.is_blocking_read().then(|| {
+            let workers = self.components.router.workers().for_caller(&user);
+            workers.reserve_wait(encoded_len(&request), request.is_refresh())
+        });
+        Ok(match waiting.transpose() {
+            Ok(room) => {
+                let served = serve(self, user, envelope.is_last_hop, request);
+                reply(served.inspect(move |_| drop(room)))
+            }
+            Err(error) => reply(ready(Response::Failed(error))),
+        })
     }
 
     /// Returns the node whose agent has sent a request. Only a server may forward a request in
@@ -275,7 +285,13 @@ impl Dispatch for ServerPort {
                 envelope.request,
                 Request::Select(_) | Request::Read(_) | Request::PullAcls(_)
             );
+            let lane = match &envelope.request {
+                Request::RenewSession(_) => Lane::Renewals,
+                request if request.is_blocking_read() => Lane::Budgeted,
+                _ => Lane::Ordinary,
+            };
             Ok(Work {
+                lane,
                 reply: self.start_for(caller, (target, user, envelope))?,
                 runtime,
                 is_cancellable,
@@ -368,6 +384,7 @@ fn is_heavy(request: &Request) -> bool {
     match request {
         Request::Select(select) => select.min_index.is_some() || !select.selection.is_key(),
         Request::Read(_)
+        | Request::StreamKeys(_)
         | Request::PullAcls(_)
         | Request::AskPrimary(_)
         | Request::Fleet(_)

@@ -332,6 +332,26 @@ async fn answers_are_shuffled_and_limited() {
 }
 
 #[tokio::test]
+async fn answer_over_tcp_has_what_fits_into_a_message() {
+    let mut fake = Fake::default();
+    for number in 0..2_100_u16 {
+        let [high, low] = number.to_be_bytes();
+        let service = quorate_state::testing::service("web", "web");
+        fake.put(
+            &format!("n{number}"),
+            &format!("10.0.{high}.{low}"),
+            service,
+            Health::Passing,
+        );
+    }
+    let responder = fake.responder("");
+    for (kind, expected) in [(RecordType::A, 1_900..2_100), (RecordType::SRV, 650..800)] {
+        let count = responder.answers("web.service.consul.", kind).await.len();
+        assert!(expected.contains(&count), "{kind}: {count}");
+    }
+}
+
+#[tokio::test]
 async fn edns_client_gets_larger_response() {
     let many = (1..=9).fold(Fake::default(), |fake, n| fake.web(n, Health::Passing));
     let mut asked = Message::from_vec(&question("web.service.consul.", RecordType::A)).unwrap();

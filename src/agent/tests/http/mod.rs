@@ -3,6 +3,7 @@
 mod catalog;
 mod external;
 mod keys;
+mod limits;
 mod requests;
 
 use quorate_http::testing::{assert_rows, get, send};

@@ -124,6 +124,28 @@ async fn oversized_response_is_error_and_reason_is_truncated() {
 }
 
 #[tokio::test]
+async fn blocking_reads_take_no_room_and_renewals_pass_a_full_lane() {
+    let limits = Limits {
+        running: 1,
+        running_total: 1,
+        ..Limits::default()
+    };
+    let served = serve_at(loopback(), agent(1, None).0, limits);
+    let pool = testing::pool(agent(2, None).0);
+    let mut waiting = Vec::new();
+    for payload in ["block", "block", "wait"] {
+        let mut call = Box::pin(pool.call(served.addr, bytes(payload), LONG));
+        tokio::select! {
+            ended = &mut call => panic!("{ended:?}"),
+            () = served.script.begun_one.notified() => waiting.push(call),
+        }
+    }
+    let ordinary = pool.call(served.addr, bytes("x"), LONG).await;
+    assert!(matches!(ordinary, Err(RpcError::Busy { .. })));
+    pool.call(served.addr, bytes("renew"), LONG).await.unwrap();
+}
+
+#[tokio::test]
 async fn requests_of_all_connections_share_one_limit() {
     let limits = Limits {
         running_total: 1,

@@ -20,6 +20,7 @@ impl Dispatch for Relay {
                 .boxed(),
             runtime: None,
             is_cancellable: payload == "read",
+            lane: Lane::Ordinary,
         }
     }
 }

@@ -52,6 +52,11 @@ struct Script {
 
 impl Dispatch for Script {
     fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
+        let lane = match payload.as_ref() {
+            b"renew" => Lane::Renewals,
+            b"block" => Lane::Budgeted,
+            _ => Lane::Ordinary,
+        };
         let reply = async move {
             self.begun.fetch_add(1, Ordering::SeqCst);
             self.begun_one.notify_one();
@@ -62,7 +67,7 @@ impl Dispatch for Script {
                 b"refuse at length" => Err(Refusal::new("é".repeat(10_000))),
                 b"answer at length" => Ok(Bytes::from(vec![0; 100])),
                 b"panic" => panic!("a fault in the service"),
-                b"wait" => {
+                b"wait" | b"block" => {
                     self.go_on.notified().await;
                     self.ended.notify_one();
                     Ok(payload)
@@ -72,6 +77,7 @@ impl Dispatch for Script {
         };
         Work {
             runtime: Some(Handle::current()),
+            lane,
             ..reply.boxed().into()
         }
     }

@@ -480,7 +480,9 @@ impl Guard {
         let is_stale = match request {
             Request::RaftConfiguration { stale: true } | Request::Limits(_) => return Ok(()),
             Request::Select(select) => select.consistency == Consistency::Stale,
-            Request::Read(read) => read.consistency == Consistency::Stale,
+            Request::Read(read) | Request::StreamKeys(read) => {
+                read.consistency == Consistency::Stale
+            }
             Request::SaveSnapshot(consistency) => *consistency == Consistency::Stale,
             // Clients cache the result, so prefer the leader's. Without one, the last state serves.
             Request::Resolve(_) => !self.follows(),
@@ -504,7 +506,7 @@ impl Guard {
         let plain;
         let selection = match request {
             Request::Select(select) => Some(&select.selection),
-            Request::Read(read) => {
+            Request::Read(read) | Request::StreamKeys(read) => {
                 plain = Selection::plain(read.query.clone());
                 Some(&plain)
             }
@@ -562,7 +564,9 @@ impl Guard {
         match request {
             Request::Write(command) => state().permit(command, authorizer),
             Request::Select(select) => self.permit_read(&select.selection, authorizer),
-            Request::Read(read) => read.query.permit(authorizer, self.config.guards_key_lists),
+            Request::Read(read) | Request::StreamKeys(read) => {
+                read.query.permit(authorizer, self.config.guards_key_lists)
+            }
             Request::RenewSession(id) => state().permit_session(*id, authorizer),
             // A request whose content has no rules here is left to administrators.
             _ => authorizer.require(Acl, Write, ""),

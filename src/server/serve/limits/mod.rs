@@ -35,7 +35,7 @@ fn is_shared(accessor: &str) -> bool {
 fn class_of(request: &Request, state: Option<&State>) -> Class {
     match request {
         Request::Write(command) => Class::of_command(command, state),
-        Request::Read(read) => Class::of_query(&read.query),
+        Request::Read(read) | Request::StreamKeys(read) => Class::of_query(&read.query),
         Request::Select(select) => select
             .selection
             .plain_query()

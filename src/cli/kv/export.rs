@@ -1,0 +1,68 @@
+//! `kv export`: prints keys in the same JSON format as Consul, as they arrive.
+
+use quorate_http::Seen;
+use serde_json::Value;
+
+use super::entries::{self, Entry};
+use super::{PATH, one_key};
+use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::progress::KeyCount;
+use crate::cli::{Failure, World};
+
+/// Print the keys below a prefix as JSON
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate kv export app/ >app.json")]
+pub(in crate::cli) struct Export {
+    /// The prefix; by default all keys are printed
+    #[arg(value_name = "PREFIX")]
+    args: Vec<String>,
+
+    #[command(flatten)]
+    read: ReadOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+impl Export {
+    /// Prints the list of keys. After a failure the list has no end, so that nothing imports it.
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let failed = "Error querying Consul agent";
+        let prefix = one_key(&self.args)?;
+        let client = self.agent.client(&world.env)?;
+        let mut params = self.read.params();
+        params.extend([("recurse", ""), ("stream", "")]);
+        let found = client.find_streamed(PATH, prefix, &params).await;
+        let mut exported = KeyCount::new("Exported");
+        if let Some(list) = found.map_err(Failure::context(failed))? {
+            let mut batches = entries::batches(list.into_reader());
+            while let Some(batch) = batches.recv().await
+                && !world.out.is_broken()
+            {
+                let mut text = String::new();
+                for entry in batch.map_err(Failure::context(failed))? {
+                    text.push_str(&list_item(entry, exported.count == 0));
+                    exported.add(1, &mut world.out);
+                }
+                world.out.raw(text);
+            }
+        }
+        world
+            .out
+            .raw_line(if exported.count == 0 { "[]" } else { "\n]" });
+        if Seen::so_far().may_hide() {
+            return Err(Failure::new(
+                "Error! The export may be incomplete, because ACLs can hide keys from this caller.",
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn list_item(Entry { key, flags, value }: Entry, is_first: bool) -> String {
+    let before = if is_first { '[' } else { ',' };
+    let (key, value) = (Value::String(key), Value::String(value));
+    format!(
+        "{before}\n\t{{\n\t\t\"key\": {key},\n\t\t\"flags\": {flags},\n\t\t\"value\": {value}\n\t}}"
+    )
+}

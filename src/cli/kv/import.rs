@@ -1,0 +1,191 @@
+//! `kv import`: writes the keys of an export, in its order.
+//!
+//! The data is read twice, because a mistake at its end must import nothing. It may be larger than
+//! the memory, so what cannot be read again goes to a temporary file.
+
+use std::fs::File;
+use std::io::{self, Read, Seek as _, Write};
+
+use bytes::Bytes;
+use data_encoding::BASE64;
+use quorate_base::types::decode;
+use quorate_http::Client;
+use serde_json::{Value, json};
+use tempfile::SpooledTempFile;
+
+use super::entries::{self, Entry};
+use super::{PATH, without_slash};
+use crate::cli::connect::{AgentOptions, ServerOptions};
+use crate::cli::out::Out;
+use crate::cli::progress::KeyCount;
+use crate::cli::{Failure, World};
+
+/// The copy of a pipe stays in memory up to this size.
+const COPY_IN_MEMORY_MAX: usize = 32 << 20;
+
+/// Import keys from the JSON that `kv export` prints
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  quorate kv import @app.json\n  \
+                        quorate kv export app/ | quorate kv import -prefix=copy/ -")]
+pub(in crate::cli) struct Import {
+    /// The JSON itself, @FILE for the content of a file, or - for standard input
+    #[arg(value_name = "DATA")]
+    args: Vec<String>,
+
+    /// Prefix to import the keys under
+    #[arg(long, value_name = "PREFIX", default_value = "")]
+    prefix: String,
+
+    #[command(flatten)]
+    server: ServerOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+/// A key as it is written.
+struct Key {
+    name: String,
+    flags: u64,
+    value: Bytes,
+}
+
+impl Import {
+    /// Writes the keys, and prints their names.
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let data = match self.args.as_slice() {
+            [] => return Err(Failure::new("Error! Missing DATA argument")),
+            [data] => data,
+            more => return Err(super::too_many("1", more.len())),
+        };
+        let mut batches = entries::batches(checked(data, world)?);
+        let client = self.agent.client(&world.env)?;
+        while let Some(batch) = batches.recv().await {
+            let keys =
+                batch.and_then(|batch| batch.into_iter().map(|entry| self.key(entry)).collect());
+            let keys: Vec<Key> = keys.map_err(malformed)?;
+            // Single writes tell which key is refused, and also work where transactions are blocked.
+            let are_written = keys.len() > 1 && self.write_together(&client, &keys).await;
+            for key in keys {
+                if !are_written {
+                    self.write_alone(&client, &key).await?;
+                }
+                world.out.line(format!("Imported: {}", key.name));
+            }
+        }
+        Ok(())
+    }
+
+    fn key(&self, entry: Entry) -> Result<Key, String> {
+        Ok(Key {
+            value: value_of(&entry)?.into(),
+            flags: entry.flags,
+            name: match self.prefix.trim_end_matches('/') {
+                "" => entry.key,
+                folder => format!("{folder}/{}", without_slash(&entry.key)),
+            },
+        })
+    }
+
+    /// Writes keys in one transaction, and returns whether that has worked.
+    async fn write_together(&self, client: &Client, keys: &[Key]) -> bool {
+        let set = |key: &Key| {
+            let (name, value) = (without_slash(&key.name), BASE64.encode(&key.value));
+            json!({"KV": {"Verb": "set", "Key": name, "Flags": key.flags, "Value": value}})
+        };
+        let body = keys.iter().map(set).collect::<Value>().to_string();
+        let params = self.server.params();
+        client
+            .put("/v1/txn", "", &params, body.into())
+            .await
+            .is_ok()
+    }
+
+    async fn write_alone(&self, client: &Client, key: &Key) -> Result<(), Failure> {
+        let (name, flags) = (&key.name, key.flags.to_string());
+        let mut params = self.server.params();
+        params.push(("flags", &flags));
+        let written = client
+            .put(PATH, without_slash(name), &params, key.value.clone())
+            .await;
+        written.map(drop).map_err(|error| {
+            Failure::new(format!(
+                "Error! Failed writing data for key {name}: {error}"
+            ))
+        })
+    }
+}
+
+fn value_of(entry: &Entry) -> Result<Vec<u8>, String> {
+    let key = &entry.key;
+    decode::base64(&entry.value)
+        .map_err(|error| format!("the value of the key {key} is no base64: {error}"))
+}
+
+fn malformed(why: impl std::fmt::Display) -> Failure {
+    Failure::new(format!("Cannot unmarshal data: {why}"))
+}
+
+/// Checks all entries of the DATA argument, and returns a reader at its start.
+fn checked(data: &str, world: &mut World) -> Result<Box<dyn Read + Send>, Failure> {
+    let Some(path) = data.strip_prefix('@') else {
+        if data == "-" {
+            return checked_copy(&mut world.stdin, &mut world.out);
+        }
+        let hint = if data.starts_with(['[', '{']) {
+            ""
+        } else {
+            "; to import a file, write @FILE"
+        };
+        check(data.as_bytes(), &mut world.out).map_err(|why| malformed(why + hint))?;
+        return Ok(Box::new(io::Cursor::new(data.to_owned())));
+    };
+    let unreadable = |error| Failure::new(format!("Error! Failed to read file {path}: {error}"));
+    let mut file = File::open(path).map_err(unreadable)?;
+    if !file.metadata().map_err(unreadable)?.is_file() {
+        return checked_copy(file, &mut world.out);
+    }
+    check(&file, &mut world.out).map_err(malformed)?;
+    file.rewind().map_err(unreadable)?;
+    Ok(Box::new(file))
+}
+
+fn checked_copy(from: impl Read, out: &mut Out) -> Result<Box<dyn Read + Send>, Failure> {
+    let mut copy = SpooledTempFile::new(COPY_IN_MEMORY_MAX);
+    check(
+        Copying {
+            from,
+            to: &mut copy,
+        },
+        out,
+    )
+    .map_err(malformed)?;
+    copy.rewind().map_err(malformed)?;
+    Ok(Box::new(copy))
+}
+
+fn check(from: impl Read, out: &mut Out) -> Result<(), String> {
+    let mut checked = KeyCount::new("Checked");
+    entries::for_each(from, |entry| {
+        checked.add(1, out);
+        value_of(&entry).map(drop)
+    })
+}
+
+/// Writes what it reads.
+struct Copying<R, W> {
+    from: R,
+    to: W,
+}
+
+impl<R: Read, W: Write> Read for Copying<R, W> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        let count = self.from.read(buf)?;
+        let copied = self.to.write_all(buf.get(..count).unwrap_or_default());
+        copied.map(|()| count).map_err(|error| {
+            io::Error::other(format!(
+                "cannot keep a copy in the temporary folder (TMPDIR): {error}"
+            ))
+        })
+    }
+}
