@@ -160,6 +160,10 @@ load *ARGS:
 etcd *ARGS:
     go run -C tests/bench/etcd . {{ARGS}}
 
+# Time every feature through HTTP, DNS and the commands, beside Consul; needs Go: just features -quorate PATH -consul PATH [-seed N] [-only GROUP]
+features *ARGS:
+    go run -C tests/bench/etcd . -features {{ARGS}}
+
 # Measure large catalogs, thousands of watchers and large snapshots: just scale --size 20000 --only reads --beside PROGRAM
 scale *ARGS:
     cargo bench --profile dist {{small}} --bench agents -- scale {{ARGS}}

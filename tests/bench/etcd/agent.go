@@ -16,6 +16,8 @@ type agent struct {
 	path string
 	// secure creates the credentials of a cluster. Its argument runs the program in the cluster's folder.
 	secure func(run func(arguments ...string) string) security
+	// How many of the cluster's hosts are servers.
+	servers int
 	// The token of each request, if the cluster is secured.
 	token string
 }
@@ -26,8 +28,8 @@ func (a agent) command(hosts []string, n int, dir string) *exec.Cmd {
 	command := exec.Command(a.path, "agent", fmt.Sprint("-node=n", n),
 		"-data-dir="+dir, "-bind="+hosts[n], "-client="+hosts[n], "-retry-join="+hosts[0], "-retry-interval=1s",
 		"-log-level=error", "-hcl=disable_update_check = true", "-hcl=limits { http_max_conns_per_client = 2000 }")
-	if n < servers {
-		command.Args = append(command.Args, "-server", fmt.Sprint("-bootstrap-expect=", servers))
+	if n < a.servers {
+		command.Args = append(command.Args, "-server", fmt.Sprint("-bootstrap-expect=", a.servers))
 	}
 	return command
 }

@@ -61,16 +61,23 @@ var (
 	consul  = flag.String("consul", "", "the program; optional")
 	runs    = flag.Int("runs", 3, "how often each program is measured")
 	only    = flag.String("only", "", "a word in the names of the rows to measure")
+
+	timesFeatures = flag.Bool("features", false, "time every feature instead of the rates; needs -consul")
+	seed          = flag.Uint64("seed", 1, "the seed of the inputs for -features")
 )
 
 func main() {
 	flag.Parse()
 	var agents []agent
 	for path := range strings.SplitSeq(*quorate, ",") {
-		agents = append(agents, agent{path: absolute(path), secure: secureQuorate})
+		agents = append(agents, agent{path: absolute(path), servers: servers, secure: secureQuorate})
 	}
 	if *consul != "" {
-		agents = append(agents, agent{path: absolute(*consul), secure: secureConsul})
+		agents = append(agents, agent{path: absolute(*consul), servers: servers, secure: secureConsul})
+	}
+	if *timesFeatures {
+		compareFeatures(agents)
+		return
 	}
 	compare(agents, startSecured, securedRows)
 

@@ -64,6 +64,20 @@ func secureConsul(run func(...string) string) security {
 // startSecured forms a secured cluster whose hosts are its client agents. Callers use a token that
 // may write only the benchmark's keys.
 func startSecured(program agent) *cluster {
+	c, program := launchSecured(program, clientAgents, func(string) string { return "" })
+	program.token = createToken(program, c.hosts[0])
+	c.program = program
+	c.hosts = c.hosts[program.servers:]
+	for _, host := range c.hosts {
+		awaitCall(program, host, "PUT", "kv/"+key(0), value)
+	}
+	c.fill()
+	return c
+}
+
+// launchSecured starts the servers and then the clients, and returns the program with the management
+// token. Each agent also reads the settings that more makes of that token, and the folder HOST.d.
+func launchSecured(program agent, clients int, more func(token string) string) (*cluster, agent) {
 	c := newCluster(program)
 	run := func(arguments ...string) string {
 		command := exec.Command(program.path, arguments...)
@@ -73,25 +87,20 @@ func startSecured(program agent) *cluster {
 	settings := program.secure(run)
 	check(os.WriteFile(filepath.Join(c.dir, "server.hcl"), []byte(settings.server), 0o600))
 	check(os.WriteFile(filepath.Join(c.dir, "client.hcl"), []byte(settings.client), 0o600))
-	hosts := addresses(servers + clientAgents)
-	for n, host := range hosts {
-		command := program.command(hosts, n, filepath.Join(c.dir, host))
+	check(os.WriteFile(filepath.Join(c.dir, "more.hcl"), []byte(more(settings.managementToken)), 0o600))
+	c.hosts = addresses(program.servers + clients)
+	for n, host := range c.hosts {
+		command := program.command(c.hosts, n, filepath.Join(c.dir, host))
 		file := "client.hcl"
-		if n < servers {
+		if n < program.servers {
 			file = "server.hcl"
 		}
-		command.Args = append(command.Args, "-config-file="+file)
+		check(os.Mkdir(filepath.Join(c.dir, host+".d"), 0o700))
+		command.Args = append(command.Args, "-config-file="+file, "-config-file=more.hcl", "-config-dir="+host+".d")
 		c.launch(command)
 	}
 	program.token = settings.managementToken
-	program.token = createToken(program, hosts[0])
-	c.program = program
-	c.hosts = hosts[servers:]
-	for _, host := range c.hosts {
-		awaitCall(program, host, "PUT", "kv/"+key(0), value)
-	}
-	c.fill()
-	return c
+	return c, program
 }
 
 func createToken(manager agent, host string) string {
