@@ -7,8 +7,15 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance, Kind, Reply, judge_status};
+
+pub(super) const STATES: States = States {
+    running: &["Running"],
+    starting: &["Pending", "Starting"],
+    stopped: &["Stopping", "Stopped"],
+    ended: &["Deleted"],
+};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -120,11 +127,7 @@ impl Machine {
         let has_tag = tags
             .get(key)
             .is_some_and(|found| value.is_empty() || found == value);
-        let dropped = if has_tag {
-            not_running(&self.status, "Running")
-        } else {
-            Some("lacks the tag".to_owned())
-        };
+        let dropped = (!has_tag).then(|| "lacks the tag".to_owned());
         let mut addresses = Vec::new();
         if let Some(vpc) = self.vpc_attributes {
             let ids: Vec<String> = [vpc.id, vpc.v_switch_id].into_iter().flatten().collect();
@@ -141,12 +144,12 @@ impl Machine {
             id: Some(self.instance_id),
             zone: self.zone_id,
             name: self.instance_name,
-            state: Some(self.status),
             tags,
             addresses,
             dropped,
             ..Instance::from_call(OPERATION)
         }
+        .kept_if_running(self.status, &STATES)
     }
 }
 

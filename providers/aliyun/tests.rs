@@ -1,6 +1,8 @@
 //! Recorded replies in the format of the vendor's examples.
 
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 use crate::{Answer, Kind, ResolveError};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");
@@ -100,4 +102,18 @@ async fn empty_list_without_permission_is_denied() {
     assert!(answer.contacts.is_empty() && answer.is_complete());
     let error = empty(403, "Forbidden.RAM").await.unwrap_err();
     assert_eq!(error.kind(), Kind::Denied, "{error}");
+}
+
+/// `InstanceStatus` in the Go client aliyungo, without its obsolete `Creating`.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "Running"),
+            (Treated::Starting, "Pending, Starting"),
+            (Treated::Stopped, "Stopped, Stopping"),
+            (Treated::Gone, "Deleted"),
+        ],
+    );
 }

@@ -8,10 +8,18 @@ use std::net::IpAddr;
 use aws_sdk_ec2::operation::describe_instances::DescribeInstancesOutput;
 use aws_sdk_ec2::types::{Instance as Machine, Tag};
 
+use crate::common::answer::States;
 use crate::{Address, Instance, ResolveError, Seen};
 
 use super::failure;
 use super::settings::Settings;
+
+const STATES: States = States {
+    running: &["running"],
+    starting: &["pending"],
+    stopped: &["stopping", "stopped"],
+    ended: &["shutting-down", "terminated"],
+};
 
 pub(super) const OPERATION: &str = "DescribeInstances";
 
@@ -63,7 +71,7 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
     instance.zone = place
         .and_then(|place| place.availability_zone())
         .map(str::to_owned);
-    instance.state = Some(state.as_str().to_owned());
+    instance = instance.with_state(state.as_str().to_owned(), &STATES);
     instance.addresses = addresses(machine, id, settings)?;
     if settings.states.contains(&state.as_str()) {
         return Ok(instance);
@@ -115,4 +123,24 @@ fn addresses(
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::STATES;
+    use crate::tests::mock::{Treated, assert_states};
+
+    /// `InstanceStateName` in Amazon's SDK.
+    #[test]
+    fn every_state_of_the_vendor_is_mapped() {
+        assert_states(
+            &STATES,
+            &[
+                (Treated::Joined, "running"),
+                (Treated::Starting, "pending"),
+                (Treated::Stopped, "stopped, stopping"),
+                (Treated::Gone, "shutting-down, terminated"),
+            ],
+        );
+    }
 }

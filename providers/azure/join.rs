@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use crate::{Address, Instance, Kind, ResolveError, Seen};
 
 use super::NAME;
-use super::keys::{Settings, Wanted};
+use super::keys::{STATES, Settings, Wanted};
 use super::nics::{Config, Id, Nic, PublicAddresses};
 
 const OPERATION: &str = "network interfaces, list";
@@ -143,12 +143,15 @@ fn describe(machine: Option<&Machine>, nics: &[Nic]) -> Instance {
     let name = machine.name.or_else(|| own_name.map(str::to_owned));
     // Infer the power state: Azure omits `primary` from the interfaces of a deallocated machine.
     let is_off = !nics.is_empty() && nics.iter().all(|nic| nic.properties.primary.is_none());
-    let state = machine.state;
+    let state = machine
+        .state
+        .or_else(|| is_off.then(|| "deallocated".to_owned()));
     Instance {
         id,
         name,
         zone: machine.zone,
-        state: state.or_else(|| is_off.then(|| "deallocated".to_owned())),
+        phase: STATES.phase(state.as_deref().unwrap_or_default()),
+        state,
         tags: machine.tags,
         ..Instance::from_call(OPERATION)
     }

@@ -3,7 +3,7 @@
 //! This module does no I/O. Names are inserted into URL paths, so they are validated against
 //! Azure's naming rules.
 
-use crate::common::keys::check_list;
+use crate::common::answer::States;
 use crate::{Key, Query, QueryError};
 
 /// Provider-specific query keys, sorted by name. They are compatible with go-discover.
@@ -41,7 +41,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "power states to include, separated by commas, or `any`; default: `running,unknown`",
     )
-    .checked(|list| check_list(list, STATES, Some("any"))),
+    .checked(|list| STATES.check(list, Some("any"))),
     Key::optional(
         "subscription_id",
         "subscriptions, separated by commas; default: `ARM_SUBSCRIPTION_ID`, else this machine's subscription",
@@ -61,16 +61,12 @@ pub(super) const KEYS: &[Key] = &[
 
 /// The power states
 /// (<https://learn.microsoft.com/azure/virtual-machines/states-billing>, read 2026).
-const STATES: &[&str] = &[
-    "creating",
-    "starting",
-    "running",
-    "stopping",
-    "stopped",
-    "deallocating",
-    "deallocated",
-    "unknown",
-];
+pub(super) const STATES: States = States {
+    running: &["running", "unknown"],
+    starting: &["creating", "starting"],
+    stopped: &["stopping", "stopped", "deallocating", "deallocated"],
+    ended: &[],
+};
 
 /// Maximum length of a name. This is Azure's limit for resource group names.
 const NAME_CHARS_MAX: usize = 90;

@@ -3,8 +3,7 @@
 //! This module does no I/O. `tag_name` or `group_of` is required, unlike in go-discover, which by
 //! default lists every droplet of an account.
 
-use crate::common::answer::not_in_state;
-use crate::common::keys::check_list;
+use crate::common::answer::States;
 use crate::{Key, Query};
 
 /// Provider-specific query keys, sorted by name.
@@ -27,7 +26,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states to include, separated by commas: `active` (default), `new`, `off`, `archive`",
     )
-    .checked(|list| check_list(list, STATES, None)),
+    .checked(|list| STATES.check(list, None)),
     Key::optional(
         "tag_name",
         "tag of the droplets; an empty value selects every droplet of the account",
@@ -35,7 +34,12 @@ pub(super) const KEYS: &[Key] = &[
 ];
 
 /// The states that a droplet can be in (API documentation, Droplets, accessed in 2026).
-const STATES: &[&str] = &["active", "archive", "new", "off"];
+pub(super) const STATES: States = States {
+    running: &["active"],
+    starting: &["new"],
+    stopped: &["off", "archive"],
+    ended: &[],
+};
 
 /// The region and status that a droplet must have to match. The API itself filters by tag.
 #[derive(Debug, Clone, Copy)]
@@ -61,6 +65,6 @@ impl<'a> Wanted<'a> {
             (Some(_wanted), None) => return Some("is in no region".to_owned()),
             _ => {}
         }
-        not_in_state(status, "active", self.status)
+        STATES.exclusion_reason(status, self.status)
     }
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
-use super::keys::Wanted;
+use super::keys::{STATES, Wanted};
 use crate::{Address, Instance};
 
 /// One page of the list.
@@ -84,13 +84,13 @@ impl Droplet {
             id: Some(self.id.to_string()),
             zone: region,
             name: self.name,
-            state: Some(status),
             // Tags have no values: `role:server` is one name, and the colon is only a convention.
             tags: tags.map(|tag| (tag, String::new())).collect(),
             addresses: all.filter_map(|network| network.address(vpc)).collect(),
             dropped,
             ..Instance::from_call(OPERATION)
         }
+        .with_state(status, &STATES)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's documentation, and bad ones.
 
-use crate::tests::mock::{BadResponse, Exchange, MockServer, contact_list};
+use crate::tests::mock::{BadResponse, Exchange, MockServer, Treated, assert_states, contact_list};
 use crate::{Answer, FakeFiles, Fate, Kind, Query};
 
 const PAGE_1: &str = include_str!("testdata/two_pages_1.json");
@@ -171,4 +171,17 @@ async fn bad_response_is_error() {
         );
         assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
     }
+}
+
+/// The values of a droplet's `status`.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::keys::STATES,
+        &[
+            (Treated::Joined, "active"),
+            (Treated::Starting, "new"),
+            (Treated::Stopped, "archive, off"),
+        ],
+    );
 }

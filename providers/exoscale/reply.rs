@@ -8,8 +8,15 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance};
+
+pub(super) const STATES: States = States {
+    running: &["running", "migrating"],
+    starting: &["starting"],
+    stopped: &["stopping", "stopped", "error"],
+    ended: &["destroying", "destroyed", "expunging"],
+};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct List {
@@ -69,12 +76,11 @@ impl Machine {
             id: Some(self.id),
             zone: Some(zone.to_owned()),
             name: self.name,
-            dropped: not_running(&self.state, "running"),
-            state: Some(self.state),
             tags: self.labels.unwrap_or_default(),
             addresses: public.map(Address::public).collect(),
             ..Instance::from_call(OPERATION)
         }
+        .kept_if_running(self.state, &STATES)
     }
 }
 

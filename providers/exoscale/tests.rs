@@ -1,7 +1,7 @@
 //! Replies in the format of the vendor's client.
 
 use super::sign::Exo2;
-use crate::tests::mock::{Exchange, MockServer, contact_list, gaps};
+use crate::tests::mock::{Exchange, MockServer, Treated, assert_states, contact_list, gaps};
 use crate::{Answer, Kind, ResolveError, Secret};
 
 const TAG: &str = "tag_key=role tag_value=server";
@@ -74,4 +74,18 @@ async fn every_listed_zone_is_read() {
         .unwrap();
     assert_eq!(contact_list(&answer), ["203.0.113.1", "203.0.113.3"]);
     assert_eq!(gaps(&answer), [("zone b", Kind::Unavailable)]);
+}
+
+/// `InstanceState` in egoscale.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "migrating, running"),
+            (Treated::Starting, "starting"),
+            (Treated::Stopped, "error, stopped, stopping"),
+            (Treated::Gone, "destroyed, destroying, expunging"),
+        ],
+    );
 }

@@ -5,7 +5,7 @@
 
 use regex_lite::Regex;
 
-use crate::common::keys::check_list;
+use crate::common::answer::States;
 use crate::{Key, Query, QueryError};
 
 /// Provider-specific query keys, sorted by name. They are compatible with go-discover.
@@ -40,7 +40,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "instance states to include, separated by commas, or `any`; default: `RUNNING`",
     )
-    .checked(|list| check_list(list, STATES, Some("any"))),
+    .checked(|list| STATES.check(list, Some("any"))),
     Key::optional("tag_value", "network tag to match").checked(check_text),
     Key::optional(
         "zone_pattern",
@@ -50,21 +50,21 @@ pub(super) const KEYS: &[Key] = &[
 ];
 
 /// The states of an instance (<https://cloud.google.com/compute/docs/instances/instance-lifecycle>,
-/// accessed in 2026).
-const STATES: &[&str] = &[
-    "PENDING",
-    "PROVISIONING",
-    "STAGING",
-    "RUNNING",
-    "PENDING_STOP",
-    "STOPPING",
-    "STOPPED",
-    "SUSPENDING",
-    "SUSPENDED",
-    "REPAIRING",
-    "TERMINATED",
-    "DEPROVISIONING",
-];
+/// accessed in 2026). A `TERMINATED` instance can be started again; a deleted one is not listed.
+pub(super) const STATES: States = States {
+    running: &["RUNNING"],
+    starting: &["PENDING", "PROVISIONING", "STAGING", "REPAIRING"],
+    stopped: &[
+        "PENDING_STOP",
+        "STOPPING",
+        "STOPPED",
+        "SUSPENDING",
+        "SUSPENDED",
+        "DEPROVISIONING",
+        "TERMINATED",
+    ],
+    ended: &[],
+};
 
 /// Maximum length of a name or label in the API.
 const NAME_CHARS_MAX: usize = 63;
@@ -212,6 +212,7 @@ fn check_project(text: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::mock::{Treated, assert_states};
 
     fn settings(keys: &str) -> Result<Settings, QueryError> {
         let query = Query::parse(&format!("provider=gce {keys}"))?;
@@ -301,5 +302,25 @@ mod tests {
             let settings = settings(&format!("tag_value=t {key}")).unwrap();
             assert_eq!(states.map(|state| settings.includes_state(state)), wanted);
         }
+    }
+
+    /// `Instance.Status` in Google's client library.
+    #[test]
+    fn every_state_of_the_vendor_is_mapped() {
+        assert_states(
+            &STATES,
+            &[
+                (Treated::Joined, "RUNNING"),
+                (
+                    Treated::Starting,
+                    "PENDING, PROVISIONING, REPAIRING, STAGING",
+                ),
+                (
+                    Treated::Stopped,
+                    "DEPROVISIONING, PENDING_STOP, STOPPED, STOPPING, SUSPENDED, SUSPENDING, \
+                 TERMINATED",
+                ),
+            ],
+        );
     }
 }

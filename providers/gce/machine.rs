@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::{Address, Instance, Kind, ResolveError};
 
 use super::NAME;
-use super::keys::Settings;
+use super::keys::{STATES, Settings};
 
 /// The zone and name of each instance in a managed instance group.
 pub(super) type Members = HashSet<(String, String)>;
@@ -95,8 +95,7 @@ pub(super) fn instance(
         None
     };
     instance.name = Some(machine.name);
-    instance.state = Some(machine.status);
-    Ok(instance)
+    Ok(instance.with_state(machine.status, &STATES))
 }
 
 /// Adds the addresses of an interface, internal ones first.

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 use serde::Deserialize;
 
-use super::keys::Wanted;
+use super::keys::{STATES, Wanted};
 use crate::{Address, Instance, Kind, Lookup, Pages, ResolveError, Rest, Seen};
 
 const ENDPOINT: &str = "https://api.hetzner.cloud";
@@ -149,12 +149,12 @@ impl Server {
             id: Some(self.id.to_string()),
             zone,
             name: Some(self.name),
-            state: Some(self.status),
             tags: self.labels.unwrap_or_default(),
             addresses: private.chain(public.map(Address::public)).collect(),
             dropped,
             ..Instance::from_call(SERVERS)
         }
+        .with_state(self.status, &STATES)
     }
 }
 

@@ -2,8 +2,7 @@
 //!
 //! This module does no I/O.
 
-use crate::common::answer::not_in_state;
-use crate::common::keys::check_list;
+use crate::common::answer::States;
 use crate::{Key, Query, QueryError};
 
 use super::NAME;
@@ -37,21 +36,16 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "cloud server states to include, separated by commas; default: `running,migrating,unknown`",
     )
-    .checked(|list| check_list(list, STATES, None)),
+    .checked(|list| STATES.check(list, None)),
 ];
 
 /// The states that a cloud server can be in (API documentation, Servers, accessed in 2026).
-const STATES: &[&str] = &[
-    "deleting",
-    "initializing",
-    "migrating",
-    "off",
-    "rebuilding",
-    "running",
-    "starting",
-    "stopping",
-    "unknown",
-];
+pub(super) const STATES: States = States {
+    running: &["running", "migrating", "unknown"],
+    starting: &["initializing", "starting", "rebuilding"],
+    stopped: &["stopping", "off"],
+    ended: &["deleting"],
+};
 
 /// Whether the query asks for dedicated servers.
 pub(super) fn is_robot(query: &Query) -> bool {
@@ -121,6 +115,6 @@ impl<'a> Wanted<'a> {
 
     /// Returns why a cloud server in this state is excluded, or `None` if it matches.
     pub(super) fn state_exclusion_reason(self, status: &str) -> Option<String> {
-        not_in_state(status, "running", self.status)
+        STATES.exclusion_reason(status, self.status)
     }
 }

@@ -10,7 +10,16 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::keys::Wanted;
+use crate::common::answer::States;
 use crate::{Address, Instance, Kind, Lookup, Pace, Reply, ResolveError, Rest, Seen, judge_status};
+
+/// Robot does not report whether a server is switched on.
+pub(super) const STATES: States = States {
+    running: &["ready"],
+    starting: &["in process"],
+    stopped: &[],
+    ended: &[],
+};
 
 const ENDPOINT: &str = "https://robot-ws.your-server.de";
 
@@ -98,21 +107,17 @@ impl Server {
         // `FSN1-DC8` is a data center in the location `fsn1`.
         let location = dc.split('-').next().filter(|text| !text.is_empty());
         let status = self.status.unwrap_or_default();
-        let unusable = match status.as_str() {
-            _ if self.cancelled => Some("is cancelled".to_owned()),
-            "ready" => None,
-            other => Some(format!("is {other}")),
-        };
-        let dropped = wanted.exclusion_reason(&name, location).or(unusable);
+        let cancelled = self.cancelled.then(|| "is cancelled".to_owned());
+        let dropped = wanted.exclusion_reason(&name, location).or(cancelled);
         let ip: Option<IpAddr> = self.ip.and_then(|ip| ip.parse().ok());
         Instance {
             id: Some(self.number.to_string()),
             zone: location.map(str::to_owned),
             name: Some(name),
-            state: Some(status),
             addresses: ip.map(Address::public).into_iter().collect(),
             dropped,
             ..Instance::from_call(OPERATION)
         }
+        .kept_if_running(status, &STATES)
     }
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::tests::mock::{BadResponse, Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    BadResponse, Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 use crate::{Answer, FakeFiles, Kind, Query, Retry};
 
 const SERVERS_1: &str = include_str!("testdata/servers_1.json");
@@ -234,4 +236,30 @@ async fn bad_response_is_error() {
             assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
         }
     }
+}
+
+/// `ServerStatus` in hcloud-go.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::keys::STATES,
+        &[
+            (Treated::Joined, "migrating, running, unknown"),
+            (Treated::Starting, "initializing, rebuilding, starting"),
+            (Treated::Stopped, "off, stopping"),
+            (Treated::Gone, "deleting"),
+        ],
+    );
+}
+
+/// The values of `status` in the documentation of Robot's web service.
+#[test]
+fn every_state_of_robot_is_mapped() {
+    assert_states(
+        &super::robot::STATES,
+        &[
+            (Treated::Joined, "ready"),
+            (Treated::Starting, "in process"),
+        ],
+    );
 }

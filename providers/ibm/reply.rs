@@ -7,8 +7,15 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::INSTANCES;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance};
+
+pub(super) const STATES: States = States {
+    running: &["running"],
+    starting: &["pending", "starting", "restarting"],
+    stopped: &["stopping", "stopped", "failed"],
+    ended: &["deleting"],
+};
 
 #[derive(Deserialize)]
 pub(super) struct Token {
@@ -100,11 +107,8 @@ impl Machine {
     /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the query's
     /// tag. `tagged` lists the resource names (CRNs) with that tag; `None` skips the tag check.
     pub(super) fn instance(self, tagged: Option<&[String]>) -> Instance {
-        let dropped = if tagged.is_some_and(|all| !all.contains(&self.crn)) {
-            Some("lacks the tag".to_owned())
-        } else {
-            not_running(&self.status, "running")
-        };
+        let lacks_tag = tagged.is_some_and(|all| !all.contains(&self.crn));
+        let dropped = lacks_tag.then(|| "lacks the tag".to_owned());
         let primary = self
             .primary_network_interface
             .or(self.primary_network_attachment);
@@ -136,10 +140,10 @@ impl Machine {
             id: Some(self.id),
             name: Some(self.name),
             zone: self.zone.map(|zone| zone.name),
-            state: Some(self.status),
             addresses,
             dropped,
             ..Instance::from_call(INSTANCES)
         }
+        .kept_if_running(self.status, &STATES)
     }
 }

@@ -1,6 +1,8 @@
 //! Replies with the fields of the vendor's API that are read.
 
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 
 #[tokio::test]
 async fn api_key_login_and_tag_search_select_instances() {
@@ -47,4 +49,18 @@ async fn private_hosts_are_used_and_network_selects_the_second_interface() {
             [wanted]
         );
     }
+}
+
+/// The constants `InstanceStatus...` in vpc-go-sdk.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "running"),
+            (Treated::Starting, "pending, restarting, starting"),
+            (Treated::Stopped, "failed, stopped, stopping"),
+            (Treated::Gone, "deleting"),
+        ],
+    );
 }

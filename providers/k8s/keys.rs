@@ -7,8 +7,6 @@ use crate::common::host_port;
 use crate::common::keys::go_bool;
 use crate::{Key, Query, QueryError};
 
-/// Why a pod is left out unless `include_not_ready` is set.
-pub(super) const NOT_READY: &str = "is not ready";
 /// Why a pod that is left out may still be a server.
 pub(super) const STILL_RUNS: &str = "is being deleted, but may still run";
 

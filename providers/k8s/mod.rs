@@ -23,9 +23,9 @@ mod tests;
 
 use std::sync::Arc;
 
-use keys::NOT_READY;
 use list::List;
 
+use crate::common::answer::NOT_READY;
 use crate::common::host_port;
 use crate::common::machine::group;
 use crate::{

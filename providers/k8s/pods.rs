@@ -10,8 +10,16 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::keys::{AddressSource, Wanted};
-use crate::common::answer::not_running;
+use crate::common::answer::{NOT_READY, States};
 use crate::{Address, Instance};
+
+/// The phases of a pod. Kubernetes never starts a failed pod again.
+const STATES: States = States {
+    running: &["Running", "Unknown"],
+    starting: &["Pending"],
+    stopped: &[],
+    ended: &["Succeeded", "Failed"],
+};
 
 pub(super) const OPERATION: &str = "list pods";
 
@@ -132,7 +140,7 @@ impl Pod {
             "Succeeded" | "Failed" => None,
             // A node that has lost contact with the API keeps its pods running.
             _ if is_deleted => Some(super::keys::STILL_RUNS),
-            _ => (!status.is_ready()).then_some(super::keys::NOT_READY),
+            _ => (!status.is_ready()).then_some(NOT_READY),
         }
     }
 
@@ -162,10 +170,10 @@ impl Pod {
             Some(format!("has the annotation {AUTO_JOIN}=false"))
         } else if metadata.deletion_timestamp.is_some() {
             Some("is being deleted".to_owned())
-        } else if let Some(reason) = not_running(phase, "Running") {
+        } else if let Some(reason) = STATES.exclusion_reason(phase, None) {
             Some(reason)
         } else if !wanted.include_not_ready && !status.is_ready() {
-            Some(super::keys::NOT_READY.to_owned())
+            Some(NOT_READY.to_owned())
         } else {
             port.as_ref().err().cloned()
         };
@@ -181,13 +189,13 @@ impl Pod {
             id: Some(format!("{namespace}/{}", metadata.name)),
             zone: tags.get(ZONE).cloned(),
             name: Some(metadata.name),
-            state: Some(phase.to_owned()),
             tags,
             addresses,
             port: port.unwrap_or_default(),
             dropped,
             ..Instance::from_call(OPERATION)
         }
+        .with_state(phase.to_owned(), &STATES)
     }
 }
 
@@ -288,4 +296,23 @@ fn number(text: &str) -> Option<u16> {
     let is_plain = digits.chars().all(|digit| digit.is_digit(base));
     let port = is_plain.then(|| u16::from_str_radix(&digits, base).ok());
     port.flatten().filter(|port| *port > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::STATES;
+    use crate::tests::mock::{Treated, assert_states};
+
+    /// `PodPhase` in the core API.
+    #[test]
+    fn every_phase_is_mapped() {
+        assert_states(
+            &STATES,
+            &[
+                (Treated::Joined, "Running, Unknown"),
+                (Treated::Starting, "Pending"),
+                (Treated::Gone, "Failed, Succeeded"),
+            ],
+        );
+    }
 }

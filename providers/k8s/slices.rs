@@ -12,12 +12,21 @@ use std::collections::HashMap;
 use serde::Deserialize;
 
 use super::keys::{AddressSource, Wanted};
+use crate::common::answer::{NOT_READY, States};
 use crate::{Address, AddressKind, Instance};
 
 pub(super) const OPERATION: &str = "list endpoint slices";
 
 /// The state of an endpoint whose pod is being deleted.
 pub(super) const TERMINATING: &str = "terminating";
+
+/// The names that this module gives to an endpoint's conditions.
+const STATES: States = States {
+    running: &["ready", "serving"],
+    starting: &["not ready"],
+    stopped: &[],
+    ended: &[TERMINATING],
+};
 
 /// The label that names the Service to which an `EndpointSlice` belongs.
 pub(super) const SERVICE: &str = "kubernetes.io/service-name";
@@ -164,12 +173,12 @@ impl Endpoint {
             id: Some(format!("{namespace}/{label}")),
             zone: self.zone.clone(),
             name,
-            state: Some(state.to_owned()),
             addresses: address.into_iter().collect(),
             port: port.clone().unwrap_or_default(),
             dropped: dropped.or_else(|| port.clone().err()),
             ..Instance::from_call(OPERATION)
         }
+        .with_state(state.to_owned(), &STATES)
     }
 }
 
@@ -197,7 +206,26 @@ impl Conditions {
         } else {
             "not ready"
         };
-        let reason = (!wanted.include_not_ready).then(|| super::keys::NOT_READY.to_owned());
+        let reason = (!wanted.include_not_ready).then(|| NOT_READY.to_owned());
         (state, reason)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::STATES;
+    use crate::tests::mock::{Treated, assert_states};
+
+    /// The results of `Conditions::state`.
+    #[test]
+    fn every_condition_is_mapped() {
+        assert_states(
+            &STATES,
+            &[
+                (Treated::Joined, "ready, serving"),
+                (Treated::Starting, "not ready"),
+                (Treated::Gone, "terminating"),
+            ],
+        );
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! This module does no I/O.
 
-use crate::common::keys::check_list;
+use crate::common::answer::States;
 use crate::{AddressKind, Instance, Key, Query};
 
 /// Provider-specific query keys, sorted by name.
@@ -22,28 +22,29 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states to include, separated by commas; default: `running,cloning,migrating`",
     )
-    .checked(|list| check_list(list, STATES, None)),
+    .checked(|list| STATES.check(list, None)),
     Key::optional(
         "tag_name",
         "tag of the Linodes; default: every Linode of the account",
     ),
 ];
 
-/// The states of a Linode (from `instances.go` in linodego 1.61, accessed in 2026).
-const STATES: &[&str] = &[
-    "booting",
-    "cloning",
-    "deleting",
-    "migrating",
-    "offline",
-    "provisioning",
-    "rebooting",
-    "rebuilding",
-    "resizing",
-    "restoring",
-    "running",
-    "shutting_down",
-];
+/// The states of a Linode. The source of a copy is `cloning` too, and a new member of a placement
+/// group is `busy` while it boots.
+pub(super) const STATES: States = States {
+    running: &["running", "cloning", "migrating"],
+    starting: &[
+        "provisioning",
+        "booting",
+        "busy",
+        "rebooting",
+        "rebuilding",
+        "resizing",
+        "restoring",
+    ],
+    stopped: &["shutting_down", "offline", "stopped", "billing_suspension"],
+    ended: &["deleting"],
+};
 
 /// Selects a Linode's private IPv4 address by default. A standard option such as
 /// `address_type=public_v4` overrides this default, and is handled outside this provider.

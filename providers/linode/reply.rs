@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::{LINODES, keys};
-use crate::common::answer::not_in_state;
 use crate::{Address, AddressKind, Instance, Query};
 
 /// A page of any list.
@@ -83,7 +82,7 @@ impl Linode {
     /// Converts this Linode to an [`Instance`]. Marks it as excluded unless the option `status=`
     /// allows the Linode's state. That option defaults to `running`.
     pub(super) fn instance(self, query: &Query) -> Instance {
-        let dropped = not_in_state(&self.status, "running", query.value("status"));
+        let dropped = keys::STATES.exclusion_reason(&self.status, query.value("status"));
         let v6 = self.ipv6.as_deref().and_then(|text| text.split('/').next());
         let v6 = v6.and_then(|text| text.parse().ok()).map(Address::public);
         let v4 = self.ipv4.into_iter().flatten().map(Address::of);
@@ -92,12 +91,12 @@ impl Linode {
             id: Some(self.id.to_string()),
             zone: self.region,
             name: self.label,
-            state: Some(self.status),
             tags: tags.map(|tag| (tag, String::new())).collect(),
             addresses: v4.chain(v6).collect(),
             dropped,
             ..Instance::from_call(LINODES)
         }
+        .with_state(self.status, &keys::STATES)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Recorded replies in the format of the vendor's client.
 
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate, gaps};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate, gaps,
+};
 use crate::{Answer, Kind, Query};
 
 const LINODES_1: &str = include_str!("testdata/linodes_1.json");
@@ -111,4 +113,24 @@ async fn vpc_address_is_the_fallback_for_a_missing_public_one() {
     let actual = mock.resolve(&format!("{QUERY} {order}")).await.unwrap();
     assert_eq!(contact_list(&actual), ["10.0.0.2"]);
     mock.finish();
+}
+
+/// `InstanceStatus` in linodego, and the API's `busy`, `stopped` and `billing_suspension`.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::keys::STATES,
+        &[
+            (Treated::Joined, "cloning, migrating, running"),
+            (
+                Treated::Starting,
+                "booting, busy, provisioning, rebooting, rebuilding, resizing, restoring",
+            ),
+            (
+                Treated::Stopped,
+                "billing_suspension, offline, shutting_down, stopped",
+            ),
+            (Treated::Gone, "deleting"),
+        ],
+    );
 }

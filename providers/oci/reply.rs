@@ -9,8 +9,16 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::INSTANCES;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance, Kind, Reply, judge_status};
+
+/// An instance is shut down while an image is made of it, and then restarts.
+pub(super) const STATES: States = States {
+    running: &["RUNNING", "MOVING"],
+    starting: &["PROVISIONING", "STARTING", "CREATING_IMAGE"],
+    stopped: &["STOPPING", "STOPPED"],
+    ended: &["TERMINATING", "TERMINATED"],
+};
 
 /// The defined tags of one namespace.
 type Namespace = BTreeMap<String, Value>;
@@ -77,20 +85,16 @@ impl Machine {
         let has_tag = tags
             .get(key)
             .is_some_and(|found| value.is_empty() || found == value);
-        let dropped = if has_tag {
-            not_running(&self.lifecycle_state, "RUNNING")
-        } else {
-            Some("lacks the tag".to_owned())
-        };
+        let dropped = (!has_tag).then(|| "lacks the tag".to_owned());
         Instance {
             id: Some(self.id),
             zone: self.availability_domain,
             name: self.display_name,
-            state: Some(self.lifecycle_state),
             tags,
             dropped,
             ..Instance::from_call(INSTANCES)
         }
+        .kept_if_running(self.lifecycle_state, &STATES)
     }
 }
 

@@ -6,7 +6,9 @@ use ring::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 
 use super::sign;
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const INSTANCES: &str = include_str!("testdata/instances.json");
@@ -153,4 +155,18 @@ async fn realm_of_the_compartment_selects_the_domain() {
             "{received}"
         );
     }
+}
+
+/// `InstanceLifecycleStateEnum` in oci-go-sdk.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "MOVING, RUNNING"),
+            (Treated::Starting, "CREATING_IMAGE, PROVISIONING, STARTING"),
+            (Treated::Stopped, "STOPPED, STOPPING"),
+            (Treated::Gone, "TERMINATED, TERMINATING"),
+        ],
+    );
 }

@@ -8,8 +8,38 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance};
+
+/// `REVERT_RESIZE` restarts the original server, and a `SOFT_DELETED` one can be restored.
+pub(super) const STATES: States = States {
+    running: &[
+        "ACTIVE",
+        "MIGRATING",
+        "PASSWORD",
+        "VERIFY_RESIZE",
+        "UNKNOWN",
+    ],
+    starting: &[
+        "BUILD",
+        "REBOOT",
+        "HARD_REBOOT",
+        "REBUILD",
+        "RESIZE",
+        "REVERT_RESIZE",
+    ],
+    stopped: &[
+        "SHUTOFF",
+        "PAUSED",
+        "SUSPENDED",
+        "RESCUE",
+        "SHELVED",
+        "SHELVED_OFFLOADED",
+        "SOFT_DELETED",
+        "ERROR",
+    ],
+    ended: &["DELETED"],
+};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Page {
@@ -68,11 +98,8 @@ impl Server {
     /// its metadata lacks `key=value`.
     pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
         let tags = self.metadata.unwrap_or_default();
-        let dropped = if !key.is_empty() && tags.get(key).is_none_or(|found| found != value) {
-            Some("lacks the metadata pair".to_owned())
-        } else {
-            not_running(&self.status, "ACTIVE")
-        };
+        let lacks_pair = !key.is_empty() && tags.get(key).is_none_or(|found| found != value);
+        let dropped = lacks_pair.then(|| "lacks the metadata pair".to_owned());
         let networks = self.addresses.into_iter().flatten();
         let ports = networks.flat_map(|(network, ports)| {
             let named = move |port: Port| Some(port.address()?.in_network(&network));
@@ -82,12 +109,12 @@ impl Server {
             id: Some(self.id),
             zone: self.zone,
             name: self.name,
-            state: Some(self.status),
             tags,
             addresses: ports.collect(),
             dropped,
             ..Instance::from_call(OPERATION)
         }
+        .kept_if_running(self.status, &STATES)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Recorded replies in the format of `OpenStack`'s API documentation.
 
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 use crate::{Answer, Kind, Query, ResolveError};
 
 const TOKEN: &str = include_str!("testdata/token.json");
@@ -209,4 +211,28 @@ async fn server_group_is_found_by_one_of_its_members() {
         [LAST]
     );
     mock.finish();
+}
+
+/// The server statuses in Nova's API reference.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (
+                Treated::Joined,
+                "ACTIVE, MIGRATING, PASSWORD, UNKNOWN, VERIFY_RESIZE",
+            ),
+            (
+                Treated::Starting,
+                "BUILD, HARD_REBOOT, REBOOT, REBUILD, RESIZE, REVERT_RESIZE",
+            ),
+            (
+                Treated::Stopped,
+                "ERROR, PAUSED, RESCUE, SHELVED, SHELVED_OFFLOADED, SHUTOFF, SOFT_DELETED, \
+                 SUSPENDED",
+            ),
+            (Treated::Gone, "DELETED"),
+        ],
+    );
 }

@@ -5,8 +5,15 @@
 use serde::Deserialize;
 
 use super::GUESTS;
-use crate::common::answer::{is_reachable, not_running};
+use crate::common::answer::{States, is_reachable};
 use crate::{Address, Instance, Kind, Reply, escape, judge_status};
+
+pub(super) const STATES: States = States {
+    running: &["running", "unknown"],
+    starting: &[],
+    stopped: &["stopped"],
+    ended: &[],
+};
 
 /// The envelope around every response of the API.
 #[derive(Debug, Deserialize)]
@@ -119,22 +126,20 @@ impl Guest {
         let tags = self.tags.unwrap_or_default();
         let tags = tags.split([';', ',', ' ']).filter(|tag| !tag.is_empty());
         let tags: Vec<String> = tags.map(str::to_owned).collect();
-        let dropped = if !tags.iter().any(|found| found == tag) {
-            Some("lacks the tag".to_owned())
-        } else if self.template == Some(1) {
-            Some("is a template".to_owned())
+        let dropped = if tags.iter().any(|found| found == tag) {
+            (self.template == Some(1)).then(|| "is a template".to_owned())
         } else {
-            not_running(&self.status, "running")
+            Some("lacks the tag".to_owned())
         };
         Instance {
             id: Some(self.id),
             zone: Some(self.node),
             name: self.name,
-            state: Some(self.status),
             tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             dropped,
             ..Instance::from_call(GUESTS)
         }
+        .kept_if_running(self.status, &STATES)
     }
 }
 

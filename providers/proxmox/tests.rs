@@ -1,7 +1,7 @@
 //! Recorded replies in the format of the vendor's API documentation.
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{contact_list, dropped, fate, gaps};
+use crate::tests::mock::{Treated, assert_states, contact_list, dropped, fate, gaps};
 use crate::{Answer, FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str = "provider=proxmox host=pve tag_name=role-server api_token=\"a@pve!b=hush\"";
@@ -139,4 +139,16 @@ async fn serial_numbers_are_read_on_request_and_an_unread_one_is_a_gap() {
         assert_eq!(notes.serial("lxc/103").as_deref(), serial);
         assert_eq!(answer.is_complete(), serial.is_some());
     }
+}
+
+/// The usual values of a guest's `status`. Proxmox publishes no whole list.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "running, unknown"),
+            (Treated::Stopped, "stopped"),
+        ],
+    );
 }

@@ -7,8 +7,15 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::SERVERS;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance};
+
+pub(super) const STATES: States = States {
+    running: &["running"],
+    starting: &["starting"],
+    stopped: &["stopping", "stopped", "stopped in place", "locked"],
+    ended: &[],
+};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Servers {
@@ -83,11 +90,7 @@ impl Server {
     pub(super) fn instance(self, tag: Option<&str>, addresses: &[Ip]) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
-        let dropped = if has_tag {
-            not_running(&self.state, "running")
-        } else {
-            Some("lacks the tag".to_owned())
-        };
+        let dropped = (!has_tag).then(|| "lacks the tag".to_owned());
         let mut found: Vec<Address> = self.private_ip.map(Address::private).into_iter().collect();
         for (index, nic) in self.private_nics.into_iter().flatten().enumerate() {
             let own = addresses.iter().filter(|ip| ip.belongs_to(&nic.id));
@@ -103,12 +106,12 @@ impl Server {
             id: Some(self.id),
             zone: self.zone,
             name: self.name,
-            state: Some(self.state),
             tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             addresses: found,
             dropped,
             ..Instance::from_call(SERVERS)
         }
+        .kept_if_running(self.state, &STATES)
     }
 }
 

@@ -1,7 +1,9 @@
 //! Recorded replies in the format of the vendor's client.
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate, gaps, parts};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate, gaps, parts,
+};
 use crate::{Answer, FakeFiles, Kind, Query, resolve};
 
 const SERVERS: &str = include_str!("testdata/servers.json");
@@ -107,4 +109,20 @@ async fn instance_in_an_unknown_zone_searches_it_and_reports_a_gap() {
         assert_eq!(contact_list(&actual), ["10.70.60.57", "172.16.0.2"]);
         assert_eq!(parts(&actual), [format!("other zones of {region}")]);
     }
+}
+
+/// `ServerState` in scaleway-sdk-go.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "running"),
+            (Treated::Starting, "starting"),
+            (
+                Treated::Stopped,
+                "locked, stopped, stopped in place, stopping",
+            ),
+        ],
+    );
 }

@@ -7,8 +7,29 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance, Kind, judge_status};
+
+/// An instance in `SHUTDOWN` waits to be terminated, but still has its disk.
+pub(super) const STATES: States = States {
+    running: &[
+        "RUNNING",
+        "ENTER_SERVICE_LIVE_MIGRATE",
+        "SERVICE_LIVE_MIGRATE",
+        "EXIT_SERVICE_LIVE_MIGRATE",
+    ],
+    starting: &["PENDING", "STARTING", "REBOOTING"],
+    stopped: &[
+        "STOPPING",
+        "STOPPED",
+        "SHUTDOWN",
+        "LAUNCH_FAILED",
+        "ENTER_RESCUE_MODE",
+        "RESCUE_MODE",
+        "EXIT_RESCUE_MODE",
+    ],
+    ended: &["TERMINATING"],
+};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -96,8 +117,6 @@ pub(super) fn classify(reply: &crate::Reply) -> Option<Kind> {
 impl Machine {
     /// Converts to an [`Instance`], marked as excluded if it is not running.
     pub(super) fn instance(self) -> Instance {
-        let state = self.instance_state;
-        let dropped = not_running(&state, "RUNNING");
         let network = self.virtual_private_cloud;
         let networks = network.map(|network| [network.vpc_id, network.subnet_id]);
         let networks: Vec<String> = networks.into_iter().flatten().flatten().collect();
@@ -116,11 +135,10 @@ impl Machine {
             id: Some(self.instance_id),
             zone: self.placement.and_then(|placement| placement.zone),
             name: self.instance_name,
-            state: Some(state),
             tags: tags.map(|tag| (tag.key, tag.value)).collect(),
             addresses: private.chain(public).collect(),
-            dropped,
             ..Instance::from_call(OPERATION)
         }
+        .kept_if_running(self.instance_state, &STATES)
     }
 }

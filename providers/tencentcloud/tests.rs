@@ -1,7 +1,9 @@
 //! Recorded replies in the format of the vendor's examples.
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");
@@ -139,4 +141,26 @@ async fn clock_skew_is_corrected_with_api_time() {
     .await;
     mock.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
     mock.finish();
+}
+
+/// `InstanceStatus` in Tencent's SDKs.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (
+                Treated::Joined,
+                "ENTER_SERVICE_LIVE_MIGRATE, EXIT_SERVICE_LIVE_MIGRATE, RUNNING, \
+                 SERVICE_LIVE_MIGRATE",
+            ),
+            (Treated::Starting, "PENDING, REBOOTING, STARTING"),
+            (
+                Treated::Stopped,
+                "ENTER_RESCUE_MODE, EXIT_RESCUE_MODE, LAUNCH_FAILED, RESCUE_MODE, SHUTDOWN, \
+                 STOPPED, STOPPING",
+            ),
+            (Treated::Gone, "TERMINATING"),
+        ],
+    );
 }

@@ -5,8 +5,16 @@
 use serde::Deserialize;
 
 use super::OPERATION;
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance};
+
+/// A server is in `maintenance` while it is created or started, but also during work on a running one.
+pub(super) const STATES: States = States {
+    running: &["started", "maintenance"],
+    starting: &["maintenance"],
+    stopped: &["stopped", "error"],
+    ended: &[],
+};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct List {
@@ -89,21 +97,18 @@ impl Server {
     /// Converts to an [`Instance`] without addresses, marked as excluded if it is in another zone
     /// or not started.
     pub(super) fn instance(self, zone: Option<&str>) -> Instance {
-        let dropped = if zone.is_some_and(|zone| zone != self.zone) {
-            Some(format!("is in the zone {}", self.zone))
-        } else {
-            not_running(&self.state, "started")
-        };
+        let is_elsewhere = zone.is_some_and(|zone| zone != self.zone);
+        let dropped = is_elsewhere.then(|| format!("is in the zone {}", self.zone));
         let labels = self.labels.into_iter().flat_map(|all| all.label);
         Instance {
             id: Some(self.uuid),
             name: self.hostname,
             zone: Some(self.zone),
-            state: Some(self.state),
             tags: labels.map(|label| (label.key, label.value)).collect(),
             dropped,
             ..Instance::from_call(OPERATION)
         }
+        .kept_if_running(self.state, &STATES)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Replies in the format of the vendor's client.
 
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 
 #[tokio::test]
 async fn only_matching_servers_are_fetched() {
@@ -26,4 +28,17 @@ async fn only_matching_servers_are_fetched() {
         assert_eq!(fate(&answer, "vm-3"), dropped(why));
         mock.finish();
     }
+}
+
+/// The constants `ServerState...` in upcloud-go-api.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "started"),
+            (Treated::JoinedAndStarting, "maintenance"),
+            (Treated::Stopped, "error, stopped"),
+        ],
+    );
 }

@@ -5,8 +5,15 @@
 use serde::Deserialize;
 
 use super::MACHINES;
-use crate::common::answer::{is_reachable, not_running};
+use crate::common::answer::{States, is_reachable};
 use crate::{Address, Instance, Kind, Reply, judge_status};
+
+pub(super) const STATES: States = States {
+    running: &["POWERED_ON"],
+    starting: &[],
+    stopped: &["POWERED_OFF", "SUSPENDED"],
+    ended: &[],
+};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Tagged {
@@ -74,14 +81,12 @@ pub(super) fn classify_guest(reply: &Reply) -> Option<Kind> {
 impl Machine {
     /// Converts to an [`Instance`] without addresses, marked as excluded if it is not running.
     pub(super) fn instance(self) -> Instance {
-        let dropped = not_running(&self.power_state, "POWERED_ON");
         Instance {
             id: Some(self.vm),
             name: Some(self.name),
-            state: Some(self.power_state),
-            dropped,
             ..Instance::from_call(MACHINES)
         }
+        .kept_if_running(self.power_state, &STATES)
     }
 }
 

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate, parts};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate, parts,
+};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str =
@@ -133,4 +135,16 @@ async fn longest_timeout_does_not_overflow() {
         .await
         .unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials, "{error}");
+}
+
+/// `Vcenter.Vm.Power.State` in the Automation API.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "POWERED_ON"),
+            (Treated::Stopped, "POWERED_OFF, SUSPENDED"),
+        ],
+    );
 }

@@ -4,8 +4,16 @@
 
 use serde::Deserialize;
 
-use crate::common::answer::not_running;
+use crate::common::answer::States;
 use crate::{Address, Instance};
+
+/// The words of `power_status`, and those of `status`, which is all that bare metal has.
+pub(super) const STATES: States = States {
+    running: &["running", "active"],
+    starting: &["pending", "resizing"],
+    stopped: &["stopped", "suspended"],
+    ended: &[],
+};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Page {
@@ -65,23 +73,17 @@ impl Machine {
     pub(super) fn instance(self, call: &'static str, [tag, region]: [Option<&str>; 2]) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
-        let (state, running) = match self.power_status {
+        let state = match self.power_status {
             // An instance is switched off until it is installed.
-            Some(state) if state != "running" && self.status.as_deref() == Some("pending") => {
-                ("pending".to_owned(), "active")
-            }
-            Some(state) => (state, "running"),
-            None => (
-                self.status.unwrap_or_else(|| "unknown".to_owned()),
-                "active",
-            ),
+            Some(state) if state == "running" || self.status.as_deref() != Some("pending") => state,
+            _ => self.status.unwrap_or_else(|| "unknown".to_owned()),
         };
         let dropped = if !has_tag {
             Some("lacks the tag".to_owned())
         } else if region.is_some_and(|region| region != self.region) {
             Some(format!("is in the region {}", self.region))
         } else {
-            not_running(&state, running)
+            None
         };
         // An instance without a public address has 0.0.0.0.
         let parse = |text: Option<String>| text.filter(|text| text != "0.0.0.0")?.parse().ok();
@@ -92,11 +94,11 @@ impl Machine {
             id: Some(self.id),
             zone: Some(self.region),
             name: self.label,
-            state: Some(state),
             tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             addresses: private.into_iter().chain(public).collect(),
             dropped,
             ..Instance::from_call(call)
         }
+        .kept_if_running(state, &STATES)
     }
 }

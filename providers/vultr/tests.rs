@@ -1,6 +1,8 @@
 //! Recorded replies in the format of the vendor's documentation.
 
-use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
+use crate::tests::mock::{
+    Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
+};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");
 const PAGE_2: &str = include_str!("testdata/page_2.json");
@@ -54,4 +56,17 @@ async fn tagged_bare_metal_is_found_at_its_vpc_address() {
     .await;
     let answer = mock.resolve("provider=vultr tag=a api_key=hush").await;
     assert_eq!(contact_list(&answer.unwrap()), ["10.1.0.9"]);
+}
+
+/// The values of `power_status` and `status` in Vultr's API reference.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::reply::STATES,
+        &[
+            (Treated::Joined, "active, running"),
+            (Treated::Starting, "pending, resizing"),
+            (Treated::Stopped, "stopped, suspended"),
+        ],
+    );
 }

@@ -8,7 +8,8 @@ use std::net::IpAddr;
 
 use serde::Deserialize;
 
-use crate::{Address, Instance, ResolveError, Seen};
+use crate::common::answer::States;
+use crate::{Address, Instance, Phase, ResolveError, Seen};
 
 use super::super::failure;
 use super::super::settings::Settings;
@@ -18,8 +19,14 @@ pub(in crate::aws) const OPERATION: &str = "DescribeTasks";
 /// The `desiredStatus` that an ECS task must have to be included in the result.
 pub(super) const RUNNING: &str = "RUNNING";
 
-/// The states before `RUNNING`. A task in one of these states may have no address yet.
-const STARTING: [&str; 3] = ["PROVISIONING", "PENDING", "ACTIVATING"];
+/// The values of `lastStatus`. A starting task may have no address yet. The desired status decides
+/// whether a task is left out for good, so no word here does.
+const STATES: States = States {
+    running: &["RUNNING", "DEACTIVATING"],
+    starting: &["PROVISIONING", "PENDING", "ACTIVATING"],
+    stopped: &["STOPPING", "DEPROVISIONING", "STOPPED", "DELETED"],
+    ended: &[],
+};
 
 /// The reason shown to the user when a running ECS task is excluded for having no address.
 const NO_INTERFACE: &str =
@@ -131,6 +138,7 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
     instance.tags = tags.map(|tag| (tag.key, tag.value)).collect();
     instance.name = task.group.filter(|group| !group.is_empty());
     instance.zone = task.availability_zone;
+    instance.phase = STATES.phase(task.last_status.as_deref().unwrap_or_default());
     instance.state = task.last_status;
     instance.addresses = addresses;
     Ok(match reason {
@@ -154,11 +162,12 @@ fn exclusion_reason(task: &Task, settings: &Settings, has_no_address: bool) -> O
         return Some(format!("has the desired status {}", task.desired_status));
     }
     let state = task.last_status.as_deref().unwrap_or_default();
+    let is_starting = STATES.phase(state) == Phase::Starting;
     match state {
         _ if !has_no_address => None,
         // A restore has to know of every task that could yet run an agent.
-        state if STARTING.contains(&state) && settings.states.contains(&"pending") => None,
-        state if STARTING.contains(&state) => Some(format!("is {state} and has no address yet")),
+        _ if is_starting && settings.states.contains(&"pending") => None,
+        _ if is_starting => Some(format!("is {state} and has no address yet")),
         _ => Some(NO_INTERFACE.to_owned()),
     }
 }
@@ -203,4 +212,26 @@ fn addresses(task: &Task, settings: &Settings) -> Result<Vec<Address>, ResolveEr
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::STATES;
+    use crate::tests::mock::{Treated, assert_states};
+
+    /// The life cycle of a task.
+    #[test]
+    fn every_state_of_the_vendor_is_mapped() {
+        assert_states(
+            &STATES,
+            &[
+                (Treated::Joined, "DEACTIVATING, RUNNING"),
+                (Treated::Starting, "ACTIVATING, PENDING, PROVISIONING"),
+                (
+                    Treated::Stopped,
+                    "DELETED, DEPROVISIONING, STOPPED, STOPPING",
+                ),
+            ],
+        );
+    }
 }

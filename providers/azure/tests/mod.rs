@@ -5,7 +5,9 @@ mod login;
 mod sets;
 
 use crate::Kind;
-use crate::tests::mock::{BadResponse, Exchange, MockServer, contact_list, gaps, parts};
+use crate::tests::mock::{
+    BadResponse, Exchange, MockServer, Treated, assert_states, contact_list, gaps, parts,
+};
 
 const SUBSCRIPTION: &str = "11111111-1111-1111-1111-111111111111";
 const NICS: &str = include_str!("nics.json");
@@ -433,4 +435,20 @@ async fn list_that_lacks_what_the_other_shows_names_the_permission() {
     let mock = azure(recorded()).await;
     mock.resolve(&query("")).await.unwrap();
     assert_eq!(mock.notes.remedy(), None);
+}
+
+/// The power states of a virtual machine.
+#[test]
+fn every_state_of_the_vendor_is_mapped() {
+    assert_states(
+        &super::keys::STATES,
+        &[
+            (Treated::Joined, "running, unknown"),
+            (Treated::Starting, "creating, starting"),
+            (
+                Treated::Stopped,
+                "deallocated, deallocating, stopped, stopping",
+            ),
+        ],
+    );
 }

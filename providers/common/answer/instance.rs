@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::{Gap, Host};
+use super::{Gap, Host, Phase};
 use crate::ResolveError;
 use crate::common::grammar::Sanitized;
 
@@ -27,6 +27,9 @@ pub struct Instance {
     pub name: Option<String>,
     /// The instance's state as the cloud's API reports it, such as `running`.
     pub state: Option<String>,
+    /// What `state` means.
+    #[doc(hidden)]
+    pub phase: Phase,
     /// Tags, labels or metadata.
     pub tags: BTreeMap<String, String>,
     /// All its addresses, in the vendor's order.

@@ -3,8 +3,7 @@
 //! This module does no I/O. Such a machine is no gap, and most cannot be joined yet. But its disk
 //! may hold a cluster, so new servers must not create one without it.
 
-use super::state::is_starting;
-use super::{Answer, Instance, Notes};
+use super::{Answer, Instance, Notes, Phase};
 
 /// A machine that matches the query, and has not finished starting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,9 +38,10 @@ impl Answer {
 fn why_starting(instance: &Instance) -> Option<String> {
     let state = instance.state.as_deref()?;
     let in_state = format!("is {state}");
+    let is_starting = instance.phase == Phase::Starting;
     match &instance.dropped {
-        Some(_) => (is_starting(state) && instance.is_dropped_for_state()).then_some(in_state),
-        None if is_starting(state) => Some(in_state),
+        Some(_) => (is_starting && instance.is_dropped_for_state()).then_some(in_state),
+        None if is_starting => Some(in_state),
         // A hypervisor learns the addresses from the guest, once that has booted.
         None => instance
             .addresses

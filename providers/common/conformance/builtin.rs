@@ -174,15 +174,15 @@ async fn starting_machine_is_reported_if_the_query_asks_for_it() {
         ("hetzner", "running", &["initializing", "starting", "rebuilding"], "off"),
         ("ibm", "running", &["pending", "starting", "restarting"], "failed"),
         ("k8s", "Running", &["Pending"], "Failed"),
-        ("linode", "running", &["provisioning", "booting", "rebooting"], "offline"),
+        ("linode", "running", &["provisioning", "booting", "busy", "rebooting"], "offline"),
         ("oci", "RUNNING", &["PROVISIONING", "STARTING"], "TERMINATED"),
-        ("os", "ACTIVE", &["BUILD", "REBOOT", "HARD_REBOOT"], "ERROR"),
+        ("os", "ACTIVE", &["BUILD", "REBOOT", "HARD_REBOOT", "REVERT_RESIZE"], "ERROR"),
         ("proxmox", r#"running","tags"#, &[], r#"stopped","tags"#),
         ("scaleway", "running", &["starting"], "stopped"),
         ("tencentcloud", "RUNNING", &["PENDING", "STARTING", "REBOOTING"], "LAUNCH_FAILED"),
         ("upcloud", "started", &["maintenance"], "stopped"),
         ("vsphere", "POWERED_ON", &[], "POWERED_OFF"),
-        ("vultr", "running", &["starting"], "stopped"),
+        ("vultr", "running", &["pending"], "stopped"),
     ];
     for (sample, query) in all() {
         let provider = query.provider();

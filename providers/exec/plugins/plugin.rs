@@ -17,7 +17,7 @@ use crate::common::list::{self, Entry, or_empty};
 use crate::exec::run::{self, with_exit_status, with_last_line};
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, ExecError, Instance, Io, Keys, Kind, Limits, Lookup, Machines,
-    Output, Pace, Provider, ResolveError, Secret, Seen, is_secret,
+    Output, Pace, Phase, Provider, ResolveError, Secret, Seen, is_secret,
 };
 
 const DESCRIBE: &str = "describe the plug-in";
@@ -359,9 +359,13 @@ impl Plugin {
     ) -> Result<(), ResolveError> {
         let reply = self.reply(output, input, |list: List| {
             let mut instances = list::instances(list.instances.ok_or("lacks `instances`")?, RUN)?;
-            for (state, ids) in [("stopped", list.stopped), ("starting", list.starting)] {
+            for (state, phase, ids) in [
+                ("stopped", Phase::Stopped, list.stopped),
+                ("starting", Phase::Starting, list.starting),
+            ] {
                 instances.extend(ids.into_iter().map(|id| Instance {
                     state: Some(state.to_owned()),
+                    phase,
                     dropped: (!lookup.io.keeps_stopped).then(|| format!("is {state}")),
                     ..Instance::from_call(RUN).with_id(id)
                 }));

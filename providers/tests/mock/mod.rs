@@ -21,12 +21,14 @@ mod bad;
 mod clock;
 mod exchange;
 mod server;
+mod states;
 mod summary;
 
 pub(crate) use bad::BadResponse;
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 pub(crate) use clock::RuntimeClock;
 pub(crate) use exchange::Exchange;
+pub(crate) use states::{Treated, assert_states};
 pub(crate) use summary::{contact_list, dropped, fate, gaps, parts};
 
 use std::collections::{BTreeMap, VecDeque};
