@@ -40,6 +40,7 @@ pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<()
         };
         let next = page.next_token().unwrap_or_default().to_owned();
         instances::add(page, search.settings, seen)?;
+        search.transport.lookup().count_instances(seen)?;
         if next.is_empty() {
             return Ok(());
         }

@@ -9,6 +9,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::common::io::BoxFuture;
@@ -152,7 +153,51 @@ pub struct Lookup<'a> {
 /// KiB.
 const SECRET_BYTES_MAX: usize = 64 << 10;
 
+/// All responses of a lookup together may be this many times [`Limits::body_bytes`]. The default of
+/// 256 MiB is chosen to fit 10,000 machines or pods of 25 KiB each.
+const FULL_BODIES_MAX: usize = 8;
+
+/// Maximum number of instances in an answer, including excluded ones. The limit in bytes does not
+/// bound memory by itself, because an instance takes over 1 KiB however short its record is. Chosen
+/// as ten times the largest cluster that the limit in bytes is meant for.
+const INSTANCES_MAX: usize = 100_000;
+
 impl Lookup<'_> {
+    /// Counts a response or file towards the limit of the whole answer.
+    pub(crate) fn count_bytes(&self, bytes: usize) -> Result<(), ResolveError> {
+        if let Some(size) = &self.io.size {
+            size.bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
+        self.check_size()
+    }
+
+    /// Records how many instances have been found so far. Every lookup is checked at its end; a
+    /// provider with very long pages calls this to stop sooner.
+    pub(crate) fn count_instances(&self, seen: &Seen) -> Result<(), ResolveError> {
+        if let Some(size) = &self.io.size {
+            size.instances
+                .fetch_max(seen.instances.len(), Ordering::Relaxed);
+        }
+        self.check_size()
+    }
+
+    /// Fails once the answer has passed a limit, and from then on.
+    pub(crate) fn check_size(&self) -> Result<(), ResolveError> {
+        let bytes_max = self.limits.body_bytes.saturating_mul(FULL_BODIES_MAX);
+        let limit = match &self.io.size {
+            Some(size) if size.bytes.load(Ordering::Relaxed) > bytes_max => {
+                format!("{bytes_max} bytes")
+            }
+            Some(size) if size.instances.load(Ordering::Relaxed) > INSTANCES_MAX => {
+                format!("{INSTANCES_MAX} instances")
+            }
+            _ => return Ok(()),
+        };
+        let error = self.error(Kind::Answer, "resolve");
+        let error = error.with("reply", &format!("more than {limit} in all"));
+        Err(error.with_remedy("Narrow the join string, so that it lists fewer machines."))
+    }
+
     /// Creates an error attributed to the query's provider.
     pub(crate) const fn error(&self, kind: Kind, operation: &'static str) -> ResolveError {
         ResolveError::new(kind, self.query.provider(), operation)
@@ -279,7 +324,8 @@ pub struct Limits {
     pub deadline: Duration,
     /// Maximum number of pages that are read, in case the API's pages never end; 1,000 by default.
     pub pages: usize,
-    /// Maximum response size in bytes; 32 MiB by default.
+    /// Maximum response size in bytes; 32 MiB by default. All responses together may have eight times
+    /// as much, and at most 100,000 instances.
     pub body_bytes: usize,
 }
 

@@ -30,6 +30,8 @@ pub(crate) async fn run(
                 .with("instances so far", &seen.instances.len().to_string()),
         ),
     };
+    // Whatever the provider made of the refusal, no part of an oversized answer is used.
+    lookup.count_instances(&seen)?;
     seen.gaps.extend(skipped.try_iter());
     let outcome = finish(choose(provider, &policy, seen), failure);
     let outcome = outcome.map_err(|error| with_needs(error, provider));

@@ -104,9 +104,11 @@ async fn read_files(lookup: Lookup<'_>, pattern: &str, seen: &mut Seen) {
 }
 
 async fn read_file(lookup: Lookup<'_>, path: &Path, seen: &mut Seen) -> Result<(), ResolveError> {
+    lookup.count_instances(seen)?;
     let bytes_max = lookup.limits.body_bytes;
     let file = lookup.io.files().read(path, bytes_max).await;
     let file = file.map_err(|cause| failed(Kind::Unavailable, path).with_source(cause))?;
+    lookup.count_bytes(file.bytes.len())?;
     let invalid =
         |why: String| failed(Kind::Answer, path).with("reply", &format!("the list {why}"));
     let text = decode_text(&file.bytes).map_err(|error| invalid(error.to_string()))?;

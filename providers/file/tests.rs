@@ -211,3 +211,16 @@ fn invalid_query_is_rejected() {
         );
     }
 }
+
+#[tokio::test]
+async fn files_count_towards_one_limit() {
+    let full = format!("{:<1$}", "10.0.0.1", LIMITS.body_bytes);
+    let files = || FakeFiles::default().with("/a", full.clone());
+    let paths = |count| format!("path={}", vec!["/a"; count].join(","));
+    assert!(ask(files(), &paths(8)).await.unwrap().is_complete());
+    let error = ask(files(), &paths(9)).await.unwrap_err();
+    assert!(
+        error.to_string().contains("more than 4000 bytes in all"),
+        "{error}"
+    );
+}

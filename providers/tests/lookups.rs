@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{End, Scripted, parse};
 use crate::common::resolve::run;
-use crate::tests::mock::contact_list;
+use crate::tests::mock::{Exchange, MockServer, contact_list};
 use crate::{
     Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Io, Kind, Limits, Lookup, Notes, Question,
     Record, RecordData, RecordKind, ResolveError, lookup,
@@ -203,4 +203,40 @@ async fn single_quotes_are_named_if_a_lookup_fails_or_finds_nothing() {
             assert!(!said.contains("hunter2"), "{said}");
         }
     }
+}
+
+#[tokio::test]
+async fn too_many_instances_are_an_error_not_a_partial_answer() {
+    let of = |count| Scripted {
+        contacts: vec!["10.0.0.1"; count].leak(),
+        ..Scripted::default()
+    };
+    assert!(ask(of(100_000)).await.unwrap().is_complete());
+    let error = ask(of(100_001)).await.unwrap_err();
+    assert_eq!(error.kind(), Kind::Answer);
+    assert!(
+        error
+            .to_string()
+            .contains("more than 100000 instances in all"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn nothing_is_requested_or_used_past_the_limit_in_bytes() {
+    // Exoscale takes a zone that fails for a gap, and goes on.
+    let zones: Vec<_> = (1..=12).map(|zone| format!("zone-{zone}")).collect();
+    let query = format!(
+        "provider=exoscale tag_key=role tag_value=server api_key=k api_secret=s zone={}",
+        zones.join(",")
+    );
+    let page = format!("{:<1000}", r#"{"instances":[]}"#);
+    let mut mock = MockServer::expecting(vec![Exchange::get("/v2/instance").json(&page); 9]).await;
+    mock.limits.body_bytes = page.len();
+    let error = mock.resolve(&query).await.unwrap_err();
+    assert!(
+        error.to_string().contains("more than 8000 bytes in all"),
+        "{error}"
+    );
+    mock.finish();
 }

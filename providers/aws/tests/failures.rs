@@ -329,3 +329,25 @@ async fn missing_region_or_keys_fails_without_request() {
     }
     assert!(ec2.requests().is_empty());
 }
+
+#[tokio::test]
+async fn pages_stop_at_the_limit_of_instances() {
+    let ec2 = three().await;
+    let item = "<item><instanceId>i</instanceId><instanceState><name>running</name></instanceState></item>";
+    let page = format!(
+        "<DescribeInstancesResponse><reservationSet><item><instancesSet>{}</instancesSet></item>\
+         </reservationSet><nextToken>more</nextToken></DescribeInstancesResponse>",
+        item.repeat(100_001)
+    );
+    ec2.fail(1, body(&page));
+    let limits = Limits {
+        // Without optimisation, a busy machine takes long to parse this page.
+        deadline: Duration::from_mins(10),
+        ..Limits::default()
+    };
+    let error = resolve_within(&query(&ec2, ""), &io(), &limits)
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("100000 instances"), "{error}");
+    assert_eq!(ec2.requests().len(), 1);
+}

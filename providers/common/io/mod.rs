@@ -27,12 +27,20 @@ pub use real_http::RealHttp;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 use crate::{Gap, Machines, Notes, ResolveError};
 
 /// A boxed future, because methods of trait objects cannot return unnamed types.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// How much one lookup has read, in all its pages, zones and regions.
+#[derive(Debug, Default)]
+pub(crate) struct Size {
+    pub(crate) bytes: AtomicUsize,
+    pub(crate) instances: AtomicUsize,
+}
 
 /// A lookup's access to the network, files, environment, programs and clock. Clones share the same
 /// implementations.
@@ -48,6 +56,8 @@ pub struct Io {
     pub(crate) notes: Option<Notes>,
     /// Collects the records of responses that the running lookup could not read.
     skipped: Option<Sender<Gap>>,
+    /// `None` outside a lookup of addresses.
+    pub(crate) size: Option<Arc<Size>>,
     /// The cloud that `provider=auto cloud=...` declares this machine to be in.
     pub(crate) assumed_cloud: Option<&'static str>,
     pub(crate) aws_session_name: Option<String>,
@@ -81,6 +91,7 @@ impl Io {
             clock: Arc::new(SystemClock),
             notes: None,
             skipped: None,
+            size: None,
             assumed_cloud: None,
             aws_session_name: None,
             machines: None,
@@ -207,6 +218,7 @@ impl Io {
         (
             Self {
                 skipped,
+                size: Some(Arc::default()),
                 ..self.clone()
             },
             receiver,

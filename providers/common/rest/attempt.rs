@@ -129,15 +129,20 @@ async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, TransientF
 /// Sends the request, following same-origin redirects for GET and HEAD. The flag returned with an
 /// error is `true` if the request may be retried.
 async fn follow_redirects(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
-    let mut url = call.url.clone();
+    let (lookup, mut url) = (call.rest.lookup, call.url.clone());
     for _redirect in 0..=REDIRECTS_MAX {
-        let (http, request) = (call.rest.lookup.io.http(), request(call, url.clone()));
+        // A provider may have taken the refusal for a gap, and gone on to its next zone.
+        lookup.check_size().map_err(|error| (error, false))?;
+        let (http, request) = (lookup.io.http(), request(call, url.clone()));
         let sent = match (&call.rest.socket, &call.rest.server_name) {
             (Some(path), _) => http.send_to_socket(request, path),
             (None, Some(name)) => http.send_with_server_name(request, name),
             (None, None) => http.send(request),
         };
         let reply = sent.await.map_err(|error| failed(call, error))?;
+        lookup
+            .count_bytes(reply.body.len())
+            .map_err(|error| (error, false))?;
         let is_redirect = matches!(reply.status, 301 | 302 | 303 | 307 | 308);
         let Some(target) = reply.header("location").filter(|_| is_redirect) else {
             return Ok(reply);
