@@ -1,5 +1,7 @@
 //! Virtual machines and scale sets, through the Azure SDK: names, tags, zones and power states.
 
+use std::time::Duration;
+
 use azure_mgmt_compute::package_2024_07_01::models;
 use serde::Deserialize;
 use serde_json::Value;
@@ -17,6 +19,10 @@ const IN_GROUP: &str = "virtual machines, list";
 const IN_SET: &str = "virtual machines of a scale set, list";
 
 const GET_SET: &str = "virtual machine scale sets, get";
+
+/// How long an empty scale set is not read again. Chosen so that 100 agents stay within Azure's 12
+/// reads a minute. A set that is deleted meanwhile may look empty for that long.
+const MODE_KEPT: Duration = Duration::from_mins(10);
 
 /// The compute API version for the requests that bypass the Azure SDK. It matches the version
 /// that the SDK uses.
@@ -144,6 +150,8 @@ pub(super) struct ScaleSet {
 ///
 /// All agents together may read the scale set itself only 12 times a minute. So an unknown mode
 /// follows from the list that has members, and the set is read only if neither list has any.
+/// Both lists are asked even if that read is remembered, because a set can be replaced by one of the
+/// other mode.
 pub(super) async fn in_scale_set(
     session: &Session,
     subscription: &str,
@@ -167,7 +175,12 @@ pub(super) async fn in_scale_set(
     }
     if mode.is_none() {
         let url = session.url(&path, VERSION).await?;
-        let read: Set = session.json(GET_SET, &url).await?;
+        // If Azure refuses other lists than before, the set or the agent's role has changed.
+        let refusals = [nics.as_ref().err(), members.as_ref().err()];
+        let refusals = format!("{:?}", refusals.map(|error| error.map(ResolveError::kind)));
+        let read: Set = session
+            .remembered(GET_SET, &url, &refusals, MODE_KEPT)
+            .await?;
         mode = Some(read.properties.mode());
     }
 

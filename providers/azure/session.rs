@@ -136,6 +136,26 @@ impl Session {
         rest.get(operation, "").parse(&reply)
     }
 
+    /// Like [`Session::json`], but lookups reuse a valid response for `time`, as long as they pass
+    /// the same `circumstances`.
+    pub(super) async fn remembered<T: DeserializeOwned>(
+        &self,
+        operation: &'static str,
+        url: &Url,
+        circumstances: &str,
+        time: Duration,
+    ) -> Result<T, ResolveError> {
+        let (key, now) = (format!("{url} {circumstances}"), self.io.clock().elapsed());
+        let rest = self.rest().await?;
+        if let Some(reply) = self.io.memory.get(&key, now) {
+            return rest.get(operation, "").parse(&reply);
+        }
+        let reply = self.get(operation, url).await?;
+        let parsed = rest.get(operation, "").parse(&reply)?;
+        self.io.memory.keep(key, reply, now + time);
+        Ok(parsed)
+    }
+
     /// Sends a GET request to a URL on the API's server, and returns a successful response.
     pub(super) async fn get(
         &self,

@@ -1,8 +1,10 @@
 //! Scale sets: uniform, flexible, and in one of several subscriptions.
 
-use super::{LOGIN, NONE, SUBSCRIPTION, azure, contact_list, get, parts};
-use crate::Kind;
+use std::time::Duration;
+
+use super::{LOGIN, NONE, SUBSCRIPTION, azure, contact_list, get, parts, token};
 use crate::tests::mock::{BadResponse, Exchange, dropped, fate, gaps};
+use crate::{Kind, Query, resolve};
 
 fn query(more: &str) -> String {
     format!("provider=azure resource_group=prod vm_scale_set=agents {LOGIN} {more}")
@@ -214,6 +216,61 @@ async fn set_without_mode_is_uniform() {
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
     let answer = mock.resolve(&query).await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
+    mock.finish();
+}
+
+/// The requests of a lookup in an empty flexible set, with or without the read of the set itself.
+fn empty_flexible(read: Option<Exchange>) -> Vec<Exchange> {
+    let below = below(SUBSCRIPTION);
+    let nics = format!("{below}/Microsoft.Network/networkInterfaces?api-version=2024-03-01");
+    let mut exchanges = vec![
+        not_found(uniform_nics(SUBSCRIPTION), "ParentResourceNotFound"),
+        flexible_machines(SUBSCRIPTION).json(NONE),
+    ];
+    exchanges.extend(read);
+    exchanges.push(get(&nics).json(NONE));
+    exchanges
+}
+
+const FLEXIBLE: &str = r#""orchestrationMode":"Flexible""#;
+
+#[tokio::test]
+async fn empty_set_is_read_once_in_ten_minutes() {
+    let reads = [Some(set(FLEXIBLE)), None, None, Some(set(FLEXIBLE))];
+    let lookups = reads.map(empty_flexible).join(&token("of-login"));
+    let mock = azure(lookups).await;
+    let keys = format!("subscription_id={SUBSCRIPTION} endpoint={}", mock.url());
+    let (query, io) = (Query::parse(&query(&keys)).unwrap(), mock.io());
+    for seconds in [0, 3, 596, 1] {
+        // The clock is a fake, which only moves on.
+        io.clock().sleep(Duration::from_secs(seconds)).await;
+        let answer = resolve(&query, &io).await.unwrap();
+        assert!(answer.is_complete() && answer.contacts.is_empty());
+    }
+    mock.finish();
+}
+
+#[tokio::test]
+async fn remembered_mode_hides_neither_a_new_set_nor_a_refusal() {
+    let refused = [
+        uniform_nics(SUBSCRIPTION),
+        flexible_machines(SUBSCRIPTION),
+        set(""),
+    ];
+    let lookups = [
+        empty_flexible(Some(set(FLEXIBLE))),
+        uniform_exchanges().into(),
+        refused.map(denied).into(),
+    ];
+    let mock = azure(lookups.join(&token("of-login"))).await;
+    let keys = format!("subscription_id={SUBSCRIPTION} endpoint={}", mock.url());
+    let (query, io) = (Query::parse(&query(&keys)).unwrap(), mock.io());
+    assert!(resolve(&query, &io).await.unwrap().contacts.is_empty());
+    assert_eq!(
+        contact_list(&resolve(&query, &io).await.unwrap()),
+        ["10.2.0.1"]
+    );
+    assert_eq!(resolve(&query, &io).await.unwrap_err().kind(), Kind::Denied);
     mock.finish();
 }
 

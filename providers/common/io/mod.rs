@@ -10,6 +10,8 @@ mod environment;
 mod exec;
 mod files;
 mod http;
+#[cfg(feature = "azure")]
+mod memory;
 mod multicast;
 mod proxy;
 mod real_http;
@@ -58,6 +60,8 @@ pub struct Io {
     skipped: Option<Sender<Gap>>,
     /// `None` outside a lookup of addresses.
     pub(crate) size: Option<Arc<Size>>,
+    #[cfg(feature = "azure")]
+    pub(crate) memory: Arc<memory::Memory>,
     /// The cloud that `provider=auto cloud=...` declares this machine to be in.
     pub(crate) assumed_cloud: Option<&'static str>,
     pub(crate) aws_session_name: Option<String>,
@@ -92,6 +96,8 @@ impl Io {
             notes: None,
             skipped: None,
             size: None,
+            #[cfg(feature = "azure")]
+            memory: Arc::default(),
             assumed_cloud: None,
             aws_session_name: None,
             machines: None,
