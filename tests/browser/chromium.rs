@@ -109,6 +109,17 @@ impl Browser {
     }
 }
 
+impl Drop for Browser {
+    /// Debian starts Chromium through a script, and killing that leaves the browser running. It
+    /// ends when its pipe closes, which the tabs would prevent, because they and the wire hold each
+    /// other.
+    fn drop(&mut self) {
+        if let Ok(mut tabs) = self.wire.tabs.lock() {
+            tabs.clear();
+        }
+    }
+}
+
 impl Wire {
     /// Sends a command and returns its result.
     pub(crate) async fn call(&self, session: &str, method: &str, params: Value) -> Value {
