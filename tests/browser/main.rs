@@ -14,6 +14,8 @@
 mod access;
 mod acl_objects;
 mod chromium;
+#[cfg(feature = "aws")]
+mod cloud;
 mod datacenters;
 mod editor;
 #[path = "../support/eventually.rs"]
@@ -21,6 +23,10 @@ mod eventually;
 mod fleet;
 mod foreign;
 mod hidden;
+#[cfg(feature = "aws")]
+#[path = "../support/imds.rs"]
+#[expect(dead_code, reason = "other suites use the rest")]
+mod imds;
 mod keys;
 mod links;
 mod live;

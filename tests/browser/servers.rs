@@ -183,33 +183,3 @@ async fn new_warning_renews_the_panels_at_once() {
     tab.make_up(three(4)).await;
     tab.shows("2 of 3 voters are here. No other may fail").await;
 }
-
-#[tokio::test]
-async fn tables_show_zone_instance_and_cloud_notice() {
-    let (world, browser) = (World::new(), Browser::start());
-    let agent = world.alone().await;
-    let tab = browser.tab().await;
-    tab.make_up(|asked| {
-        let meta = json!({"quorate-zone": "eu-west-1a", "quorate-instance": "i-0abc"});
-        Some(Made::new(&match asked.path.as_str() {
-            "catalog/nodes" => json!([{"Node": "n1", "Meta": meta}]),
-            "health/state/any" => json!([
-                {"Node": "n1", "CheckID": "_cloud_notice", "Status": "critical", "Output": "spot interruption"},
-            ]),
-            _ => return None,
-        }))
-    })
-    .await;
-    for path in ["", "dc1/server-status", "dc1/nodes"] {
-        tab.open(&agent.page(path)).await;
-        for (column, text) in [
-            ("Zone", "eu-west-1a"),
-            ("Instance", "i-0abc"),
-            ("Cloud notice", "spot interruption"),
-        ] {
-            let cell = format!("document.querySelector('td[data-label=\"{column}\"]')");
-            tab.until(&format!("{cell}?.innerText.includes('{text}')"))
-                .await;
-        }
-    }
-}

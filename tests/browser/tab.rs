@@ -141,6 +141,13 @@ impl Tab {
         self.call("Page.navigate", json!({"url": url})).await;
     }
 
+    /// Opens a URL once the previous page is gone, so that nothing can be read from that one.
+    pub(crate) async fn open_anew(&self, url: &str) {
+        self.open("about:blank").await;
+        self.until("location.href === 'about:blank'").await;
+        self.open(url).await;
+    }
+
     /// Runs a script in the page and returns its value. It is an error if the script throws or the
     /// page changes.
     pub(crate) async fn try_run(&self, script: &str) -> Result<Value, String> {

@@ -1,5 +1,6 @@
 //! Real agents on loopback addresses that belong to one test.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -23,6 +24,7 @@ pub(crate) struct World {
 pub(crate) struct Agent {
     addr: Ipv4Addr,
     flags: Vec<String>,
+    env: BTreeMap<String, String>,
     child: Child,
     log: NamedTempFile,
 }
@@ -61,6 +63,11 @@ impl World {
     }
 
     pub(crate) fn agent_without_page(&self, n: u8, more: &[&str]) -> Agent {
+        self.agent_in(n, more, &[])
+    }
+
+    /// Starts the n-th agent with only these environment variables.
+    pub(crate) fn agent_in(&self, n: u8, more: &[&str], env: &[(&str, &str)]) -> Agent {
         let addr = self.addr(n);
         let data = self.dir.path().join(format!("data-{n}"));
         let mut flags = vec![
@@ -72,10 +79,13 @@ impl World {
         ];
         flags.extend(more.iter().map(|flag| (*flag).to_owned()));
         let log = NamedTempFile::new().unwrap();
-        let child = spawn(&flags, &log);
+        let owned = |&(name, value): &(&str, &str)| (name.to_owned(), value.to_owned());
+        let env = env.iter().map(owned).collect();
+        let child = spawn(&flags, &env, &log);
         Agent {
             addr,
             flags,
+            env,
             child,
             log,
         }
@@ -99,10 +109,11 @@ impl World {
     }
 }
 
-fn spawn(flags: &[String], log: &NamedTempFile) -> Child {
+fn spawn(flags: &[String], env: &BTreeMap<String, String>, log: &NamedTempFile) -> Child {
     Command::new(env!("CARGO_BIN_EXE_quorate-for-browser"))
         .args(flags)
         .env_clear()
+        .envs(env)
         .stdin(Stdio::null())
         .stdout(log.as_file().try_clone().unwrap())
         .stderr(log.as_file().try_clone().unwrap())
@@ -137,7 +148,7 @@ impl Agent {
 
     /// Starts the same command line again.
     pub(crate) fn restart(&mut self) {
-        self.child = spawn(&self.flags, &self.log);
+        self.child = spawn(&self.flags, &self.env, &self.log);
     }
 
     pub(crate) async fn ready(&self) {

@@ -6,7 +6,8 @@ const zoneOf = (entry) => entry?.Meta?.["quorate-zone"] ?? entry?.Locality?.Zone
 const cloudOf = (entry, checks) => ({
   zone: zoneOf(entry),
   instance: entry?.Meta?.["quorate-instance"] ?? "",
-  notice: checks?.find((check) => check.CheckID === "_cloud_notice")?.Output ?? "",
+  // As for maintenance, the text is in the check's notes.
+  notice: checks?.find((check) => check.CheckID === "_cloud_notice")?.Notes ?? "",
 });
 
 const CLOUD_COLUMNS = [
