@@ -64,6 +64,7 @@ async fn page_works_with_keyboard_only() {
     tab.shows("Saved.").await;
     let (_, value) = agent.ask("GET /v1/kv/greeting?raw", b"").await;
     assert!(String::from_utf8(value).unwrap().contains("well, "));
+    tab.shows("Changed at index").await;
     tab_to(&tab, "Delete").await;
     tab.press("Enter").await;
     tab.until("document.querySelector('dialog[open]')").await;
@@ -191,6 +192,9 @@ async fn on_a_narrow_screen_only_tables_scroll_sideways() {
             .run("document.documentElement.scrollWidth - document.documentElement.clientWidth")
             .await;
         assert_eq!(over, 0, "{path}");
+        let rows =
+            "new Set([...document.querySelectorAll('nav a')].map((link) => link.offsetTop)).size";
+        assert_eq!(tab.run(rows).await, 1, "the menu wraps at {path}");
     }
     tab.open(&agent.page("dc1/services")).await;
     let cell = "document.querySelector('[data-label=\"Instances by health\"]')";

@@ -50,7 +50,7 @@ async fn policy_role_and_token_are_created_and_deleted() {
     let warning = "line 1: \"?ey\" is no kind of rule, and has no effect";
     tab.shows(&format!("Saved with a warning: {warning}")).await;
     assert_eq!(
-        tab.run("document.querySelector('.done')").await,
+        tab.run("document.querySelector('.result')").await,
         Value::Null
     );
     tab.keep_screenshot("policy-warning").await;
@@ -162,4 +162,20 @@ async fn edit_does_not_undo_a_concurrent_change() {
     assert_eq!(read(&agent, &path).await, expected);
     let html = tab.run("document.documentElement.outerHTML").await;
     assert!(!html.to_string().contains(WEAK));
+}
+
+#[tokio::test]
+async fn lifetime_of_a_token_may_be_given_in_days() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = secured(&world).await;
+    let tab = browser.tab().await;
+    use_token(&tab, &agent, ROOT, "In use").await;
+    tab.open(&agent.page("dc1/acls/tokens/create")).await;
+    tab.enter("[name=ExpirationTTL]", "a month").await;
+    let is_valid = "document.querySelector('form').checkValidity()";
+    assert_eq!(tab.run(is_valid).await, false);
+    tab.enter("[name=ExpirationTTL]", "30d").await;
+    submit(&tab, "Create").await;
+    let days = "Math.round((Date.parse(document.querySelector('dd:last-of-type').innerText) - Date.now()) / 86400000)";
+    assert_eq!(tab.run(days).await, 30);
 }

@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use crate::chromium::Browser;
+use crate::rest::stop_clock;
 use crate::world::{Agent, World};
 
 /// The flags and the value of a key. The test reads them itself, because numbers in JavaScript have
@@ -131,4 +132,63 @@ async fn leaving_unsaved_edit_needs_confirmation() {
     tab.say_yes(true);
     tab.click("Nodes").await;
     tab.shows("1 node").await;
+}
+
+#[tokio::test]
+async fn keeping_theirs_shows_what_the_key_holds_now() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    agent.put("a", b"first").await;
+    let tab = browser.tab().await;
+    stop_clock(&tab).await;
+    tab.open(&agent.page("dc1/kv/a/edit")).await;
+    for (request, conflict, shown) in [
+        ("PUT /v1/kv/a", "somebody else changed", "latest"),
+        ("DELETE /v1/kv/a", "somebody else deleted", "no such key"),
+    ] {
+        tab.click("Edit").await;
+        tab.enter("textarea", "mine").await;
+        agent.ask(request, b"theirs").await;
+        tab.click("Save").await;
+        tab.shows(conflict).await;
+        agent.ask(request, b"latest").await;
+        tab.click("Keep theirs").await;
+        tab.until("!document.querySelector('textarea')").await;
+        tab.shows(shown).await;
+    }
+}
+
+#[tokio::test]
+async fn lock_stops_an_open_edit_and_is_named_before_a_folder_is_deleted() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    agent.put("app/a", b"first").await;
+    agent.put("app/b", b"").await;
+    let node = br#"{"Node": "far", "Address": "192.0.2.1"}"#;
+    agent.ask("PUT /v1/catalog/register", node).await;
+    let session = br#"{"Node": "far", "NodeChecks": []}"#;
+    let (_, session) = agent.ask("PUT /v1/session/create", session).await;
+    let session: Value = serde_json::from_slice(&session).unwrap();
+    let session = session["ID"].as_str().unwrap();
+    let tab = browser.tab().await;
+    tab.open(&agent.page("dc1/kv/app/a/edit")).await;
+    tab.click("Edit").await;
+    tab.enter("textarea", "mine").await;
+    let acquire = format!("app/a?acquire={session}");
+    agent.put(&acquire, b"held").await;
+    for button in ["Save", "Try again"] {
+        tab.click(button).await;
+        tab.shows("Not saved: a session has locked this key").await;
+        assert_eq!(entry(&agent, "app/a").await.1, b"held");
+    }
+    agent.put(&format!("app/a?release={session}"), b"").await;
+    tab.click("Try again").await;
+    tab.click("Replace theirs with yours").await;
+    tab.shows("Saved.").await;
+
+    agent.put(&acquire, b"held").await;
+    tab.click("app").await;
+    tab.click("Delete folder").await;
+    tab.shows("2 keys below app/").await;
+    tab.shows("1 key is locked.").await;
 }

@@ -48,11 +48,7 @@ async fn reports_are_quoted_and_unknown_agents_are_not_fine() {
     // A leader of an earlier release has only its own warnings.
     tab.make_up(|asked| match asked.path.as_str() {
         "agent/why" => Some(why(asked, &ready(), HOLD)),
-        "operator/fleet" => Some(Made {
-            status: 500,
-            body: "the leader is too old".to_owned(),
-            ..Made::new(&json!(null))
-        }),
+        "operator/fleet" => Some(Made::refusal(500, "the leader is too old")),
         "operator/warnings" => Some(Made::new(&json!([{"Code": "dead-voters"}]))),
         _ => cluster(asked, "web"),
     })

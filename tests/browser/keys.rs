@@ -105,7 +105,8 @@ async fn folder_delete_needs_name_and_spares_other_keys() {
     let is_sent = |line: &String| line.starts_with("DELETE");
     assert!(!tab.seen().requests.iter().any(is_sent));
     tab.enter("dialog input", "a/").await;
-    tab.click("Delete 3 keys").await;
+    tab.shows("Delete 3 keys").await;
+    tab.press("Enter").await;
     tab.shows("Deleted a/").await;
     assert_eq!(agent.keys().await, ["ab", "b"]);
 }
@@ -121,4 +122,17 @@ async fn key_is_found_by_any_part_in_any_case() {
     tab.open(&agent.page("dc1/kv/app/?filter=dataBase")).await;
     tab.shows("tenant-4711/Database-URL").await;
     tab.shows("1 name").await;
+}
+
+#[tokio::test]
+async fn address_without_edit_opens_the_key_unless_it_is_a_folder() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    agent.put("app", b"").await;
+    agent.put("app/port", b"8080").await;
+    let tab = browser.tab().await;
+    tab.open(&agent.page("dc1/kv/app")).await;
+    tab.shows("1 name").await;
+    tab.open(&agent.page("dc1/kv/app/port")).await;
+    tab.shows("8080").await;
 }

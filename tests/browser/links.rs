@@ -122,3 +122,18 @@ async fn requests_stay_below_proxy_prefix() {
         );
     }
 }
+
+#[tokio::test]
+async fn menu_entry_of_the_current_page_clears_filters_and_their_controls() {
+    const CONTROLS: &str = "[...document.querySelectorAll('main input, main select')].map((control) => control.value).join()";
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    let tab = browser.tab().await;
+    tab.open(&agent.page("dc1/nodes?filter=x&status=failed"))
+        .await;
+    tab.shows("0 of 1 node").await;
+    tab.click("Nodes").await;
+    assert_eq!(tab.run(CONTROLS).await, ",");
+    tab.run("history.back()").await;
+    tab.until(&format!("{CONTROLS} === 'x,failed'")).await;
+}

@@ -3,10 +3,11 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::chromium::Browser;
 use crate::made_up::{Made, ready, waiting, why};
+use crate::rest::stop_clock;
 use crate::timing::assert_time;
 use crate::world::World;
 
@@ -113,10 +114,7 @@ async fn next_attempt_is_counted_down_between_answers() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
-    let stopped_clock =
-        json!({"source": "window.seconds = 1; performance.now = () => seconds * 1000"});
-    tab.call("Page.addScriptToEvaluateOnNewDocument", stopped_clock)
-        .await;
+    stop_clock(&tab).await;
     // Only the first request is answered, because each answer starts the countdown again.
     let has_answered = AtomicBool::new(false);
     tab.make_up(move |asked| {
@@ -153,6 +151,16 @@ async fn killed_agent_is_shown_and_page_reconnects() {
         tab.run("document.body.classList.contains('lost')").await,
         true
     );
+    let headline = tab
+        .run("document.querySelector('.verdict').innerText")
+        .await;
+    let headline = headline.as_str().unwrap();
+    assert!(
+        headline.contains("no answer") && !headline.contains("ready"),
+        "{headline}"
+    );
+    tab.shows("May be out of date: the agent is not responding")
+        .await;
     agent.restart();
     tab.until(
         "!document.body.classList.contains('lost') && document.querySelector('.verdict.good')",

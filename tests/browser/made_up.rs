@@ -50,6 +50,15 @@ impl Made {
         }
     }
 
+    /// An error with its status.
+    pub(crate) fn refusal(status: u16, text: &str) -> Self {
+        Self {
+            status,
+            body: text.to_owned(),
+            ..Self::new(&Value::Null)
+        }
+    }
+
     pub(crate) fn after(self, after: Duration) -> Self {
         Self { after, ..self }
     }

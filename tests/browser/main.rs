@@ -13,6 +13,7 @@
 
 mod access;
 mod acl_objects;
+mod changes;
 mod chromium;
 #[cfg(feature = "aws")]
 mod cloud;
@@ -42,4 +43,5 @@ mod text;
 #[expect(clippy::print_stdout, reason = "it reports figures")]
 mod timing;
 mod token;
+mod unknown;
 mod world;

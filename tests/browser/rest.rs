@@ -24,6 +24,14 @@ pub(crate) async fn faster(tab: &Tab, times: u32) {
         .await;
 }
 
+/// Stops the clock of every page that the tab opens from now on, so that no answer grows old. A
+/// test moves it on through the page's variable `seconds`.
+pub(crate) async fn stop_clock(tab: &Tab) {
+    let script = json!({"source": "window.seconds = 1; performance.now = () => seconds * 1000"});
+    tab.call("Page.addScriptToEvaluateOnNewDocument", script)
+        .await;
+}
+
 /// Waits until this much of the page's own time has passed.
 pub(crate) async fn passes(tab: &Tab, span: Duration) {
     let ms = span.as_millis();

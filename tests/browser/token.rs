@@ -1,7 +1,5 @@
 //! The page with ACLs: the token, refusals and hidden entries.
 
-use serde_json::json;
-
 use crate::chromium::Browser;
 use crate::made_up::{HOLD, Made, cluster, ready, why};
 use crate::world::World;
@@ -12,11 +10,7 @@ async fn token_is_prompted_stored_per_tab_and_sent_only_in_header() {
     let agent = world.alone().await;
     let tab = browser.tab().await;
     tab.make_up(|asked| {
-        let refusal = |text: &str| Made {
-            status: 403,
-            body: text.to_owned(),
-            ..Made::new(&json!(null))
-        };
+        let refusal = |text: &str| Made::refusal(403, text);
         let mut open = ready();
         open["Line"] = "".into();
         match (asked.token.as_str(), asked.path.as_str()) {

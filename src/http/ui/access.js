@@ -3,6 +3,7 @@
 
 const ACCESS_MOST = 500;
 const ENROLLED = "secure-join/nodes";
+const SECRET_MISSED = "You left before its secret came, so delete it and create another.";
 
 /** The accessors of the tokens of enrolled nodes. */
 const nodeTokens = () => new Set((ask(ENROLLED, { isState: true, isOptional: true }).value ?? []).map((node) => node.AccessorID));
@@ -22,34 +23,35 @@ pages.access = (at) => {
       listing("Tokens", "acl/tokens", ["Description", "Accessor", "Grants", "Scope", "Expires"], (one) =>
         [one.Description || "(none)", one.AccessorID, grantsText(one), one.Local ? "local" : "global", one.ExpirationTime ?? "never"],
       { kind: "token", isHidden: (one) => hidden.has(one.AccessorID) }),
-      listing("Enrolled nodes", ENROLLED, ["Node", "State", "Method", "Instance", "Renewed"], (node) =>
-        [node.Node, node.Revoked ? "revoked" : "enrolled", node.Method, node.Instance, node.RenewTime], { isHidden: () => !showsNodes }),
+      listing("Enrolled nodes", ENROLLED, ["Node", "State", "Running", "Method", "Instance", "Renewed"], (node) =>
+        [node.Node, node.Revoked ? "revoked" : "enrolled", { true: "yes", false: "no" }[node.Running] ?? "not known", node.Method, node.Instance, node.RenewTime],
+      { isHidden: () => !showsNodes }),
     ],
   };
 };
 
 /** Creates a token with a service's identity. The secret is gone from the page when the reader leaves it. */
 function serviceToken(at) {
-  const create = async (event) => {
+  const form = at.form ??= {};
+  const create = (event) => {
     event.preventDefault();
-    const name = event.target.querySelector("input").value;
+    const field = event.target.querySelector("input");
+    const name = field.value;
     const body = JSON.stringify({ Description: `Service ${name}`, ServiceIdentities: [{ ServiceName: name }] });
-    try {
-      at.made = { name, secret: JSON.parse((await send("acl/token", { method: "PUT", body })).text).SecretID };
-    } catch (error) {
-      at.made = { error: error instanceof Refused ? error.message : "the agent is not responding; look for the token in the list below." };
-    }
-    renew();
-    draw();
+    const finish = ({ text }) => {
+      form.made = { name, secret: JSON.parse(text).SecretID };
+      // The answer may come before the second half of a double click, which an empty field stops.
+      field.value = "";
+    };
+    change({ subject: `token for ${name}`, verb: "created", form, write: (request) => request("acl/token", { method: "PUT", body }), finish, missed: SECRET_MISSED });
   };
   return panel("A token for a service", "",
     h("p", { class: "faint" }, "It may register that service, and look up all services and nodes."),
     h("form", { key: "form", class: "tools", onsubmit: create },
       h("label", { class: "search" }, h("span", {}, "Service"), h("input", { type: "text", required: true, autocomplete: "off", spellcheck: "false" })),
-      h("button", { type: "submit" }, "Create token")),
-    at.made && h("p", { key: "made", role: "status" }, at.made.error
-      ? [state("bad", "Not created"), ": ", at.made.error]
-      : [`The token for ${at.made.name}, which this page shows only now: `, command(at.made.secret, "token")]));
+      h("button", { type: "submit", disabled: form.isBusy }, "Create token")),
+    failureLine(form),
+    form.made && h("p", { key: "made", role: "status" }, `The token for ${form.made.name}, which this page shows only now: `, command(form.made.secret, "token")));
 }
 
 /** A panel with one row of texts for each entry of a list, ordered by name. Entries with a `kind` have their own pages. */

@@ -1,11 +1,16 @@
 // The form for a policy, a role or a token. It only changes the draft: the server checks the contents.
 
+const LIFETIME = " *(\\d+(\\.\\d+)?[smhd])* *";
+
+/** The largest unit of the API's durations is the hour. */
+const withoutDays = (text) => text.trim().replace(/([\d.]+)d/g, (_, days) => `${days * 24}h`);
+
 function aclForm(at) {
   const { kind, edit } = at;
   const { draft } = edit;
   const isNew = at.id === "create";
-  const field = (name, label = name, read = (text) => text.trim()) => h("label", { key: name, class: "field" }, h("span", {}, label),
-    h("input", { type: "text", name, required: name === "Name", autocomplete: "off", spellcheck: "false",
+  const field = (name, label = name, read = (text) => text.trim(), pattern) => h("label", { key: name, class: "field" }, h("span", {}, label),
+    h("input", { type: "text", name, pattern, required: name === "Name", readonly: edit.isBusy, autocomplete: "off", spellcheck: "false",
       once: (node) => { node.value = [draft[name]].flat().join(", "); },
       oninput: ({ target }) => { draft[name] = read(target.value); } }));
   const cancel = () => {
@@ -25,22 +30,22 @@ function aclForm(at) {
       kind !== "policy" && grantsField(kind, edit),
       // The API cannot change these later.
       kind === "token" && isNew && [
-        field("ExpirationTTL", "Lifetime, such as 30m or 720h; empty for unlimited"),
+        field("ExpirationTTL", "Lifetime, such as 30m, 12h or 30d; empty for unlimited", withoutDays, LIFETIME),
         h("label", { key: "local", class: "field" },
           h("input", { type: "checkbox", name: "Local", onchange: ({ target }) => { draft.Local = target.checked; } }), `Valid only in ${shownDatacenter()}`),
       ],
       edit.theirs && aclConflict(edit.theirs),
-      edit.error && h("p", { key: "error", id: "refusal", class: "trouble", role: "alert" }, writeFailure(edit.error, "saved")),
+      failureLine(edit),
       h("div", { key: "actions", class: "actions" },
         h("button", { type: "submit", class: edit.theirs ? "danger" : "main", disabled: edit.isBusy }, edit.theirs ? "Replace theirs with yours" : isNew ? "Create" : "Save"),
         h("button", { type: "button", disabled: edit.isBusy, onclick: cancel }, "Cancel"))),
     // Going to the settings for a stronger token would lose the draft.
-    edit.error?.cause === 403 && token && h("div", { key: "token", class: "apart" }, tokenForm()),
+    edit.failure?.isDenied && token && h("div", { key: "token", class: "apart" }, tokenForm()),
   ];
 }
 
-const aclConflict = (theirs) => h("div", { key: "conflict", class: "trouble", role: "alert" },
-  h("p", {}, state("warn", "Not saved"), ": somebody else changed the same fields. They now hold:"),
+const aclConflict = (theirs) => h("div", { key: "conflict", class: "trouble" },
+  h("p", {}, "Their values:"),
   Object.entries(theirs).map(([field, value]) => [
     h("b", {}, field),
     h("pre", { tabindex: "0" }, (field in GRANTS ? grantsText({ [field]: value }) : [value].flat().join(", ")) || "(empty)"),
@@ -65,7 +70,7 @@ function rulesField(edit) {
   return h("div", { key: "rules", class: "field" }, h("span", {}, h("label", { for: "rules" }, "Rules, in HCL or JSON")),
     h("div", { class: "rules" },
       h("div", { "aria-hidden": "true" }, lines.map((_, at) => h("div", at + 1 === edit.line ? { key: "faulty", class: "faulty", once: reveal } : {}, at + 1))),
-      h("textarea", { id: "rules", rows: Math.max(RULES_ROWS_LEAST, lines.length + 1), wrap: "off", spellcheck: "false", autocomplete: "off",
+      h("textarea", { id: "rules", rows: Math.max(RULES_ROWS_LEAST, lines.length + 1), readonly: edit.isBusy, wrap: "off", spellcheck: "false", autocomplete: "off",
         placeholder: 'key_prefix "app/" {\n  policy = "read"\n}',
         "aria-invalid": edit.line > 0 && "true", "aria-describedby": edit.line > 0 && "refusal",
         once: (node) => { node.value = text; },

@@ -52,7 +52,6 @@ const aclViewer = (at, object) => h("div", { key: "viewer" },
     at.kind === "token" && [fact("Scope", object.Local ? "local" : "global"), fact("Expires", object.ExpirationTime ?? "never")],
     object.AuthMethod && fact("Auth method", object.AuthMethod)),
   at.kind === "policy" && h("pre", { tabindex: "0", "aria-label": "Rules" }, object.Rules.replaceAll("\r\n", "\n")),
-  at.failure && h("p", { key: "failure", class: "trouble", role: "alert" }, at.failure),
   h("div", { key: "actions", class: "actions" },
     isManaged(object)
       ? h("p", { class: "faint" }, "This token belongs to an enrolled node. Its grants follow the rule or join token that admitted the node.")
@@ -65,9 +64,8 @@ const isManaged = (object) => object.Local && !object.NodeIdentities?.length && 
 
 function beginAclEdit(at, base) {
   at.edit = { base, draft: { ...base }, adding: { field: "Policies", name: "" } };
-  at.failure = null;
   isUnsaved = () => Boolean(at.edit) && (editedFields(at.edit).length > 0 || at.edit.adding.name !== "");
-  done = "";
+  results = [];
 }
 
 /** The API leaves out a field that is empty. */
@@ -75,33 +73,32 @@ const comparable = (value) => (!value || value.length === 0 ? "" : JSON.stringif
 const differ = (a, b, field) => comparable(a[field]) !== comparable(b[field]);
 const editedFields = ({ base, draft }) => Object.keys(draft).filter((field) => differ(base, draft, field));
 
-/** Does not say that nothing was written: invalid input and the loss of a leader have the same status. */
-const writeFailure = (error, verb) => (error instanceof Refused
-  ? [state("bad", "Error"), ": ", error.message]
-  : [state("warn", "No answer"), `: it is not known whether it was ${verb}.`]);
-
 async function saveAcl(at) {
   const { kind, edit } = at;
   const { base, draft } = edit;
+  const isNew = !aclId(base);
   addGrant(edit);
-  Object.assign(edit, { isBusy: true, error: null, line: 0 });
-  draw();
-  try {
-    const path = aclId(base) ? aclPath(kind, aclId(base)) : `acl/${kind}`;
-    const stored = aclId(base) ? withoutSecret((await send(path)).text) : base;
+  edit.line = 0;
+  const write = async (request) => {
+    const path = isNew ? `acl/${kind}` : aclPath(kind, aclId(base));
+    const stored = isNew ? base : withoutSecret((await request(path)).text);
     const edited = editedFields(edit);
     const conflicts = edited.filter((field) => differ(stored, base, field) && differ(stored, draft, field));
     if (conflicts.some((field) => !edit.theirs || !(field in edit.theirs) || differ(stored, edit.theirs, field))) {
       edit.theirs = pick(stored, conflicts);
-    } else {
-      const { text, headers } = await send(path, { method: "PUT", body: JSON.stringify({ ...stored, ...pick(draft, edited) }) });
-      if (here === at) showSaved(at, text, warningIn(headers));
+      throw new Conflict("somebody else changed the same fields.");
     }
-  } catch (error) {
-    edit.error = error;
-    edit.line = faultyLine(error.message);
-  }
-  edit.isBusy = false;
+    return request(path, { method: "PUT", body: JSON.stringify({ ...stored, ...pick(draft, edited) }) });
+  };
+  await change({
+    subject: `${kind} ${aclName(draft) ?? "without a description"}`,
+    verb: "saved",
+    form: edit,
+    write,
+    finish: ({ text, headers }) => showSaved(at, text, warningIn(headers)),
+    missed: isNew && kind === "token" && SECRET_MISSED,
+  });
+  edit.line = faultyLine(edit.failure?.text ?? "");
   draw();
 }
 
@@ -115,26 +112,25 @@ function showSaved(at, text, warning) {
     here.secret = JSON.parse(text).SecretID;
   }
   here.isSaved = true;
-  done = warning ? "" : "Saved.";
   answers.set(aclPath(at.kind, here.id), { ...NONE, value: saved, warning, at: now(), until: now() + CALM });
+  return warning ? "" : "Saved.";
 }
 
 function askAclDelete(at, object) {
+  const subject = `${at.kind} ${aclName(object)}`;
   question = {
     title: `Delete this ${at.kind}?`,
     text: [h("b", {}, aclName(object)), "\n", ACL_KINDS[at.kind].loss],
     action: `Delete the ${at.kind}`,
-    run: async () => {
-      done = "";
-      try {
-        await send(aclPath(at.kind, aclId(object)), { method: "DELETE" });
-        if (here === at) go(links.page("acls"));
-        done = `Deleted the ${at.kind} ${aclName(object)}`;
-      } catch (error) {
-        at.failure = writeFailure(error, "deleted");
-      }
-      draw();
-    },
+    run: () => change({
+      subject,
+      verb: "deleted",
+      write: (request) => request(aclPath(at.kind, aclId(object)), { method: "DELETE" }),
+      finish: () => {
+        go(links.page("acls"));
+        return `Deleted the ${subject}`;
+      },
+    }),
   };
   draw();
 }

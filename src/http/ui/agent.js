@@ -12,10 +12,12 @@ pages.agent = () => ({
 
 function verdict() {
   const told = why.value;
-  if (!told) {
-    return h("section", { key: "verdict", class: "verdict idle" },
-      h("p", { class: "line" }, lost ? "The agent is not responding. This page retries automatically." : "Asking the agent."));
+  if (lost) {
+    return h("section", { key: "verdict", class: "verdict bad" },
+      h("p", { key: "code", class: "code" }, agentState(), h("span", { class: "faint" }, "for ", age(0, lost))),
+      h("p", { key: "line", class: "line" }, "The agent is not responding. This page retries automatically.", told && " Below is what it said last."));
   }
+  if (!told) return h("section", { key: "verdict", class: "verdict idle" }, h("p", { class: "line" }, "Asking the agent."));
   const kind = severity();
   // Without the right to read this agent, the line is empty.
   const line = told.Line || told.Meaning;
@@ -114,7 +116,7 @@ function sources() {
   if (!list.length) return null;
   const rows = list.map((source) => h("tr", { key: source.Source },
     h("th", { scope: "row", class: "wide" }, source.Source),
-    h("td", { class: "some" }, doing(source)),
+    h("td", { class: "some" }, lost ? "not known" : doing(source)),
     h("td", { class: "some" }, found(source.Found)),
     h("td", { class: "wide" }, failure(source))));
   const all = table("Sources of addresses", ["Source", "Now", "Last answer", "Last error"], rows);

@@ -19,10 +19,10 @@ const NONE = { value: undefined, error: "", at: 0, until: 0 };
 /**
  * The last answer to a question; it is asked for by itself. `value` is null where nothing is there.
  * An optional answer only adds a detail, so its refusal does not make the page ask for a token.
- * A `body` is that of a transaction that only reads.
+ * A `body` is that of a transaction that only reads. An answer from before `since` counts as old.
  */
-function ask(path, { read = JSON.parse, every = CALM, isState = false, isOptional = false, body } = {}) {
-  needed.set(path, { read, every, isState, isOptional, body });
+function ask(path, { read = JSON.parse, every = CALM, isState = false, isOptional = false, body, since = 0 } = {}) {
+  needed.set(path, { read, every, isState, isOptional, body, since });
   return answers.get(path) ?? NONE;
 }
 
@@ -35,12 +35,18 @@ function renew() {
   loadNeeded();
 }
 
-class Refused extends Error {}
+/** An answer with the status of an error, which is the `cause`. */
+class Refused extends Error {
+  constructor({ status, headers }, text) {
+    super(text || `The agent answers with status ${status}.`, { cause: status });
+    this.reason = headers.get("x-consul-reason");
+  }
+}
 
 /** Sends a request; gives the text and the headers. A refusal is an error with the agent's words. */
-async function send(path, { method = "GET", body, signal, patience = PATIENCE, secret = token } = {}) {
+async function send(path, { method = "GET", body, signal, patience = PATIENCE, secret = token, datacenter } = {}) {
   const late = AbortSignal.timeout(patience);
-  const response = await fetch(api(path), {
+  const response = await fetch(api(path, datacenter), {
     method,
     body,
     cache: "no-store",
@@ -54,7 +60,7 @@ async function send(path, { method = "GET", body, signal, patience = PATIENCE, s
   deniesByDefault = response.headers.get("x-consul-default-acl-policy") === "deny";
   const text = await response.text();
   if (response.status === 404 && text === "") return { text: "null", headers: response.headers };
-  if (!response.ok) throw new Refused(text || `The agent answers with status ${response.status}.`, { cause: response.status });
+  if (!response.ok) throw new Refused(response, text);
   return { text, headers: response.headers };
 }
 
@@ -92,7 +98,7 @@ function loadNeeded() {
   if (document.hidden || lost) return;
   for (const [path, how] of needed) {
     const answer = answers.get(path) ?? NONE;
-    const isOld = settings.live && now() >= answer.until;
+    const isOld = settings.live && (now() >= answer.until || answer.at < how.since);
     if (!answer.isBusy && (isOld || answer.until === 0 || answer.body !== how.body)) load(path, how);
   }
 }

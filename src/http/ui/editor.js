@@ -93,9 +93,9 @@ function lock(id) {
 const quoted = (text) => (/^[\w./][\w./-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 function beginEdit(at, entry) {
-  at.edit = { base: entry, text: entry.text, theirs: undefined, error: "" };
+  at.edit = { base: entry, text: entry.text, theirs: undefined };
   isUnsaved = () => Boolean(at.edit) && at.edit.text !== at.edit.base.text;
-  done = "";
+  results = [];
   draw();
 }
 
@@ -109,106 +109,96 @@ const isJson = (text) => {
 
 function editor(at, entry) {
   const { edit } = at;
-  const isOld = entry !== undefined && edit.theirs === undefined && entry?.index !== edit.base.index;
+  const { theirs } = edit;
+  const isOld = entry !== undefined && theirs === undefined && !edit.isBusy && entry?.index !== edit.base.index;
   return h("div", { key: "editor", class: "form" },
-    isOld && h("p", { key: "old", class: "trouble" }, state("warn", "Changed meanwhile"), ": somebody wrote this key since you opened it. Saving shows both values first."),
-    edit.theirs !== undefined && conflict(at),
-    valueField(edit, edit.theirs === undefined ? "Value" : "Your value"),
-    edit.error && h("p", { key: "error", class: "trouble", role: "alert" }, state("bad", "Not saved"), ": ", edit.error),
+    isOld && h("p", { key: "old", class: "trouble" }, entry?.text === edit.text
+      ? "The key now holds what you typed."
+      : [state("warn", "Changed meanwhile"), ": somebody wrote this key since you opened it. Saving shows both values first."]),
+    theirs && conflict(theirs),
+    valueField(edit, theirs === undefined ? "Value" : "Your value"),
+    failureLine(edit),
     h("div", { class: "actions" },
-      edit.theirs === undefined
-        ? h("button", { key: "save", type: "button", class: "main", disabled: edit.isBusy, onclick: () => save(at, edit.base) }, "Save")
-        : h("button", { key: "over", type: "button", class: "danger", disabled: edit.isBusy, onclick: () => save(at, edit.theirs) }, "Replace theirs with yours"),
-      h("button", { key: "cancel", type: "button", onclick: () => { at.edit = null; draw(); } }, edit.theirs === undefined ? "Cancel" : "Keep theirs")));
+      // The API would overwrite a locked key. With the old index, a save only looks whether the lock is gone.
+      theirs === undefined || theirs?.session
+        ? h("button", { key: "save", type: "button", class: "main", disabled: edit.isBusy, onclick: () => save(at, edit.base) }, theirs ? "Try again" : "Save")
+        : h("button", { key: "over", type: "button", class: "danger", disabled: edit.isBusy, onclick: () => save(at, theirs) }, "Replace theirs with yours"),
+      h("button", { key: "cancel", type: "button", disabled: edit.isBusy, onclick: () => endEdit(at) }, theirs === undefined ? "Cancel" : "Keep theirs")));
+}
+
+/** What was read before may be older than what the editor has shown or written, so the key is read again. */
+function endEdit(at) {
+  at.edit = null;
+  answers.delete(`kv/${part(at.name)}`);
+  draw();
 }
 
 const valueField = (edit, label) => h("label", { key: "value", class: "field" }, h("span", {}, label),
-  h("textarea", { rows: "16", spellcheck: "false", autocomplete: "off",
+  h("textarea", { rows: "16", readonly: edit.isBusy, spellcheck: "false", autocomplete: "off",
     once: (node) => { node.value = edit.text; if (edit.base) node.focus(); },
     oninput: (event) => { edit.text = event.target.value; draw(); } }),
   edit.base && edit.text.length < 65_536 && isJson(edit.base.text) && !isJson(edit.text) && h("span", { key: "json", class: "hint" }, "This was JSON, and is not any more."));
 
-const conflict = ({ edit }) => h("div", { key: "conflict", class: "trouble", role: "alert" },
-  h("p", {}, state("warn", "Not saved"), edit.theirs ? ": somebody else changed this key. It holds now:" : ": somebody else deleted this key."),
-  edit.theirs && h("pre", { tabindex: "0", "aria-label": "Their value" }, shownValue(edit.theirs)));
+const conflict = (theirs) => h("div", { key: "conflict", class: "field" }, h("span", {}, "Their value"),
+  theirs.session && lock(theirs.session),
+  h("pre", { tabindex: "0", "aria-label": "Their value" }, shownValue(theirs)));
 
 /** Writes what was typed, if the key still is what `over` says: null for no key. */
-async function save(at, over) {
-  const { edit } = at;
-  const path = `kv/${part(at.name)}`;
+function save(at, over) {
+  const { edit, name } = at;
+  const path = `kv/${part(name)}`;
   const flags = over?.flags ?? edit.base?.flags ?? "0";
-  edit.isBusy = true;
-  edit.error = "";
-  draw();
-  try {
-    const { text } = await send(`${path}?cas=${over?.index ?? 0}&flags=${flags}`, { method: "PUT", body: edit.text.replaceAll("\n", edit.base?.newline ?? "\n") });
-    const found = readEntry((await send(path)).text);
-    // A write whose answer was lost is found done at the next try.
-    if (text.trim() === "true" || (over && found?.text === edit.text)) {
-      at.edit = null;
-      isUnsaved = () => false;
-      if (at.page === "create") go(links.key(at.name));
-      done = "Saved.";
-      answers.set(path, { ...NONE, value: found, at: now(), until: now() + CALM });
-    } else {
-      edit.theirs = found;
-    }
-  } catch (error) {
-    edit.error = error instanceof Refused ? error.message : "the agent is not responding. What you typed is still here.";
-  }
-  edit.isBusy = false;
-  draw();
+  const write = async (request) => {
+    const { text } = await request(`${path}?cas=${over?.index ?? 0}&flags=${flags}`, { method: "PUT", body: edit.text.replaceAll("\n", edit.base?.newline ?? "\n") });
+    if (text.trim() === "true") return;
+    const found = readEntry((await request(path)).text);
+    // A write whose answer was lost is found done at the next try, which a browser may make by itself.
+    if (found?.text === edit.text) return;
+    if (!edit.base) throw new Conflict("there is a key of this name already.");
+    edit.theirs = found;
+    throw new Conflict(found?.session ? "a session has locked this key." : `somebody else ${found ? "changed" : "deleted"} this key.`);
+  };
+  const finish = () => {
+    endEdit(at);
+    if (!edit.base) go(links.key(name));
+    return "Saved.";
+  };
+  change({ subject: `key ${name}`, verb: "saved", form: edit, write, finish });
 }
 
-function askDelete(at, entry) {
+function askDelete({ name }, entry) {
+  const write = async (request) => {
+    const { text } = await request(`kv/${part(name)}?cas=${entry.index}`, { method: "DELETE" });
+    if (text.trim() !== "true") throw new Conflict("somebody changed this key meanwhile.");
+  };
   question = {
     title: "Delete this key?",
-    text: at.name,
+    text: name,
     action: "Delete",
-    run: async () => {
-      const path = `kv/${part(at.name)}`;
-      try {
-        const { text } = await send(`${path}?cas=${entry.index}`, { method: "DELETE" });
-        if (text.trim() === "true") {
-          go(links.folder(parentOf(at.name)));
-          done = `Deleted ${at.name}`;
-          return;
-        }
-        done = "Not deleted: somebody changed this key meanwhile. This is what it holds now.";
-      } catch (error) {
-        done = `It is not known whether the key was deleted: ${error.message}`;
-      }
-      renew();
-      draw();
-    },
+    run: () => change({ subject: `key ${name}`, verb: "deleted", write, finish: () => leaveDeleted(name) }),
   };
   draw();
 }
 
 pages.create = (at) => {
-  at.edit ??= { text: "", name: at.prefix, error: "" };
+  at.edit ??= { text: "", name: at.prefix };
   const { edit } = at;
   isUnsaved = () => Boolean(at.edit) && (edit.text !== "" || edit.name !== at.prefix);
   const isNameless = edit.name === "" || isStep(edit.name);
-  const create = async () => {
+  const create = () => {
     at.name = edit.name;
-    await save(at, null);
-    if (edit.theirs) {
-      edit.error = "there is a key of this name already.";
-      edit.theirs = undefined;
-      draw();
-    }
+    save(at, null);
   };
   return {
     title: "New key",
     body: h("section", { class: "panel form" },
       crumbs(at.prefix),
       h("label", { class: "field" }, h("span", {}, "Name"),
-        h("input", { type: "text", autocomplete: "off", spellcheck: "false",
+        h("input", { type: "text", readonly: edit.isBusy, autocomplete: "off", spellcheck: "false",
           once: (node) => { node.value = edit.name; }, oninput: (event) => { edit.name = event.target.value; draw(); } }),
         isStep(edit.name) && h("span", { key: "step", class: "hint" }, "Browsers take this name for a step in the path.")),
       valueField(edit, "Value"),
-      edit.error && h("p", { key: "error", class: "trouble", role: "alert" }, state("bad", "Not saved"), ": ", edit.error),
+      failureLine(edit),
       h("div", { class: "actions" },
         h("button", { type: "button", class: "main", disabled: isNameless || edit.isBusy, onclick: create }, "Create"),
         h("a", { class: "button", href: links.folder(at.prefix) }, "Cancel"))),

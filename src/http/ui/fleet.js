@@ -20,7 +20,8 @@ function fleetPanel(node) {
     fleet.Warnings.map((warning) => fleetReport("warn", warning, node)),
     fleet.Notes?.map((note) => fleetReport("idle", note, node)),
     fleet.Unknown.Count > 0 && h("p", { key: "unknown", class: "report" }, state("idle", "Unknown"),
-      ": there is no report from ", node ? "this node" : someNodes(fleet.Unknown), ". Agents of 0.6 and earlier send none."),
+      ": there is no report from ", node ? "this node" : someNodes(fleet.Unknown), ".",
+      Object.keys(fleet.Versions).some((version) => /^0\.[0-6]\./.test(version)) && " Agents of 0.6 and earlier send none."),
   ]);
 }
 
@@ -37,7 +38,10 @@ function fleetReport(kind, group, node) {
 function fleetSummary(answer, node) {
   const { Agents: agents, Unknown: unknown, Warnings: warnings } = answer.value;
   if (!agents) return state("idle", node ? "No running agent of this name is visible." : "No agent is visible.");
-  if (warnings.length || unknown.Count || answer.error || answer.isFiltered) return !node && tally(count(agents, "agent"), answer);
+  // This agent knows its own warnings before the leader has its report.
+  const isOwn = !isRemote() && (!node || node === answers.get("agent/self")?.value?.Config.NodeName);
+  const isBehind = lost || (isOwn && why.value.Findings?.length);
+  if (warnings.length || unknown.Count || answer.error || answer.isFiltered || isBehind) return !node && tally(count(agents, "agent"), answer);
   return state("good", node ? "This node reports no warning." : `${count(agents, "agent reports", "agents report")} no warning.`);
 }
 

@@ -20,12 +20,12 @@ function set(name, value) {
 
 const pages = {};
 let here = route(location);
+/** Counts the pages that were opened. Each gets new fields, even at the same path, so that they match its address. */
+let visit = 0;
 /** A page with text that is not saved says so here. */
 let isUnsaved = () => false;
 /** What is asked before something is deleted; none while nothing is. */
 let question = null;
-/** One line about what was just done. */
-let done = "";
 
 const query = (name) => new URLSearchParams(location.search).get(name) ?? "";
 
@@ -55,7 +55,8 @@ function arrive() {
   }
   if (shownDatacenter() !== before) forgetAll();
   isUnsaved = () => false;
-  done = "";
+  visit += 1;
+  results = [];
   question = null;
   orders.clear();
   draw();
@@ -177,14 +178,21 @@ function dialog() {
     draw();
   };
   const isNamed = () => name === undefined || question.typed === name;
+  const submit = (event) => {
+    event.preventDefault();
+    if (!isNamed()) return;
+    close();
+    run();
+  };
   return h("dialog", { key: title, "aria-labelledby": "asked", once: (node) => node.showModal(), oncancel: (event) => { event.preventDefault(); close(); } },
     h("h2", { id: "asked" }, title),
     h("p", {}, text),
-    name !== undefined && h("label", { class: "field" }, h("span", {}, "Type ", h("code", {}, name), " to confirm"),
-      h("input", { type: "text", autofocus: true, autocomplete: "off", spellcheck: "false", oninput: (event) => { question.typed = event.target.value; draw(); } })),
-    h("div", { class: "actions" },
-      h("button", { type: "button", class: "danger", disabled: !isNamed(), onclick: async () => { if (isNamed()) { close(); await run(); } } }, action),
-      h("button", { type: "button", autofocus: name === undefined, onclick: close }, "Cancel")));
+    h("form", { onsubmit: submit },
+      name !== undefined && h("label", { class: "field" }, h("span", {}, "Type ", h("code", {}, name), " to confirm"),
+        h("input", { type: "text", autofocus: true, autocomplete: "off", spellcheck: "false", oninput: (event) => { question.typed = event.target.value; draw(); } })),
+      h("div", { class: "actions" },
+        h("button", { type: "submit", class: "danger", disabled: !isNamed() }, action),
+        h("button", { type: "button", autofocus: name === undefined, onclick: close }, "Cancel"))));
 }
 
 function paint() {
@@ -199,9 +207,9 @@ function paint() {
     identity(),
     h("main", { key: "main", id: "main" },
       h("h1", { key: `h1 ${location.pathname}`, tabindex: "-1", once: (node) => { if (!isFirst) node.focus(); } }, title),
-      done && h("p", { key: "done", class: "done", role: "status" }, done),
+      resultLines(),
       tokenPrompt(),
-      h("div", { key: `page ${location.pathname}` }, body)),
+      h("div", { key: `page ${visit}` }, body)),
     question && dialog(),
     h("p", { key: "spoken", class: "unseen", role: "status" }, spoken()),
   ]);

@@ -4,7 +4,10 @@
 const SLOWLY = { every: 120_000 };
 
 function glancePanel() {
-  const nodes = ask("catalog/nodes", { ...SLOWLY, isState: true });
+  const fleet = askFleet();
+  // Every running agent is a node, so more agents than nodes show that the total is old.
+  const isBehind = fleet.value?.Agents > answers.get("catalog/nodes")?.value?.length;
+  const nodes = ask("catalog/nodes", { ...SLOWLY, isState: true, since: isBehind ? fleet.at : 0 });
   const services = ask("catalog/services", { ...SLOWLY, isState: true });
   const linked = ask("catalog/datacenters", SLOWLY).value;
   const limits = ask("operator/limits", SLOWLY).value;
@@ -15,7 +18,10 @@ function glancePanel() {
     services.value && fact("Services", total(services, "service", "services")),
     linked && fact("Datacenters", linked.join(", ")),
     limits?.Quota > 0 && fact("State", h("a", { href: links.page("server-status") }, `${size(limits.Bytes)} of ${size(limits.Quota)}`)),
-    backups.value && fact("Last backup", lastBackup(backups))));
+    backups.value && fact("Last backup", lastBackup(backups))),
+  services.value && (services.error || nodes.error
+    ? trouble(nodes, services)
+    : h("p", { key: "age", class: "faint" }, "Counted ", age(0, Math.min(nodes.at || Infinity, services.at)), " ago.")));
 }
 
 /** How many nodes each zone has. Nothing, if no node knows its zone. */

@@ -5,11 +5,13 @@ const KEYS_MOST = 1_000;
 /** What was listed last, to be shown until the names for a search have arrived. */
 let listed = { prefix: "", names: [] };
 
-pages.keys = ({ prefix }) => {
+pages.keys = (at) => {
+  const { prefix } = at;
   const text = query("filter").toLowerCase();
   // The server can only match a prefix, so a search needs all names below the folder.
   const path = `kv/${part(prefix)}?keys${text ? "" : "&separator=/"}`;
   const answer = askState(path);
+  if (at.name && (answer.value === null || at.edit)) return pages.key(at);
   if (answer.value !== undefined) listed = { prefix, names: answer.value ?? [] };
   // The locked keys, and the entries of this folder below which one is.
   const held = askState(`kv/${isStep(prefix) ? "" : part(prefix)}?keys&locked`).value ?? [];
@@ -46,35 +48,30 @@ function crumbs(name) {
 }
 
 /** First says how much would go, and has the name typed. */
-async function askDeleteFolder(prefix) {
+function askDeleteFolder(prefix) {
   // Without the slash at its end `test` would take `test2` along; an empty one is every key.
   if (!prefix.endsWith("/")) return;
-  let names;
-  try {
-    names = JSON.parse((await send(`kv/${part(prefix)}?keys`)).text) ?? [];
-  } catch (error) {
-    done = `Nothing was deleted: ${error.message}`;
-    draw();
-    return;
-  }
-  question = {
-    title: "Delete this folder?",
-    text: `${count(names.length, "key")} below ${prefix} would be gone for good, and whatever is written there until then.`,
-    action: `Delete ${count(names.length, "key")}`,
-    name: prefix,
-    run: async () => {
-      try {
-        await send(`kv/${part(prefix)}?recurse`, { method: "DELETE" });
-        go(links.folder(parentOf(prefix)));
-        done = `Deleted ${prefix}`;
-      } catch (error) {
-        done = `It is not known whether ${prefix} was deleted: ${error.message}`;
-        renew();
-        draw();
-      }
-    },
-  };
-  draw();
+  const path = `kv/${part(prefix)}`;
+  const about = { subject: `folder ${prefix}`, verb: "deleted" };
+  const run = () => change({ ...about, write: (request) => request(`${path}?recurse`, { method: "DELETE" }), finish: () => leaveDeleted(prefix) });
+  const countOf = async (which) => JSON.parse((await send(`${path}?${which}`)).text)?.length ?? 0;
+  prepare(about, Promise.all([countOf("keys"), countOf("keys&locked")]), ([all, locked]) => {
+    question = {
+      title: "Delete this folder?",
+      text: [`${count(all, "key")} below ${prefix} would be gone for good, and whatever is written there until then.`,
+        locked > 0 && ["\n", state("warn", `${count(locked, "key is", "keys are")} locked.`), " A holder loses its lock, and may go on working until it notices."]],
+      action: `Delete ${count(all, "key")}`,
+      name: prefix,
+      run,
+    };
+  });
+}
+
+/** Goes to the folder that held a key or folder, and returns the words for that. */
+function leaveDeleted(name) {
+  listed = { prefix: "", names: [] };
+  go(links.folder(parentOf(name)));
+  return `Deleted ${name}`;
 }
 
 /** The folder that holds a key or folder. */

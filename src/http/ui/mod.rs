@@ -33,6 +33,7 @@ const SCRIPT: &[&str] = &[
     include_str!("view.js"),
     include_str!("words.js"),
     include_str!("answers.js"),
+    include_str!("changes.js"),
     include_str!("token.js"),
     include_str!("frame.js"),
     include_str!("agent.js"),

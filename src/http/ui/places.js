@@ -10,10 +10,10 @@ const DATACENTER = said.datacenter;
 const shownDatacenter = () => here.where?.toLowerCase() ?? DATACENTER;
 const isRemote = () => shownDatacenter() !== DATACENTER;
 
-/** The address of something below `/v1/`, in the datacenter that is shown. `agent/` is always this agent. */
-function api(path) {
-  const isForwarded = isRemote() && !path.startsWith("agent/");
-  return new URL(isForwarded ? `${path}${path.includes("?") ? "&" : "?"}dc=${part(shownDatacenter())}` : path, API).href;
+/** The address of something below `/v1/`, in a datacenter. `agent/` is always this agent. */
+function api(path, datacenter = shownDatacenter()) {
+  const isForwarded = datacenter !== DATACENTER && !path.startsWith("agent/");
+  return new URL(isForwarded ? `${path}${path.includes("?") ? "&" : "?"}dc=${part(datacenter)}` : path, API).href;
 }
 
 /** One part of a path. Slashes are written out, so that nothing on the way merges or drops them. */
@@ -66,11 +66,11 @@ function route(address) {
   const [where, page, ...rest] = parts;
   if (!where) return { page: "agent" };
   if (where === "settings" && page === undefined) return { page: "settings" };
-  const found = routeWithin(page ?? "", rest, raw);
+  const found = routeWithin(page ?? "", rest);
   return found.page === "absent" ? found : { ...found, where };
 }
 
-function routeWithin(page, rest, raw) {
+function routeWithin(page, rest) {
   const name = rest[0] ?? "";
   switch (page) {
     case "overview":
@@ -90,14 +90,14 @@ function routeWithin(page, rest, raw) {
       return kind && rest[1] ? { page: "acl", kind, id: rest[1] } : { page: "access" };
     }
     case "kv":
-      return routeKey(rest, raw);
+      return routeKey(rest);
     default:
       return { page: "absent", what: `a page "${page}"` };
   }
 }
 
 /** The last word says what is done with a key, and counts once: the key `create` is `create/edit`. */
-function routeKey(rest, raw) {
+function routeKey(rest) {
   const last = rest.at(-1) ?? "";
   const before = rest.slice(0, -1).join("/");
   if (last === "create") {
@@ -105,6 +105,7 @@ function routeKey(rest, raw) {
   }
   if (last === "edit" && rest.length > 1) return { page: "key", name: before };
   const prefix = rest.join("/");
-  if (rest.length && (prefix === "" || prefix.endsWith("/"))) return { page: "keys", prefix };
-  return { moved: `${new URL(raw, PAGE).href}/` };
+  if (prefix === "" || prefix.endsWith("/")) return { page: "keys", prefix };
+  // Without a slash at its end it is a folder, as in Consul. If there is none, it is the key `name`.
+  return { page: "keys", prefix: `${prefix}/`, name: prefix };
 }

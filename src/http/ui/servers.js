@@ -85,7 +85,7 @@ function serversPanel(title, hasReasons) {
     summary(rows, peers, health),
     trouble(members, peers),
     rows.length > 0 && table("Servers of this cluster", ["Name", "Voter", "Gossip", "State", "Last contact", "Behind by", "Address", "Version", ...ofCloud.map((column) => column.name)],
-      rows.map((row) => serverRow(row, last, peers.value?.Servers.length > 0, ofCloud))));
+      rows.map((row) => serverRow(row, last, peers.value?.Servers, ofCloud))));
 }
 
 /** Adds to each server's row what the cloud says about it, and returns the columns for that. */
@@ -132,16 +132,17 @@ function summary(rows, peers, health) {
     : [state(spare > 0 && !missing ? "good" : "warn", here), " ", text]);
 }
 
-function serverRow(row, last, isKnown, ofCloud) {
+/** `peers` is undefined if the reader may not see them, or they have not come yet. */
+function serverRow(row, last, peers, ofCloud) {
   const { member, peer, health, word } = row;
   const gossip = member ? GOSSIP[member.Status] ?? "not known" : "not known";
-  const said = judge(row, isKnown);
+  const said = judge(row, peers?.length > 0);
   const behind = !health || health.LastIndex === 0 ? "not known" : count(last - health.LastIndex, "entry", "entries");
   const address = member ? withPort(member.Addr, member.Tags.port) : peer.Address;
   return h("tr", { key: row.id, class: said.kind },
     h("th", { scope: "row" }, member ? h("a", { href: links.page("nodes", member.Name) }, member.Name) : peer.Node,
       peer?.Leader && h("span", { class: "badge" }, "leader")),
-    h("td", {}, peer ? (peer.Voter ? "yes" : "non-voter") : "no"),
+    h("td", {}, peer ? (peer.Voter ? "yes" : "non-voter") : peers ? "no" : "not known"),
     h("td", {}, gossip),
     h("td", { class: "wide" }, state(said.kind, said.text),
       said.more && h("p", { key: "more", class: "error" }, said.more),

@@ -89,12 +89,13 @@ function checksTable(checks, none) {
   if (!once.length) return none && h("p", { key: "none", class: "faint" }, none);
   const rank = { critical: 0, warning: 1 };
   once.sort(([a, one], [b, other]) => (rank[one.Status] ?? 2) - (rank[other.Status] ?? 2) || order(a, b));
-  return table("Checks", ["Check", "Status", "Node", "Service", "Output"], cut(once, SERVICES_MOST, 5, ([key, check]) => h("tr", { key },
+  return [table("Checks", ["Check", "Status", "Node", "Service", "Output"], cut(once, SERVICES_MOST, 5, ([key, check]) => h("tr", { key },
     h("th", { scope: "row" }, check.Name || check.CheckID),
     h("td", {}, state(CHECK_KINDS[check.Status] ?? "idle", check.Status)),
     h("td", {}, h("a", { href: links.page("nodes", check.Node) }, check.Node)),
     h("td", { class: "name" }, check.ServiceName && h("a", { href: links.page("services", check.ServiceName) }, check.ServiceName)),
-    h("td", { class: "output" }, folded(check.Output), check.Notes && h("p", { class: "faint" }, "Notes: ", check.Notes)))));
+    h("td", { class: "output" }, folded(check.Output), check.Notes && h("p", { class: "faint" }, "Notes: ", check.Notes))))),
+  h("p", { key: "delay", class: "faint apart" }, "While a check keeps its status, its output here may be minutes old (", h("code", {}, "check_update_interval"), ").")];
 }
 
 /** A long text shows its beginning until it is opened. */

@@ -57,16 +57,12 @@ function askEndSession(id, title) {
     title,
     text: "It loses all its locks. If its behaviour is to delete, those keys are deleted. Its program may go on working until it notices.",
     action: "End the session",
-    run: async () => {
-      try {
-        await send(`session/destroy/${part(id)}`, { method: "PUT" });
-        done = "The session has ended.";
-      } catch (error) {
-        done = error.cause === 403 ? `The session goes on: ${error.message}` : `It is not known whether the session has ended: ${error.message}`;
-      }
-      renew();
-      draw();
-    },
+    run: () => change({
+      subject: `session ${id}`,
+      verb: "ended",
+      write: (request) => request(`session/destroy/${part(id)}`, { method: "PUT" }),
+      finish: () => "The session has ended.",
+    }),
   };
   draw();
 }

@@ -40,7 +40,7 @@ async fn page_is_self_contained_and_satisfies_its_csp() {
     let policy = header(&answer, "content-security-policy").to_owned();
     let text = text(answer).await;
     println!("the document has {} bytes", text.len());
-    assert!(text.len() < 128 * 1024, "{} bytes", text.len());
+    assert!(text.len() < 144 * 1024, "{} bytes", text.len());
     assert!(!text.contains("{{"), "a place was not filled");
     for (begin, end) in [
         ("<style>", "</style>"),

@@ -81,6 +81,7 @@ function trouble(...answers) {
   const waits = answers.find((answer) => answer.value === undefined);
   if (waits) return h("p", { key: "trouble", class: "faint" }, "Waiting for the answer.");
   return [
+    lost > 0 && h("p", { key: "lost", class: "trouble" }, state("warn", "May be out of date"), ": the agent is not responding."),
     why.value && !isLed() && answers.some((answer) => answer.isState)
       && h("p", { key: "stale", class: "trouble" }, state("warn", "May be out of date"), ": the agent is not ready, so this is one server's own copy."),
     mayHide(...answers) && h("p", { key: "filtered", class: "trouble" }, token
