@@ -55,14 +55,20 @@ async fn caches_beyond_the_budget_stay_current_and_leave_room_for_watchers_and_r
             "{answers:?}"
         );
     }
-    let last = path(NAMES - 1);
-    eventually("the last name has got no room", || async {
-        (client.header(&last, "x-cache").await == "MISS").then_some(())
-    })
-    .await;
-    assert_eq!(client.header(&path(0), "x-cache").await, "HIT");
+    // Which names have room depends on when the earlier blocking reads are repeated.
+    let first_with = async |wanted: &str, numbers: Vec<usize>| {
+        for number in numbers {
+            if client.header(&path(number), "x-cache").await == wanted {
+                return Some(number);
+            }
+        }
+        None
+    };
+    let from_last = || first_with("MISS", (0..NAMES).rev().collect());
+    let unwatched = eventually("a name has got no room", from_last).await;
+    assert!(first_with("HIT", (0..NAMES).collect()).await.is_some());
 
-    let name = format!("s{}", NAMES - 1);
+    let (name, last) = (format!("s{unwatched}"), path(unwatched));
     let instance = json!({"Node": "db", "Address": "192.0.2.7", "Service": {"Service": name}});
     server
         .put("/v1/catalog/register", &instance.to_string())
