@@ -2,13 +2,17 @@
 //! stores the choice for the next start.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use if_addrs::IfAddr;
 use ipnet::IpNet;
 use quorate_autojoin::address::{Assigned, Choice, Interfaces, JoinAddress, LocalAddress, Machine};
+use quorate_autojoin::join::throttled_delay;
 use quorate_base::datadir::{DataDir, DataDirError};
-use quorate_config::Config;
+use quorate_base::types::ExponentialBackoff;
+use quorate_config::{Config, Mode};
+use quorate_providers::Kind;
 
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
@@ -74,12 +78,44 @@ pub(crate) fn machine(config: &Config, sources: &Sources) -> Machine {
     }
 }
 
+/// Why no address can be chosen yet.
+pub(crate) struct Undecided {
+    pub(crate) why: String,
+    pub(crate) was_throttled: bool,
+}
+
+/// The pauses between two attempts to choose. They follow the budget of a client's other lookups.
+pub(crate) struct Pace {
+    backoff: ExponentialBackoff,
+    is_client: bool,
+    throttled: usize,
+}
+
+impl Pace {
+    pub(crate) fn new(first: Duration, longest: Duration, mode: Mode) -> Self {
+        Self {
+            backoff: ExponentialBackoff::new(first, longest),
+            is_client: mode != Mode::Server,
+            throttled: 0,
+        }
+    }
+
+    pub(crate) fn pause_after(&mut self, attempt: &Undecided) -> Duration {
+        self.throttled += usize::from(self.is_client && attempt.was_throttled);
+        let pause = self
+            .backoff
+            .next_pause()
+            .mul_f64(rand::random_range(0.5..1.0));
+        pause.max(throttled_delay(self.throttled).mul_f64(rand::random_range(0.5..1.5)))
+    }
+}
+
 /// Chooses an address, and asks the join sources only if the choice depends on them.
 pub(crate) async fn choose(
     machine: &Machine,
     sources: &Sources,
     lookup: &Lookup,
-) -> Result<Choice, String> {
+) -> Result<Choice, Undecided> {
     if let Some(choice) = machine.choose_without_lookup() {
         return Ok(choice);
     }
@@ -94,10 +130,16 @@ pub(crate) async fn choose(
         .flat_map(|answer| &answer.addresses);
     machine.choose(&with_routes(listed)).map_err(|why| {
         let failed = answers.iter().find_map(|answer| answer.as_ref().err());
-        failed.map_or_else(
-            || why.clone(),
-            |error| format!("a lookup failed: {}. So the agent {why}", error.reason),
-        )
+        Undecided {
+            why: failed.map_or_else(
+                || why.clone(),
+                |error| format!("a lookup failed: {}. So the agent {why}", error.reason),
+            ),
+            was_throttled: answers.iter().any(|answer| match answer {
+                Ok(listed) => listed.was_throttled,
+                Err(error) => error.kind == Kind::Throttled,
+            }),
+        }
     })
 }
 
@@ -118,4 +160,24 @@ fn route_start(to: SocketAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect(to).ok()?;
     Some(socket.local_addr().ok()?.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn throttled_client_waits_for_minutes_but_a_server_or_an_answered_client_does_not() {
+        let (first, longest) = (Duration::from_secs(1), Duration::from_secs(30));
+        for (mode, was_throttled, is_slow) in [
+            (Mode::Client, true, true),
+            (Mode::Client, false, false),
+            (Mode::Server, true, false),
+        ] {
+            let (mut pace, why) = (Pace::new(first, longest, mode), String::new());
+            let attempt = Undecided { why, was_throttled };
+            let pauses = [(); 3].map(|()| pace.pause_after(&attempt));
+            assert_eq!(pauses[2] >= Duration::from_secs(160), is_slow, "{pauses:?}");
+        }
+    }
 }

@@ -9,7 +9,6 @@ use quorate_api::Node as _;
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::{Host as _, Real, is_caused_by, run_blocking};
 use quorate_base::log::{error, info, warn};
-use quorate_base::types::ExponentialBackoff;
 use quorate_config::{Config, Unchecked};
 use quorate_providers::Io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -141,22 +140,22 @@ async fn pick_address(config: &mut Config) -> Result<(), AgentError> {
     }
     let sources = Sources::parse(config)?.with_servers(config)?;
     let lookup = Lookup::new(Io::real(), config.ports.serf_lan);
-    let mut backoff = ExponentialBackoff::new(POLL_INTERVAL, config.retry_interval);
+    let mut pace = address::Pace::new(POLL_INTERVAL, config.retry_interval, config.mode);
     let mut reported = String::new();
     let choice = loop {
         let addresses = Real.addresses();
         let machine = address::machine(config, &sources);
-        let why = match address::choose(&machine, &sources, &lookup).await {
+        let undecided = match address::choose(&machine, &sources, &lookup).await {
             Ok(choice) => break choice,
-            Err(why) if machine.has_join_sources => why,
-            Err(why) => return Err(AgentError::Address(why)),
+            Err(undecided) if machine.has_join_sources => undecided,
+            Err(undecided) => return Err(AgentError::Address(undecided.why)),
         };
+        let (pause, why) = (pace.pause_after(&undecided), undecided.why);
         if why != reported {
             warn!(target: "agent", error = why, "waiting for an address to advertise");
             Manager::of_process().waiting(&why);
             reported = why;
         }
-        let pause = backoff.next_pause().mul_f64(rand::random_range(0.5..1.0));
         let began = tokio::time::Instant::now();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;

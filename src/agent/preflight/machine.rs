@@ -34,7 +34,10 @@ pub(super) async fn pick_address(
     let machine = address::machine(config, sources);
     let lookup = Lookup::new(Io::real(), config.ports.serf_lan);
     let choosing = timeout(PATIENCE, address::choose(&machine, sources, &lookup));
-    let chosen = choosing.await.unwrap_or_else(|_silent| machine.choose(&[]));
+    let chosen = match choosing.await {
+        Ok(chosen) => chosen.map_err(|undecided| undecided.why),
+        Err(_silent) => machine.choose(&[]),
+    };
     // With join sources, the agent would wait until they or the routes decide.
     let outcome = if machine.has_join_sources {
         Outcome::Unknown

@@ -86,8 +86,15 @@ impl Budget {
     }
 
     fn mean(&self, source: &Source) -> Duration {
-        let steps = THROTTLED_SECONDS.into_iter();
-        let seconds = steps.take(source.throttled.saturating_add(1)).max();
-        self.spread.max(Duration::from_secs(seconds.unwrap_or(0)))
+        self.spread.max(throttled_delay(source.throttled))
     }
+}
+
+/// The mean delay before a client's next lookup, after so many were throttled.
+pub fn throttled_delay(count: usize) -> Duration {
+    let seconds = THROTTLED_SECONDS
+        .into_iter()
+        .take(count.saturating_add(1))
+        .max();
+    Duration::from_secs(seconds.unwrap_or(0))
 }

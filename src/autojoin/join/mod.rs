@@ -57,6 +57,7 @@ mod source;
 mod tests;
 
 pub use action::{Action, Actions, Notice, Outcome, Token, Waker, Window};
+pub use budget::throttled_delay;
 pub use engine::{Engine, Phase};
 pub use event::{Event, Failure, Found, Retry};
 pub use evidence::Evidence;
