@@ -1,7 +1,7 @@
 //! `secure-join lasting-token`: creates the token of a group of machines, and prints its rule. It needs
 //! no agent.
 
-use std::io::Read as _;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
@@ -133,11 +133,16 @@ fn read_lasting(path: &Path) -> Result<JoinTokenText, Failure> {
 
 /// Reads a join token or a lasting token. The error continues a sentence that names the file.
 pub(super) fn read_token(path: &Path) -> Result<JoinTokenText, String> {
+    token_from(open_regular(path).map_err(|error| format!("cannot be read: {error}"))?)
+}
+
+pub(super) fn token_from(source: impl Read) -> Result<JoinTokenText, String> {
     /// A token has about 100 characters.
     const BYTES_MAX: u64 = 4096;
     let mut bytes = Vec::new();
-    open_regular(path)
-        .and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes))
+    source
+        .take(BYTES_MAX)
+        .read_to_end(&mut bytes)
         .map_err(|error| format!("cannot be read: {error}"))?;
     decode_text(&bytes)
         .unwrap_or_default()

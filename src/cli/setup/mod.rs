@@ -83,7 +83,12 @@ async fn set_up(matches: &ArgMatches, options: Options, world: &mut World) -> Re
         guards::no_consul(&Unit::named("consul.service").await.map_err(refused)?)
             .map_err(refused)?;
     }
-    let plan = Plan::new(CommandLine::from_matches(matches), Path::new("/")).map_err(refused)?;
+    let plan = Plan::new(
+        CommandLine::from_matches(matches),
+        Path::new("/"),
+        &mut world.stdin,
+    );
+    let plan = plan.map_err(refused)?;
     let unit = if has_systemd {
         Unit::named(service::NAME).await.map_err(refused)?
     } else {

@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
+use std::io::Read;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::open_regular;
 use quorate_base::tls::ClusterSecret;
-use quorate_config::{CommandLine, Config, Setting, Unchecked};
+use quorate_config::{CommandLine, Config, Mode, Setting, Unchecked};
 use quorate_server::enrol::Rules;
 use serde_json::json;
 
 use super::change::{Change, File, Kind};
 use super::{CONFIG_DIR, USER, guards};
 use crate::cli::agent::check_query;
-use crate::cli::lasting_token::read_token;
+use crate::cli::lasting_token::{read_token, token_from};
 
 /// The agent reads its folder in alphabetical order. As the last file, this one overrides the others,
 /// as flags do.
@@ -26,6 +27,8 @@ const HEADER: &str = "# Written by `quorate setup`, which replaces this file at 
 const COPIED: &str = "# Copied by that command, and removed once it no longer names them: ";
 /// Keeps the last content of a replaced or removed file, which somebody may have edited.
 const BACKUP_DIR: &str = "/var/backups/consul.d";
+const SECRET_FILE: &str = "cluster.secret";
+const TOKEN_FILE: &str = "join.token";
 const DATA_DIR: &str = "/opt/consul";
 const PACKAGE_PROGRAM: &str = "/usr/bin/quorate";
 const PACKAGE_UNIT: &str = include_str!("../../../config/debian/quorate.service");
@@ -43,7 +46,11 @@ pub(super) struct Plan {
 
 impl Plan {
     /// `root` is `/`, except in tests.
-    pub(super) fn new(mut given: CommandLine, root: &Path) -> Result<Self, String> {
+    pub(super) fn new(
+        mut given: CommandLine,
+        root: &Path,
+        stdin: &mut dyn Read,
+    ) -> Result<Self, String> {
         if given.dev.is_some() || given.format.is_some() {
             return Err(
                 "setup takes neither -dev, which keeps no data, nor -config-format; give \
@@ -52,7 +59,7 @@ impl Plan {
             );
         }
         let folder = below(root, CONFIG_DIR);
-        let mut files = credentials(&mut given, &folder)?;
+        let mut files = credentials(&mut given, &folder, stdin)?;
         let named = by_name(&given)?;
         let installed =
             CommandLine::of_paths(Vec::from_iter(folder.exists().then(|| folder.clone())));
@@ -97,6 +104,7 @@ impl Plan {
         changes.extend(backups.into_iter().map(Change::File));
         changes.extend(dropped.into_iter().map(|(_, path)| Change::Removal(path)));
         changes.extend(files.into_iter().map(Change::File));
+        changes.extend(former_credentials(&next, &folder).map(Change::Removal));
         changes.retain(Change::is_needed);
         Ok(Self {
             current,
@@ -227,12 +235,17 @@ fn load(given: &CommandLine) -> Result<Config, String> {
     Ok(here.map_or(config, |loaded| loaded.config))
 }
 
-/// Reads the secret file and the token, and points their flags to the installed copies.
-fn credentials(given: &mut CommandLine, folder: &Path) -> Result<Vec<File>, String> {
+/// Reads the secret file and the token, and points their flags to the installed copies. The file `-` is
+/// standard input.
+fn credentials(
+    given: &mut CommandLine,
+    folder: &Path,
+    stdin: &mut dyn Read,
+) -> Result<Vec<File>, String> {
     let mut files = Vec::new();
     for (key, name, kind) in [
-        ("secure_join.secret_file", "cluster.secret", Kind::Secret),
-        ("secure_join.token_file", "join.token", Kind::Token),
+        ("secure_join.secret_file", SECRET_FILE, Kind::Secret),
+        ("secure_join.token_file", TOKEN_FILE, Kind::Token),
     ] {
         let Some(source) = given
             .flag(key)
@@ -241,9 +254,17 @@ fn credentials(given: &mut CommandLine, folder: &Path) -> Result<Vec<File>, Stri
         else {
             continue;
         };
-        let content = match kind {
-            Kind::Secret => read_secret(source).map(|secret| secret.reveal()),
-            _ => read_token(source).map(|token| token.reveal() + "\n"),
+        let is_stdin = source == Path::new("-");
+        let content = match (kind, is_stdin) {
+            (Kind::Secret, true) => ClusterSecret::read(&mut *stdin).map(|secret| secret.reveal()),
+            (Kind::Secret, false) => read_secret(source).map(|secret| secret.reveal()),
+            (_, true) => token_from(&mut *stdin).map(|token| token.reveal() + "\n"),
+            (_, false) => read_token(source).map(|token| token.reveal() + "\n"),
+        };
+        let source = if is_stdin {
+            Path::new("standard input")
+        } else {
+            source
         };
         let content = content.map_err(|why| format!("{} {why}", source.display()))?;
         let path = folder.join(name);
@@ -251,6 +272,17 @@ fn credentials(given: &mut CommandLine, folder: &Path) -> Result<Vec<File>, Stri
         files.push(file(path, content.into(), kind));
     }
     Ok(files)
+}
+
+/// The installed credentials of the other role. On a client, the secret file would give the cluster to
+/// whoever takes that machine. It gets no backup for the same reason.
+fn former_credentials(next: &Config, folder: &Path) -> Option<PathBuf> {
+    // A run that has merely lost its flags has no credentials of the new role, and removes nothing.
+    let name = match next.mode {
+        Mode::Server => next.secret.is_set().then_some(TOKEN_FILE)?,
+        Mode::Client => next.enrolment.proof_kind().and(Some(SECRET_FILE))?,
+    };
+    Some(folder.join(name)).filter(|path| path.exists())
 }
 
 /// The error continues a sentence that names the file.

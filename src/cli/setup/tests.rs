@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Location;
 use quorate_base::tls::{ClusterSecret, Rotation};
-use quorate_base::types::ClusterId;
+use quorate_base::types::{ClusterId, JoinTokenText};
 use quorate_config::CommandLine;
 use tempfile::TempDir;
 
@@ -40,11 +40,17 @@ impl Machine {
     }
 
     /// In `flags`, `~` stands for the machine's root.
+    /// Its file `stdin` is the standard input.
     fn plan(&self, flags: &str) -> Result<Plan, String> {
+        let stdin = fs::read(self.path("stdin")).unwrap_or_default();
         let flags = flags.replace('~', self.0.path().to_str().unwrap());
         let words = ["setup"].into_iter().chain(flags.split_whitespace());
         let matches = super::command().try_get_matches_from(words).unwrap();
-        Plan::new(CommandLine::from_matches(&matches), self.0.path())
+        Plan::new(
+            CommandLine::from_matches(&matches),
+            self.0.path(),
+            &mut stdin.as_slice(),
+        )
     }
 
     /// Writes the planned files, without their owners, and returns the names of the changed ones.
@@ -74,6 +80,36 @@ impl Machine {
 }
 
 const SERVER: &str = "--server --bootstrap-expect=3 --secret-file=~/given.secret";
+
+#[test]
+fn credentials_come_from_standard_input_and_go_with_their_role() {
+    let machine = Machine::with_package();
+    let (server, client) = (
+        "--server --bootstrap-expect=3 --secret-file=-",
+        "--join-token-file=-",
+    );
+    let removes = |flags, name| {
+        let path = machine.path("etc/consul.d").join(name);
+        let is_it =
+            |change: &Change| matches!(change, Change::Removal(removed) if *removed == path);
+        machine.plan(flags).unwrap().changes.iter().any(is_it)
+    };
+    machine.refuses(client, "standard input is not a join token");
+    let secret = ClusterSecret::new().unwrap().reveal();
+    machine.write("stdin", &secret);
+    assert_eq!(machine.install(server)[0], "cluster.secret");
+    assert!(!removes("--retry-join=10.0.0.1", "cluster.secret"));
+
+    let token = JoinTokenText {
+        secret: [1; 32],
+        pin: [2; 32],
+    };
+    machine.write("stdin", &format!("{}\r\n", token.reveal()));
+    assert!(removes(client, "cluster.secret"));
+    assert_eq!(machine.install(client)[0], "join.token");
+    machine.write("stdin", &secret);
+    assert!(removes(server, "join.token"));
+}
 
 #[test]
 fn repeated_plan_changes_only_what_differs() {
