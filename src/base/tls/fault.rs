@@ -123,6 +123,27 @@ impl Fault {
         Self::of_io(error).unwrap_or(Self::Interrupted)
     }
 
+    /// Names the cause if a caller has rejected this server, and has `asked` for another name than its `own`.
+    pub(super) fn with_names(self, asked: Option<&str>, own: &str) -> Self {
+        let parts = |name: &str| {
+            let (datacenter, domain) = name.strip_prefix("server.")?.split_once('.')?;
+            Some([datacenter, domain].map(str::to_lowercase))
+        };
+        let setting = match asked.and_then(parts).zip(parts(own)) {
+            Some(([theirs, _], [ours, _])) if theirs != ours => "datacenter",
+            Some((theirs, ours)) if theirs != ours => "domain",
+            _ => return self,
+        };
+        match (self, asked) {
+            (Self::Ours(Rejection::Other(_)), Some(asked)) => {
+                Self::Ours(Rejection::Other(format!(
+                    "it asks for {asked}, but this server is {own}, so the two agents differ in `{setting}`"
+                )))
+            }
+            (other, _) => other,
+        }
+    }
+
     fn of(error: &Error) -> Self {
         match error {
             // See `node::UNKNOWN_NODE` and `node::EXPIRED_NODE`.
@@ -159,7 +180,7 @@ fn of_alert(alert: AlertDescription) -> Fault {
         AlertDescription::CertificateExpired => return Fault::Ours(Rejection::OutOfDateThere),
         AlertDescription::BadCertificate => {
             "it has the wrong name or is damaged; a server's certificate must be for \
-             server.<datacenter>.consul, so the two agents probably differ in `datacenter`"
+             server.<datacenter>.<domain>"
         }
         AlertDescription::UnsupportedCertificate => "it was issued for another purpose",
         AlertDescription::CertificateUnknown | AlertDescription::CertificateRevoked => {

@@ -119,6 +119,7 @@ impl Tls {
             .client_hello()
             .alpn()
             .is_some_and(|mut offered| offered.any(|name| name == enrolment::PROTOCOL));
+        let asked = begun.client_hello().server_name().map(str::to_owned);
         let enrolment = material.enrolment.as_ref().filter(|_| wants_enrolment);
         let encrypted = begun.into_stream(Arc::clone(enrolment.unwrap_or(config)));
         match encrypted.into_fallible().await {
@@ -142,7 +143,7 @@ impl Tls {
             }
             Err((error, mut stream)) => {
                 linger(&mut stream).await;
-                Err(Fault::of_handshake(&error))
+                Err(Fault::of_handshake(&error).with_names(asked.as_deref(), &self.server_name()))
             }
         }
     }
