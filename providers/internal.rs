@@ -42,6 +42,14 @@ pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
     redaction::read(text, &tables(&providers()))
 }
 
+/// The reverse of [`read_pairs`], for unique keys. Secrets are written as they are.
+pub fn write_pairs(pairs: &Pairs) -> String {
+    let (mut text, pairs) = (String::new(), pairs.iter());
+    let _a_string_takes_all =
+        grammar::write(&mut text, pairs.map(|(key, value)| (&**key, &**value)));
+    text
+}
+
 /// Returns `true` if the value of `key` must be redacted. If `provider` defines the key, that
 /// definition decides. Any other key is secret if some provider marks it as secret, or if the key's
 /// name suggests a secret.

@@ -57,6 +57,11 @@ pub enum Operation {
     Relay(quorate_base::acl::Secret),
     /// Like `Revoke`, also if the name has no record.
     RevokeName(String),
+    /// Lists the rules, both those in the leader's files and the stored groups.
+    Groups,
+    /// Creates or changes the group with this name. The change is in JSON, and may hold a token.
+    Admit(String, quorate_base::acl::Secret),
+    DeleteGroup(String),
 }
 
 impl Operation {
@@ -66,21 +71,5 @@ impl Operation {
             Self::CreateGrantingToken { rights, .. } => Some(rights),
             _ => None,
         }
-    }
-
-    pub const fn is_change(&self) -> bool {
-        !matches!(
-            self,
-            Self::Roots
-                | Self::Nodes
-                | Self::Tokens
-                | Self::HasOtherCas(..)
-                | Self::GettingKeys(_)
-                | Self::Status
-                | Self::Stage
-                | Self::Digests
-                | Self::Verify { .. }
-                | Self::Relay(_)
-        )
     }
 }

@@ -18,6 +18,7 @@ mod event;
 mod explain;
 mod fleet;
 mod format;
+mod groups;
 mod help;
 mod info;
 mod join;

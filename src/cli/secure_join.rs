@@ -10,12 +10,13 @@ use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
 use super::format::{Format, print_json};
+use super::groups::{Admit, Groups};
 use super::lasting_token::LastingToken;
 use super::secret_file::SecretFile;
 use super::{Failure, World, rotation, table};
 
 /// How many characters of a token's digest a table shows: `sha256:` and eight digits.
-const DIGEST_SHOWN: usize = 15;
+pub(super) const DIGEST_SHOWN: usize = 15;
 const NODES: &str = "/v1/secure-join/nodes";
 const TOKENS: &str = "/v1/secure-join/tokens";
 
@@ -23,7 +24,17 @@ const TOKENS: &str = "/v1/secure-join/tokens";
 pub(super) enum SecureJoin {
     #[command(flatten)]
     File(SecretFile),
-    /// Create a token that admits a group of machines for years, and print its rule for the servers
+    /// Admit a group of machines or change its grants, and print the command for a new machine
+    ///
+    /// The cluster stores the group. Repeating the command only adds to the group, and keeps its token.
+    #[command(
+        after_help = "Examples:\n  quorate secure-join admit -network=10.0.0.0/24 -service=web web\n  quorate secure-join admit -service=api web\n  quorate secure-join admit -platform=aws -account=123456789012 -role=db -service=db db"
+    )]
+    Admit(Box<Admit>),
+    /// List the groups that the servers admit, with their origin and their nodes
+    #[command(after_help = "Example:\n  quorate secure-join groups")]
+    Groups(Groups),
+    /// Create a group's token before any server runs, and print its rule for the servers' files
     ///
     /// The token works only from the group's addresses. This command needs no agent.
     #[command(
@@ -178,6 +189,8 @@ impl SecureJoin {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::File(command) => command.run(world).await,
+            Self::Admit(command) => command.run(world).await,
+            Self::Groups(command) => command.run(world).await,
             Self::LastingToken(command) => command.run(world),
             Self::Cluster(command) => command.run(world).await,
         }
@@ -366,14 +379,14 @@ async fn details(client: &Client) -> Result<String, ClientError> {
     Ok(table::columns(&rows).join("\n"))
 }
 
-fn names(item: &Value, field: &str) -> impl Iterator<Item = String> {
+pub(super) fn names(item: &Value, field: &str) -> impl Iterator<Item = String> {
     let names = item.get(field).and_then(Value::as_array);
     names.into_iter().flatten().map(|name| cell(Some(name)))
 }
 
 /// The policies that these nodes or join tokens name, and that do not exist. This only adds a hint to
 /// a command that has succeeded, so it returns none if the policies cannot be read.
-async fn missing_policies(client: &Client, items: &[Value]) -> BTreeSet<String> {
+pub(super) async fn missing_policies(client: &Client, items: &[Value]) -> BTreeSet<String> {
     let mut named: BTreeSet<_> = items.iter().flat_map(|it| names(it, "Policies")).collect();
     if named.is_empty() {
         return named;
@@ -390,7 +403,7 @@ async fn missing_policies(client: &Client, items: &[Value]) -> BTreeSet<String> 
     named
 }
 
-fn grants(item: &Value, missing: &BTreeSet<String>) -> String {
+pub(super) fn grants(item: &Value, missing: &BTreeSet<String>) -> String {
     let services = names(item, "Services").map(|name| format!("service:{name}"));
     let policies = names(item, "Policies").map(|name| {
         let mark = if missing.contains(&name) {
@@ -410,7 +423,7 @@ fn grants(item: &Value, missing: &BTreeSet<String>) -> String {
     all.join(",")
 }
 
-fn cell(value: Option<&Value>) -> String {
+pub(super) fn cell(value: Option<&Value>) -> String {
     match value {
         Some(Value::String(text)) => text.clone(),
         other => other.map(Value::to_string).unwrap_or_default(),

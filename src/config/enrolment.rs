@@ -124,7 +124,7 @@ impl SecureJoin {
         self.certificate_ttl.unwrap_or(CERTIFICATE_TTL_MAX)
     }
 
-    pub(super) const fn admits_nodes(&self) -> bool {
+    pub const fn admits_nodes(&self) -> bool {
         self.allow_tokens || !self.rules.is_empty()
     }
 
@@ -298,6 +298,31 @@ impl JoinRule {
         }
     }
 
+    /// Whether one machine could belong to either rule.
+    pub fn clashes_with(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Token(one), Self::Token(other)) => one.clashes_with(other),
+            (Self::Platform(one), Self::Platform(other)) => {
+                let [own, theirs] = [one, other].map(PlatformRule::name_start);
+                one.describe() == other.describe()
+                    && (own.starts_with(&theirs) || theirs.starts_with(&own))
+            }
+            _ => false,
+        }
+    }
+
+    /// What the rule demands of a machine, for people. It has no credentials.
+    pub fn demands(&self) -> String {
+        match self {
+            Self::Platform(rule) => {
+                let named = |field| Some(format!(" {field}={}", rule.get(field)?));
+                let name = named("name").or_else(|| named("name_prefix"));
+                rule.describe() + &name.unwrap_or_default()
+            }
+            Self::Token(rule) => rule.demands(),
+        }
+    }
+
     pub fn describe(&self) -> String {
         match self {
             Self::Platform(rule) => rule.describe(),
@@ -394,10 +419,16 @@ impl PlatformRule {
         self.get("name").map_or_else(prefixed, str::to_owned)
     }
 
+    /// How all names of the rule begin, in lower case.
+    fn name_start(&self) -> String {
+        let template = self.name_template().to_lowercase();
+        template.split("${").next().unwrap_or_default().to_owned()
+    }
+
     /// Whether a node name has the beginning and the end that the rule demands.
     pub fn may_name(&self, name: &str) -> bool {
         let (template, name) = (self.name_template().to_lowercase(), name.to_lowercase());
-        name.starts_with(template.split("${").next().unwrap_or_default())
+        name.starts_with(&self.name_start())
             && name.ends_with(template.rsplit('}').next().unwrap_or_default())
     }
 

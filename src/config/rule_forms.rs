@@ -5,7 +5,7 @@
 
 use quorate_base::types::NodeId;
 
-use super::enrolment::{Platform, PlatformRule, SecureJoin};
+use super::enrolment::{JoinRule, Platform, PlatformRule, SecureJoin};
 
 /// The id of Azure Resource Manager. Microsoft's other well-known ids have zeros in the middle.
 const RESOURCE_MANAGER: &str = "797f4846-ba00-4fd7-ba43-dac1f8f63013";
@@ -39,35 +39,46 @@ fn is_for_cloud(audience: &str) -> bool {
 impl SecureJoin {
     /// What cannot work or is unsafe, each with what to write instead.
     pub(super) fn flaws(&self) -> Vec<(String, String)> {
-        let rules = self.platform_rules().filter_map(|rule| {
-            let text = format!("secure_join.rules: {} can never match", rule.describe());
-            Some((text, rule.flaw()?))
-        });
+        let rules = self.rules.iter().filter_map(JoinRule::flaw);
+        let rules = rules.map(|(text, instead)| (format!("secure_join.rules: {text}"), instead));
         let audience = self.audience.as_deref().and_then(azure_application);
         let client = (self.platform == Some(Platform::Azure) && audience.is_none()).then(|| {
             let text = "secure_join.audience cannot be used in Azure".to_owned();
             (text, format!("write {AZURE_AUDIENCE}"))
         });
-        let risky = self.platform_rules().filter(|rule| {
-            rule.platform == Platform::Kubernetes && rule.get("audience").is_some_and(is_for_cloud)
-        });
-        let risky = risky.map(|rule| {
-            let rule = rule.describe();
-            let text =
-                format!("secure_join.rules: {rule} takes tokens that give rights in a cloud");
-            (
-                text,
-                "write an `audience` that only this cluster uses".to_owned(),
-            )
-        });
-        let open = self.token_rules().filter_map(|rule| {
-            let (group, key) = (&rule.group, rule.empty_filter()?);
-            let text = format!(
-                "secure_join.rules: the group {group} admits no new machine, because `{key}` in its `machines` is empty"
-            );
-            Some((text, "give that key a value, or remove it".to_owned()))
-        });
-        rules.chain(risky).chain(open).chain(client).collect()
+        rules.chain(client).collect()
+    }
+}
+
+impl JoinRule {
+    /// Why the rule cannot work or is unsafe, and what to write instead.
+    pub fn flaw(&self) -> Option<(String, String)> {
+        match self {
+            Self::Platform(rule) if let Some(instead) = rule.flaw() => {
+                Some((format!("{} can never match", rule.describe()), instead))
+            }
+            Self::Platform(rule) => {
+                let is_risky = rule.platform == Platform::Kubernetes
+                    && rule.get("audience").is_some_and(is_for_cloud);
+                let text = format!(
+                    "{} takes tokens that give rights in a cloud",
+                    rule.describe()
+                );
+                is_risky.then(|| {
+                    (
+                        text,
+                        "write an `audience` that only this cluster uses".to_owned(),
+                    )
+                })
+            }
+            Self::Token(rule) => {
+                let (group, key) = (&rule.group, rule.empty_filter()?);
+                let text = format!(
+                    "the group {group} admits no new machine, because `{key}` in its `machines` is empty"
+                );
+                Some((text, "give that key a value, or remove it".to_owned()))
+            }
+        }
     }
 }
 

@@ -121,6 +121,23 @@ impl TokenRule {
         self.group == other.group || digests.any(|digest| other.digests.contains(digest))
     }
 
+    /// What the rule demands of a machine, for people.
+    pub(super) fn demands(&self) -> String {
+        let networks: Vec<_> = self.networks.iter().map(ToString::to_string).collect();
+        let machines = self.machines.as_ref();
+        let machines = machines.map(|text| format!("'{}'", mask::query(text.expose())));
+        let fields = [
+            ("networks", networks.join(",")),
+            ("machines", machines.unwrap_or_default()),
+            ("name", self.name.clone()),
+            ("name_prefix", self.name_prefix.clone()),
+        ];
+        let set = fields.iter().filter(|(_, value)| !value.is_empty());
+        set.fold("token".to_owned(), |text, (field, value)| {
+            format!("{text} {field}={value}")
+        })
+    }
+
     /// What the rule demands of a machine, without the provider's credentials.
     pub(super) fn conditions(&self) -> String {
         let machines = self.machines.as_ref();

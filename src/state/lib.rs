@@ -106,6 +106,12 @@ pub struct State {
     #[serde(skip)]
     ca_links: enrolment::CaLinks,
     #[serde(skip)]
+    groups: enrolment::Groups,
+    #[serde(skip)]
+    namesakes: enrolment::Namesakes,
+    #[serde(skip)]
+    server_chain: enrolment::ServerChain,
+    #[serde(skip)]
     prepared: prepared::Queries,
     #[serde(skip)]
     limits: operator_limits::Limits,

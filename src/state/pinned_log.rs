@@ -42,6 +42,7 @@ const LOGS: &[(&str, WriteLog)] = &[
     ("cluster-version", cluster_version),
     ("revoked-nodes", revoked_nodes),
     ("reviewed-nodes", reviewed_nodes),
+    ("groups", groups),
 ];
 
 #[test]
@@ -381,6 +382,42 @@ fn reviewed_nodes(log: &mut Log) {
     }
     assert!(log.state.contact("a").is_some() && log.state.contact("b").is_none());
     assert_eq!(log.state.ca_links().last().unwrap().0, &1);
+}
+
+fn groups(log: &mut Log) {
+    use enrolment::{Change, Group};
+    let group = |secret| Group {
+        secrets: vec![[secret; 32]],
+        ..Group::default()
+    };
+    for (name, group) in [
+        ("a", Some(group(1))),
+        ("b", Some(group(2))),
+        ("a", Some(group(3))),
+        ("b", None),
+    ] {
+        log.enrol(Change::SetGroup(name.to_owned(), group));
+    }
+    assert!(log.state.groups().iter().eq([(&"a".to_owned(), &group(3))]));
+    for certificates in [[2, 1], [3, 2]] {
+        log.enrol(Change::ExtendServerChain(
+            certificates.map(|byte| vec![byte]).into(),
+        ));
+    }
+    assert_eq!(log.state.server_chain(), [[3], [2], [1]]);
+
+    let owner = admission("a", 1);
+    let meeting = enrolment::Meeting {
+        owner: owner.record.public_key.clone(),
+        newcomers: vec![NodeId::new(2)],
+        at_ms: 3,
+    };
+    log.enrol(Change::Admit(owner.clone()));
+    log.enrol(Change::NoteMeeting("A".to_owned(), meeting.clone()));
+    assert_eq!(log.state.meeting("a"), Some(&meeting));
+    log.enrol(Change::Forget("a".to_owned()));
+    log.enrol(Change::Admit(owner));
+    assert_eq!(log.state.meeting("a"), None);
 }
 
 fn prepared_queries(log: &mut Log) {

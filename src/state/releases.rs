@@ -1,5 +1,6 @@
 //! The releases that this one works with, and the first of them that knows each command and query.
 
+use super::codec::Section;
 use super::{
     Command, PreparedWrite, Query, RestoreStep, TxnOp, Version, acl, enrolment, operator_limits,
 };
@@ -12,7 +13,7 @@ pub const OLDEST: Version = V0_8;
 
 /// The last release that added a command, or a rule that depends on the cluster version. A leader
 /// records no later version, because that would keep out servers that can apply the whole log.
-pub const NEWEST_IN_LOG: Version = V0_8;
+pub const NEWEST_IN_LOG: Version = V0_9;
 
 /// The first version that can apply a command. No match here has a wildcard, so that a new command
 /// does not compile without its version.
@@ -66,6 +67,9 @@ pub fn command_since(command: &Command) -> Version {
             | enrolment::Change::ForgetWithId(..)
             | enrolment::Change::ReplaceWithContact(..)
             | enrolment::Change::LinkCa { .. } => V0_8,
+            enrolment::Change::SetGroup(..)
+            | enrolment::Change::ExtendServerChain(_)
+            | enrolment::Change::NoteMeeting(..) => V0_9,
         },
         Command::Prepared(write) => match write.0 {
             PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_8,
@@ -75,6 +79,14 @@ pub fn command_since(command: &Command) -> Version {
             | operator_limits::Change::Rates(..)
             | operator_limits::Change::Follow(_) => V0_8,
         },
+    }
+}
+
+/// The first version that can read a section of a backup.
+pub(crate) const fn section_since(section: Section) -> Version {
+    match section {
+        Section::Groups | Section::ServerChain => V0_9,
+        _ => V0_8,
     }
 }
 

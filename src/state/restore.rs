@@ -15,7 +15,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{DecodeError, Layout, Section, read_value};
-use super::{Answer, Applied, Changes, Kv, NodeEntry, OnKey, Query, Removals, State, Tables};
+use super::releases::section_since;
+use super::{
+    Answer, Applied, Changes, Kv, NodeEntry, OnKey, Query, Removals, State, Tables, Version,
+};
 
 /// The magic bytes at the start of a backup of the state. They are followed by the format version,
 /// as one digit.
@@ -129,6 +132,7 @@ impl State {
         state.limits = super::operator_limits::Limits::default();
         state.version = None;
         state.contacts = super::enrolment::Contacts::default();
+        state.namesakes = super::enrolment::Namesakes::default();
         state.ca_links = super::enrolment::CaLinks::default();
         state.acls.lineage = super::acl::Lineage::default();
         to.write_all(&MAGIC)?;
@@ -201,6 +205,9 @@ impl State {
             granted: _,
             contacts: _,
             ca_links: _,
+            groups: _,
+            namesakes: _,
+            server_chain: _,
             limits: _,
             version: _,
             prepared,
@@ -269,6 +276,14 @@ impl State {
         chunks.map(Bytes::len).sum()
     }
 
+    /// The first version that can read the backup that is being uploaded. `None` without a readable one.
+    pub fn upload_since(&self) -> Option<Version> {
+        let upload = self.tables.restores.upload.as_ref()?;
+        let mut bytes = io::BufReader::new(Chunks(upload.chunks.clone().into()));
+        let sections = read_header(&mut bytes).ok()?.read_head(&mut bytes).ok()?;
+        sections.into_iter().map(section_since).max()
+    }
+
     /// Applies one step of restoring a backup. A restore spans several log entries, which all carry
     /// the same `id`.
     pub(super) fn restore(
@@ -312,6 +327,7 @@ impl State {
     fn prepare_to_replace(mut self, old: &Self, at: u64, step: &RestoreStep) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
         (self.contacts, self.ca_links) = (old.contacts.clone(), old.ca_links.clone());
+        self.namesakes = old.namesakes.clone();
         self.settle_access(old, index, step);
         for key in self.kv.keys("", None, &super::View::default()) {
             let query = Query::Key { key: key.clone() };
@@ -347,6 +363,7 @@ impl State {
             return self.keep_enrolment(index, old);
         };
         let (is_past, saved) = (self.is_past_of(old), self.enrolment.clone());
+        let saved_groups = self.groups.clone();
         if is_past && !takes_acls {
             self.acls = old.acls.clone();
             self.take_enrolment(index, old);
@@ -354,6 +371,9 @@ impl State {
             self.acls.prepare_to_replace(&old.acls, index, is_secondary);
             self.keep_enrolment(index, old);
             self.keep_node_tokens(index, old);
+        }
+        if takes_acls {
+            self.groups = saved_groups;
         }
         self.repeat_revocations(index, &saved, is_past);
     }

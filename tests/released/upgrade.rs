@@ -15,6 +15,10 @@ use crate::support::{
 
 /// The version of the previous release, and of every cluster that this program leads.
 const PREVIOUS: &str = "0.8";
+/// The cluster version once all servers are upgraded.
+const UPGRADED: &str = "0.9";
+/// A feature that needs that version.
+const GROUP: &str = "/v1/secure-join/group/web";
 
 fn released() -> String {
     std::env::var("QUORATE_RELEASED").expect("the path of the released program")
@@ -186,6 +190,7 @@ async fn upgrade(agents: &mut [Agent], before: &str) {
     let holder = &lock(&agents[0], "held").await;
 
     restarted_under_writes(agents, 2, our_program(), "begun", holder).await;
+    new_feature_needs_the_upgrade(&agents[0]).await;
     restarted_under_writes(agents, 2, &released(), "undone", holder).await;
     let upgrade = restarted_under_writes(agents, 4, our_program(), "upgrade", holder).await;
     let plain = restarted_under_writes(agents, 4, our_program(), "again", holder).await;
@@ -194,7 +199,8 @@ async fn upgrade(agents: &mut [Agent], before: &str) {
         plain + Duration::from_millis(500),
         Duration::from_secs(4),
     );
-    has_cluster_version(&agents[0], PREVIOUS).await;
+    has_cluster_version(&agents[0], UPGRADED).await;
+    put(&agents[0], GROUP, &json!({"Networks": ["::1"]})).await;
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;
         (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
@@ -235,17 +241,14 @@ async fn new_client_enrols_and_works_with_released_servers() {
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
-async fn released_server_joins_and_leads_a_cluster_of_this_program() {
+async fn servers_of_both_releases_take_turns_as_the_leader() {
     let (world, older) = (World::new(), World::of(&released()));
-    let new = world.agent(1, &["-server", "-bootstrap-expect=1", SOON]);
-    new.logged("raised the cluster version").await;
-    has_cluster_version(&new, PREVIOUS).await;
+    let old = older.agent(2, &["-server", "-bootstrap-expect=1", SOON]);
+    has_cluster_version(&old, PREVIOUS).await;
+    let join = format!("-retry-join={}", old.addr());
+    let [new, third] = [1, 3].map(|n| world.agent(n, &["-server", SOON, &join]));
+    ready(&new).await;
     let holder = lock(&new, "held").await;
-    let old = older.agent(
-        2,
-        &["-server", SOON, &format!("-retry-join={}", new.addr())],
-    );
-    let third = world.agent(3, &["-server", SOON, &world.list([1])[0]]);
     vote(&[&new, &old, &third]).await;
     for leader in [&old, &new] {
         lead(leader).await;
@@ -324,6 +327,11 @@ async fn lead(server: &Agent) {
         None
     })
     .await;
+}
+
+async fn new_feature_needs_the_upgrade(server: &Agent) {
+    let (status, body) = server.put(GROUP, r#"{"Networks": ["::1"]}"#).await;
+    assert!(status != 200 && body.contains("upgrade"), "{body}");
 }
 
 async fn has_cluster_version(server: &Agent, version: &str) {

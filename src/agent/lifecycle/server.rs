@@ -79,9 +79,8 @@ impl Server {
             host: Arc::clone(&base.host),
         };
         let datacenters = Datacenters::open(config, self.role.rpc_addr, inputs).await?;
-        let settings = config.enrolment.clone();
         let issuer = Issuer::new(
-            Policy { settings, rules },
+            Policy::new(Arc::new(config.clone()), rules),
             base.io.clone(),
             raft.clone(),
             gossip.clone(),

@@ -195,7 +195,7 @@ impl Settings {
         (reload.set_log_level)(next.log_level);
         let next = Arc::new(reloaded(&before, next, has_new_keys));
         if let Some(issuer) = &self.issuer {
-            issuer.reload(next.enrolment.clone(), rules);
+            issuer.reload(quorate_server::enrol::Policy::new(Arc::clone(&next), rules));
         }
         self.now.send_replace(next);
         info!(target: "agent", settings = names(&applied), "settings reloaded");

@@ -12,7 +12,7 @@ const POLICY_BYTES_MAX: usize = 128;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRights {
-    /// The services that the node may register.
+    /// The services that the node may register. A name that ends with `*` stands for all that begin like it.
     pub services: Vec<String>,
     /// The names of policies. One that does not exist yet counts once it does.
     pub policies: Vec<String>,
@@ -36,8 +36,18 @@ impl NodeRights {
             return Err("at most 64 services and 64 policies can be granted".to_owned());
         }
         for name in &self.services {
-            if let Some(Err(why)) = template::find(template::SERVICE).map(|it| it.check_name(name))
-            {
+            if name == "*" {
+                return Err(
+                    "`*` would let a node pose as any service; grant a name, or a prefix \
+                            such as app-*"
+                        .to_owned(),
+                );
+            }
+            // A prefix may end with a dash, which a name may not.
+            let example = name.strip_suffix('*').map(|prefix| format!("{prefix}0"));
+            let name = example.as_ref().unwrap_or(name);
+            let service = template::find(template::SERVICE);
+            if let Some(Err(why)) = service.map(|service| service.check_name(name)) {
                 return Err(format!("a granted service {why}"));
             }
         }
@@ -98,7 +108,9 @@ mod tests {
     #[test]
     fn grant_that_cannot_work_is_refused() {
         for (block, words) in [
-            (json!({"services": ["*"]}), "invalid name"),
+            (json!({"services": ["*"]}), "any service"),
+            (json!({"services": ["**"]}), "invalid name"),
+            (json!({"services": ["a*b"]}), "invalid name"),
             (json!({"services": [""]}), "missing the name"),
             (json!({"policies": [""]}), "1 to 128"),
             (json!({"policies": vec!["a"; 65]}), "at most 64"),

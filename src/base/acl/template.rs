@@ -83,10 +83,16 @@ impl Template {
         !self.named.is_empty()
     }
 
+    /// A service's name may end with `*`, which grants a prefix. Only enrolment writes such a name, because
+    /// [`Self::check_name`] refuses it.
     pub fn rules(&self, name: &str) -> Vec<Rule> {
-        let named = self.named.iter().map(|(resource, suffix)| Rule {
-            is_prefix: false,
-            ..Rule::new(*resource, &format!("{name}{suffix}"), Write)
+        let prefix = name.strip_suffix('*').filter(|_| self.name == SERVICE);
+        let named = self.named.iter().map(|(resource, suffix)| {
+            let name = prefix.map_or_else(|| format!("{name}{suffix}"), str::to_owned);
+            Rule {
+                is_prefix: prefix.is_some(),
+                ..Rule::new(*resource, &name, Write)
+            }
         });
         let common = self.common.iter();
         let common = common.map(|(resource, level)| Rule::new(*resource, "", *level));

@@ -61,14 +61,13 @@ impl Tls {
     ) -> Result<Channel, Fault> {
         let pins: Vec<_> = pins.into_iter().collect();
         let material = self.material.load_full();
-        let builder = builder()?;
-        let builder = match (&material.roots, pins.is_empty()) {
-            (Some(roots), true) => builder.with_root_certificates(Arc::clone(roots)),
-            (roots, false) => builder
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pins, roots.clone()))),
-            (None, true) => return Err(failed("this agent has no ca_file")),
-        };
+        if material.roots.is_none() && pins.is_empty() {
+            return Err(failed("this agent has no ca_file"));
+        }
+        let verifier = Arc::new(Verifier::Pinned(pins, material.roots.clone()));
+        let builder = builder()?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
         self.open_channel(builder.with_no_client_auth(), stream)
             .await
     }

@@ -60,6 +60,8 @@ pub(super) struct Inputs {
     pub(super) learnt_cas: Vec<Vec<u8>>,
     /// The certificates by which earlier node CAs vouch for the one that has signed `issued`.
     pub(super) ca_links: Vec<Vec<u8>>,
+    /// The same for the CAs of the secret file, as far back as the cluster has recorded them.
+    pub(super) server_chain: Vec<Vec<u8>>,
     /// Set on a server that admits nodes.
     pub(super) registry: Option<Arc<dyn Registry>>,
 }
@@ -139,6 +141,17 @@ impl Inputs {
         Some((chain, key))
     }
 
+    /// Only a joiner can be more rotations behind than the secret file remembers.
+    fn shown_to_joiners(&self) -> Option<Identity> {
+        let (mut chain, key) = self.shown()?;
+        for recorded in self.server_chain.iter().cloned().map(Into::into) {
+            if !chain.contains(&recorded) {
+                chain.push(recorded);
+            }
+        }
+        Some((chain, key))
+    }
+
     fn cas(&self) -> Vec<CertificateDer<'static>> {
         let more = match &self.issued {
             Some(issued) if self.files.cas.is_empty() => &issued.server_cas,
@@ -200,7 +213,7 @@ impl Material {
             .as_ref()
             .map(|(chain, _)| signer_first(cas, chain));
         let server_cas = server_cas.unwrap_or_default();
-        let shown = admitting.and_then(|_| inputs.shown());
+        let shown = admitting.and_then(|_| inputs.shown_to_joiners());
         let enrolment = shown.map(|own| loader.enrolment(own, server_cas.first()));
         let expiry = |(chain, _): Identity| Expiry::of(&chain, settings.cert_file.as_deref());
         let ca_expiries = [

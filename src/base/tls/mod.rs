@@ -23,6 +23,7 @@ mod node;
 mod secret;
 mod settings;
 mod stream;
+mod successors;
 mod verify;
 
 pub use caller::Caller;
@@ -131,6 +132,14 @@ impl Tls {
     /// Shows these certificates after the issued one.
     pub fn set_ca_links(&self, links: Vec<Vec<u8>>) -> Result<(), TlsError> {
         self.update(|inputs| inputs.ca_links = links)
+    }
+
+    /// Shows these certificates to joiners, after those of the secret file.
+    pub fn set_server_chain(&self, chain: &[Vec<u8>]) -> Result<(), TlsError> {
+        if lock(&self.inputs).server_chain == chain {
+            return Ok(());
+        }
+        self.update(|inputs| inputs.server_chain = chain.to_vec())
     }
 
     /// Also trusts these CAs for servers, so that a client follows a change of the operator's CA.

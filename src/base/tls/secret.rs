@@ -30,8 +30,11 @@ pub const SECRET_BYTES_MAX: u64 = 64 << 10;
 const SERVER_TTL: Duration = Duration::from_hours(72);
 /// How many management tokens of earlier rotations the file remembers.
 const RETIRED_MAX: usize = 16;
-/// How many earlier CAs vouch for a new one. A verifier follows at most six certificates.
+/// How many earlier CAs vouch for a new one in the file. An ordinary verifier follows at most six
+/// certificates. The cluster keeps the earlier ones for joiners, which follow any number.
 const VOUCHING_MAX: usize = 4;
+/// Begins the common name of each CA of a secret file.
+pub(super) const CA_NAME: &str = "Quorate server CA";
 /// Begins a line of [`Generation::ca`] that holds a certificate of the chain, in base64.
 const CHAIN: &str = "chain: ";
 /// Begins the line of [`Generation::ca`] that holds the checksum. Version 0.4 wrote none.
@@ -111,7 +114,7 @@ impl Generation {
     fn new() -> Result<Self, TlsError> {
         let token = || Secret::from(NodeId::random(rand::random()).to_string().as_str());
         let ca = make::Ca {
-            common_name: format!("Quorate server CA {:08x}", rand::random::<u32>()),
+            common_name: format!("{CA_NAME} {:08x}", rand::random::<u32>()),
             days: 3_650,
             domains: Vec::new(),
         };
@@ -352,7 +355,7 @@ impl ClusterSecret {
 
     /// What a server shows after its own certificate, so that those who know only an earlier CA
     /// accept it.
-    pub(super) fn chain(&self) -> impl Iterator<Item = Vec<u8>> {
+    pub fn chain(&self) -> impl Iterator<Item = Vec<u8>> {
         self.active.chain()
     }
 

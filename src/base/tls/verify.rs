@@ -34,6 +34,7 @@ pub(super) enum Verifier {
     },
     /// Accepts a certificate for the host name if the server also presents the CA that signed it,
     /// and that CA's certificate has one of these SHA-256 digests; or if one of the roots has signed it.
+    /// The successors of such a CA in a secret file count too.
     Pinned(Vec<[u8; 32]>, Option<Arc<RootCertStore>>),
 }
 
@@ -58,6 +59,7 @@ impl ServerCertVerifier for Verifier {
                     .iter()
                     .filter(|ca| pins.contains(&super::sha256(ca)));
                 roots.add_parsable_certificates(pinned.cloned());
+                super::successors::trust(&mut roots, intermediates);
                 verify_chain(end_entity, intermediates, &roots, now)?;
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
             }

@@ -178,6 +178,14 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         Servers,
         &enrolment::forget_gone,
     ),
+    cluster("/v1/secure-join/groups", GET, Servers, &enrolment::groups),
+    cluster(
+        "/v1/secure-join/group/",
+        &[Method::PUT, Method::DELETE],
+        Servers,
+        &enrolment::group,
+    )
+    .vital(Always),
     cluster("/v1/secure-join/nodes", GET, Servers, &enrolment::nodes),
     cluster(
         "/v1/secure-join/node/",

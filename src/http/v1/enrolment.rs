@@ -1,4 +1,4 @@
-//! `/v1/secure-join/*`: join tokens and enrolled nodes. Also the node CAs.
+//! `/v1/secure-join/*`: groups, join tokens and enrolled nodes. Also the node CAs.
 
 use std::time::Duration;
 
@@ -45,6 +45,22 @@ pub(crate) async fn rotate_ca(context: Context, request: ApiRequest) -> HandlerR
 
 pub(crate) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
     run(&context, &request, Operation::Nodes).await
+}
+
+pub(crate) async fn groups(context: Context, request: ApiRequest) -> HandlerResult {
+    run(&context, &request, Operation::Groups).await
+}
+
+/// Changes a group, or deletes it. Only the leader can check a change.
+pub(crate) async fn group(context: Context, request: ApiRequest) -> HandlerResult {
+    let name = request.require_rest("group name")?.to_owned();
+    if request.method == Method::DELETE {
+        return run(&context, &request, Operation::DeleteGroup(name)).await;
+    }
+    let params = request.params.clone();
+    let edit = request.into_json().await?.to_string();
+    let operation = Operation::Admit(name, edit.as_str().into());
+    Reply::json(&params, &context.node.enrolment(operation).await?)
 }
 
 pub(crate) async fn status(context: Context, request: ApiRequest) -> HandlerResult {

@@ -13,11 +13,11 @@ use quorate_base::tls::make::certificate_pem;
 use quorate_base::tls::sha256;
 use quorate_base::types::{JoinTokenText, MemberStatus};
 use quorate_raft::Freshness;
-use quorate_state::Applied;
 use quorate_state::enrolment::{
     Change, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement,
     SINCE_0_8,
 };
+use quorate_state::{Applied, State};
 use serde_json::{Value, json};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
@@ -34,19 +34,20 @@ impl Issuer {
     ///
     /// # Errors
     /// `NoLeader` if nothing was done because this server is not the leader.
+    #[expect(clippy::cognitive_complexity, reason = "one arm for each operation")]
     pub(crate) async fn operate(
         &self,
         server: &impl Server,
         operation: &Operation,
     ) -> Result<Value, NodeError> {
         self.check_leadership(operation).await?;
-        let (state, now_ms) = (self.raft.shared_state(), self.clock.now_ms());
-        let counts = |key: &Digest| self.token_keys(*key).contains(key);
-        let tokens = || state.enrolment().tokens(now_ms).filter(|it| counts(it.0));
         match operation {
             Operation::Roots => self.roots(server).await,
             Operation::RotateCa => self.rotate_ca(server).await,
             Operation::Nodes => Ok(self.nodes()),
+            Operation::Groups => Ok(self.list_groups()),
+            Operation::Admit(name, edit) => Box::pin(self.admit_group(server, name, edit)).await,
+            Operation::DeleteGroup(name) => self.delete_group(server, name).await,
             Operation::Status => Ok(json!(self.status())),
             Operation::Stage => Ok(json!(self.stage())),
             Operation::Digests => Ok(json!(self.digests())),
@@ -55,19 +56,12 @@ impl Issuer {
             Operation::ForgetGone => self.forget_gone(server).await,
             Operation::GettingKeys(names) => Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => Ok(self.should_renew(name, cas).into()),
-            Operation::Tokens => {
-                let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
-                Ok(tokens().map(show).collect())
-            }
+            Operation::Tokens => Ok(self.list_tokens()),
             Operation::Revoke(name) => self.revoke(server, name).await,
             Operation::RevokeName(name) => self.revoke_name(server, name).await,
             Operation::FreeName(name) => self.free_name(server, name).await,
             Operation::Forget(name) => self.forget(server, name).await,
-            Operation::DeleteToken(id) => {
-                let digest = tokens().map(|it| *it.0).find(|it| id_of(it) == *id);
-                let digest = digest.ok_or_else(|| invalid("no join token has this id"))?;
-                done(self.change(server, Change::DeleteToken(digest)).await?)
-            }
+            Operation::DeleteToken(id) => self.delete_token(server, id).await,
             Operation::CreateToken {
                 ttl,
                 uses,
@@ -81,7 +75,7 @@ impl Issuer {
                 is_prefix,
                 ..
             } => {
-                let token = join_token(now_ms, *ttl, *uses, name, *is_prefix)?;
+                let token = join_token(self.clock.now_ms(), *ttl, *uses, name, *is_prefix)?;
                 self.create_token(server, token, operation.rights()).await
             }
         }
@@ -184,7 +178,7 @@ impl Issuer {
         let (state, cas, policy) = (
             self.raft.shared_state(),
             self.server_cas(),
-            self.policy.load(),
+            self.policy.current(),
         );
         let show = |(record, rights): (&Record, NodeRights)| {
             let (name, contact) = (record.name.as_str(), state.contact(record.name.as_str()));
@@ -267,6 +261,25 @@ impl Issuer {
         !(is_own(held) && state.server_cas_of(name).is_some_and(is_own))
     }
 
+    /// The join tokens that can still be used.
+    fn tokens<'s>(&self, state: &'s State) -> impl Iterator<Item = (&'s Digest, &'s JoinToken)> {
+        let tokens = state.enrolment().tokens(self.clock.now_ms());
+        tokens.filter(|(key, _)| self.token_keys(**key).contains(key))
+    }
+
+    fn list_tokens(&self) -> Value {
+        let state = self.raft.shared_state();
+        let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
+        self.tokens(&state).map(show).collect()
+    }
+
+    async fn delete_token(&self, server: &impl Server, id: &str) -> Result<Value, NodeError> {
+        let state = self.raft.shared_state();
+        let found = self.tokens(&state).find(|(digest, _)| id_of(digest) == id);
+        let (digest, _) = found.ok_or_else(|| invalid("no join token has this id"))?;
+        done(self.change(server, Change::DeleteToken(*digest)).await?)
+    }
+
     async fn create_token(
         &self,
         server: &impl Server,
@@ -276,15 +289,12 @@ impl Issuer {
         rights
             .map_or(Ok(()), NodeRights::check)
             .map_err(NodeError::Invalid)?;
-        if !self.policy.load().settings.secure_join.allow_tokens {
+        if !self.policy.current().settings.secure_join.allow_tokens {
             return Err(invalid("set secure_join.allow_tokens on the servers first"));
         }
-        let ca = self.tls.server_cas().into_iter().next();
-        let ca =
-            ca.ok_or_else(|| invalid("the leader's ca_file has not signed its certificate"))?;
         let text = JoinTokenText {
             secret: JoinTokenText::mark(rand::random()),
-            pin: sha256(&ca),
+            pin: self.pin()?,
         };
         let keys = self.token_keys(sha256(&text.secret));
         let digest = keys.first().copied().unwrap_or_default();
@@ -298,6 +308,12 @@ impl Issuer {
             fields.insert("Token".to_owned(), text.reveal().into());
         }
         Ok(shown)
+    }
+
+    /// The digest by which a new client recognises the servers.
+    pub(super) fn pin(&self) -> Result<Digest, NodeError> {
+        let own = self.server_cas().first().copied();
+        own.ok_or_else(|| invalid("the leader's ca_file has not signed its certificate"))
     }
 
     /// The body of `/v1/agent/connect/ca/roots`.
@@ -316,11 +332,11 @@ impl Issuer {
     }
 }
 
-fn invalid(reason: &str) -> NodeError {
+pub(super) fn invalid(reason: &str) -> NodeError {
     NodeError::Invalid(reason.to_owned())
 }
 
-fn done(applied: Applied) -> Result<Value, NodeError> {
+pub(super) fn done(applied: Applied) -> Result<Value, NodeError> {
     match applied {
         Applied::Refused(reason) => Err(NodeError::Invalid(reason)),
         _ => Ok(Value::Bool(true)),

@@ -11,52 +11,17 @@ use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, Nod
 use quorate_state::enrolment::{
     Admission, Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, refusal,
 };
-use quorate_state::{Applied, SERF_HEALTH, State};
+use quorate_state::{Applied, SERF_HEALTH};
 
-use super::decide::{
-    Admitted, Candidate, Decision, Evidence, Grants, Holder, Lists, Refusal, Situation,
-};
+use super::decide::{Admitted, Candidate, Decision, Evidence, Grants, Holder, Lists, Refusal};
 use super::inventory::{Reader, Turn};
-use super::issuer::{Caller, JOINING_MS, Policy, check_form};
+use super::issuer::{Caller, JOINING_MS, check_form};
 use super::message::{Proof, Request};
 use super::remedy::{self, not_enabled};
 use super::response::Reply;
 use super::room::make_room;
 use super::rules::{Denial, refused};
-use super::{Issuer, Server};
-
-impl Policy {
-    pub(super) fn situation<'a>(
-        &'a self,
-        state: &'a State,
-        lists: &'a Lists,
-        holder: &'a dyn Fn(&NodeName) -> Holder,
-    ) -> Situation<'a> {
-        let settings = &self.settings;
-        let join_token = settings
-            .secure_join
-            .allow_tokens
-            .then_some(Method::JoinToken);
-        let auto_config = settings
-            .auto_config
-            .authorization
-            .as_ref()
-            .map(|_| Method::AutoConfig);
-        Situation {
-            enrolment: state.enrolment(),
-            rules: settings.secure_join.token_rules().collect(),
-            methods: join_token.into_iter().chain(auto_config).collect(),
-            lists,
-            holder,
-        }
-    }
-
-    /// The group that has the lasting token with this digest.
-    pub(super) fn group_of(&self, digest: &Digest) -> Option<&str> {
-        let mut rules = self.settings.secure_join.token_rules();
-        Some(&rules.find(|rule| rule.digests.contains(digest))?.group)
-    }
-}
+use super::{Issuer, Policy, Server};
 
 impl Issuer {
     pub(super) async fn enrol(
@@ -92,7 +57,7 @@ impl Issuer {
         self.grant(request, &ca)
     }
 
-    async fn commit(&self, server: &impl Server, change: Change) -> Result<(), Denial> {
+    pub(super) async fn commit(&self, server: &impl Server, change: Change) -> Result<(), Denial> {
         match self.change(server, change).await? {
             Applied::Refused(reason) => Err(refused(reason)),
             _ => Ok(()),
@@ -107,7 +72,7 @@ impl Issuer {
         challenge: &[u8; 32],
         caller: &Caller,
     ) -> Result<Decision, Denial> {
-        let policy = self.policy.load_full();
+        let policy = self.policy.current();
         let candidate = Candidate {
             name: &request.name,
             key: &request.public_key,
@@ -115,6 +80,7 @@ impl Issuer {
             former_key: caller.former_key.as_deref(),
             former_name: caller.former_name.as_ref(),
             is_renamed: self.is_renamed(caller),
+            has_met_owner: self.has_met_owner(request),
             origin: self.origin(request, &self.gossip.own()),
             now_ms: self.clock.now_ms(),
         };
@@ -139,6 +105,15 @@ impl Issuer {
                 Err(refusal) => refusal,
             };
             let Refusal::NoList(group) = &refusal else {
+                let given_up = policy
+                    .situation(&state, &lists, &holder)
+                    .given_up(&candidate, &evidence, &refusal)
+                    .cloned();
+                if let Some(old) = given_up {
+                    self.give_up(server, &old).await?;
+                } else if refusal == Refusal::Stored(refusal::NAME_IN_USE) {
+                    self.meet_owner(server, request).await;
+                }
                 let retry_after = turns.values().map(|turn| turn.next_in).max();
                 let retry_after = retry_after.filter(|_| {
                     matches!(refusal, Refusal::Unmet { .. } | Refusal::OwnerRuns { .. })
@@ -170,7 +145,7 @@ impl Issuer {
         challenge: &[u8; 32],
         is_renewal: bool,
     ) -> Result<Evidence, Denial> {
-        let (name, policy) = (request.name.as_str(), self.policy.load_full());
+        let (name, policy) = (request.name.as_str(), self.policy.current());
         let admitted = match &request.proof {
             Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
                 let rights = server.authorize(&ApiCaller::with_token(token))?;
@@ -273,7 +248,7 @@ impl Issuer {
                 &Refusal::Stored(reason),
                 request,
                 caller,
-                &self.policy.load(),
+                &self.policy.current(),
             )
         })?;
         let server_cas = self.server_cas();
@@ -313,7 +288,7 @@ impl Issuer {
         let is_free = self.holder(&former.name, request, caller) == Holder::Nobody;
         let is_valid = former.method == Method::JoinToken
             && !former.is_revoked
-            && self.policy.load().settings.secure_join.allow_tokens;
+            && self.policy.current().settings.secure_join.allow_tokens;
         (is_free && is_valid).then(|| former.name.clone())
     }
 

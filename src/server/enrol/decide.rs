@@ -41,6 +41,8 @@ pub(super) struct Candidate<'a> {
     pub(super) former_name: Option<&'a NodeName>,
     /// Whether it has the address from which that name last called, so that it was renamed and not copied.
     pub(super) is_renamed: bool,
+    /// Whether the owner of its name has lately answered while it asked, so that both machines exist.
+    pub(super) has_met_owner: bool,
     pub(super) origin: Origin,
     pub(super) now_ms: u64,
 }
@@ -140,6 +142,8 @@ pub(super) enum Refusal {
         group: String,
         machine: String,
     },
+    /// No list tells whether the name's owner is gone, and the candidate has met it running.
+    OwnerMayReturn,
     /// One of the reasons in [`quorate_state::enrolment::refusal`].
     Stored(&'static str),
 }
@@ -200,6 +204,48 @@ impl Situation<'_> {
             Origin::Predecessor { may_follow: false } => Err(Refusal::ClientsHeld),
             Origin::Elsewhere => Err(Refusal::OtherCluster),
         }
+    }
+
+    /// Rule 2: the record whose name a renamed machine gives up while it waits for its new name. Otherwise
+    /// two machines that swap their names would wait for each other.
+    pub(super) fn given_up(
+        &self,
+        candidate: &Candidate<'_>,
+        evidence: &Evidence,
+        refusal: &Refusal,
+    ) -> Option<&Record> {
+        if !matches!(refusal, Refusal::OwnerRuns { .. } | Refusal::OwnerMayReturn) {
+            return None;
+        }
+        let instance = match evidence {
+            Evidence::Verified(admitted) => admitted.instance.clone(),
+            Evidence::Group(group) => self.place(group, candidate).ok()?.instance,
+            // Without its record, such a machine could not go back to its old name.
+            Evidence::JoinToken(..) | Evidence::Nothing(_) => return None,
+        };
+        let of_machine = self.enrolment.of_instance(&instance);
+        let of_machine = of_machine.filter(|old| {
+            !instance.is_empty()
+                && !old.is_superseded()
+                && (self.holder)(&old.name) != Holder::Other
+        });
+        let name = of_machine
+            .chain(self.former(candidate))
+            .next()?
+            .name
+            .as_str();
+        self.enrolment.record(name)
+    }
+
+    /// The earlier record of a renamed node that no machine links to it, because its group has no list.
+    fn former(&self, candidate: &Candidate<'_>) -> Option<&Record> {
+        let name = candidate.former_name.filter(|_| candidate.is_renamed)?;
+        self.enrolment.record(name.as_str()).filter(|old| {
+            Some(old.public_key.as_slice()) == candidate.former_key
+                && old.method.group().is_some()
+                && old.instance.is_empty()
+                && (self.holder)(name) != Holder::Other
+        })
     }
 
     /// Rule 4: compares a running node with the rule of its own group, or of the group whose token it
@@ -358,21 +404,11 @@ impl Situation<'_> {
             .map_err(Refusal::Stored)?;
         let mut superseded = None;
         if let Some(owner) = named.filter(|old| !old.is_same_machine(&new))
-            && self.is_switched_off(owner, candidate.address)?
+            && self.is_switched_off(owner, candidate)?
         {
             superseded = Some(owner.clone());
         }
-        // Without a list, no machine links a renamed node to its earlier record.
-        let former = candidate.former_key.filter(|_| candidate.is_renamed);
-        let former = former
-            .into_iter()
-            .flat_map(|key| self.enrolment.of_key(key));
-        let former = former.filter(|old| {
-            Some(&old.name) == candidate.former_name
-                && old.method.group().is_some()
-                && old.instance.is_empty()
-                && !is_in_use(&old.name)
-        });
+        let former = self.former(candidate);
         let replaced = replaced.into_iter().chain(former).cloned().collect();
         Ok(Decision {
             record: new,
@@ -383,16 +419,19 @@ impl Situation<'_> {
     }
 
     /// Whether the list of a name's owner shows its machine as stopped. The name does not pass on while the
-    /// list shows that machine running, as during a reboot.
-    fn is_switched_off(&self, owner: &Record, caller: IpAddr) -> Result<bool, Refusal> {
+    /// list shows that machine running, as during a reboot. Without a list, it does not pass to a machine
+    /// that has met the owner.
+    fn is_switched_off(&self, owner: &Record, candidate: &Candidate<'_>) -> Result<bool, Refusal> {
         let is_listed = |owner: &GroupMember| {
             owner.machine.is_some()
                 && self
                     .rule(&owner.group)
                     .is_some_and(|rule| rule.machines.is_some())
         };
-        let Some(owner) = GroupMember::of(owner).filter(is_listed) else {
-            return Ok(false);
+        let owner = match GroupMember::of(owner).filter(is_listed) {
+            Some(owner) => owner,
+            None if candidate.has_met_owner => return Err(Refusal::OwnerMayReturn),
+            None => return Ok(false),
         };
         let group = owner.group.clone();
         let Some(list) = self.lists.get(&group) else {
@@ -400,7 +439,7 @@ impl Situation<'_> {
         };
         match list.running(&owner) {
             // The owner itself may call, with an empty disk and another proof.
-            Some(running) if list.at(caller).contains(running) => Ok(false),
+            Some(running) if list.at(candidate.address).contains(running) => Ok(false),
             Some(running) => Err(Refusal::OwnerRuns {
                 group,
                 machine: running.machine.id.clone(),

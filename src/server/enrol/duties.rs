@@ -11,6 +11,7 @@ use quorate_base::log::{debug, info};
 use quorate_base::tls::{Registry, sha256};
 use quorate_base::types::{MemberStatus, NodeId, NodeName, Warning};
 use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
+use quorate_state::releases::V0_9;
 use quorate_state::{Command, Deregistration, State};
 use tokio::time::sleep;
 
@@ -70,7 +71,7 @@ impl Issuer {
     #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
     async fn load_plugins(&self) {
         loop {
-            for group in &self.policy.load_full().rules.token_groups {
+            for group in &self.policy.current().rules.token_groups {
                 group.load_plugin().await;
             }
             sleep(PLUGIN_RETRY).await;
@@ -80,7 +81,7 @@ impl Issuer {
     /// The warning that this server lacks the plug-in of a rule.
     pub(super) fn plugin_warning(&self) -> Option<Warning> {
         self.policy
-            .load()
+            .current()
             .rules
             .token_groups
             .iter()
@@ -102,7 +103,7 @@ impl Issuer {
     #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
     async fn run_duties(&self, server: &impl Server) {
         let settings = || {
-            let rules = self.policy.load().settings.secure_join.rules.clone();
+            let rules = self.policy.current().settings.secure_join.rules.clone();
             (self.server_cas(), rules)
         };
         let mut announced = settings();
@@ -118,6 +119,9 @@ impl Issuer {
             if is_leader && let Err(error) = self.deregister_revoked(server).await {
                 debug!(target: "agent.server", %error, "cannot deregister a revoked node, will retry");
             }
+            if let Err(error) = self.keep_server_chain(server, is_leader).await {
+                debug!(target: "agent.server", %error, "cannot record a rotation, will retry");
+            }
             let has_majority = self.compare_settings(server, is_leader).await;
             if !is_leader || !has_majority {
                 aligned = Alignment::default();
@@ -125,6 +129,25 @@ impl Issuer {
                 debug!(target: "agent.server", %error, "cannot update a node's rights, will retry");
             }
         }
+    }
+
+    /// Lets the cluster remember the rotations of the secret file, and shows them all to joiners.
+    async fn keep_server_chain(
+        &self,
+        server: &impl Server,
+        is_leader: bool,
+    ) -> Result<(), NodeError> {
+        let state = self.raft.shared_state();
+        let shown = self.tls.set_server_chain(state.server_chain());
+        shown.map_err(|error| NodeError::Failed(error.to_string()))?;
+        let secret = self.tls.secret().filter(|_| is_leader);
+        let own: Vec<_> = secret.iter().flat_map(|secret| secret.chain()).collect();
+        let is_recorded = own.iter().all(|link| state.server_chain().contains(link));
+        if !is_recorded && state.recorded_version() >= Some(V0_9) {
+            self.change(server, Change::ExtendServerChain(own)).await?;
+            info!(target: "agent.server", "recorded a rotation of the secret file");
+        }
+        Ok(())
     }
 
     /// Removes revoked nodes from the catalog, and with them their services and sessions.

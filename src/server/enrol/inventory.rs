@@ -31,8 +31,9 @@ const KEPT: Duration = Duration::from_mins(1);
 /// Maximum number of callers that are remembered: twice the largest supported cluster.
 const WAITING_MAX: usize = 20_000;
 
-const REMEDY: &str = "Let the servers reach that provider, or correct `machines` in \
-    `secure_join.rules`, and run `quorate reload` on each. `quorate preflight` tries the lookup.";
+const REMEDY: &str = "Let the servers reach that provider, or correct the group's `machines`: with \
+    `quorate secure-join admit -replace-conditions`, or for a rule in `secure_join.rules`, edit it and run \
+    `quorate reload` on each server. `quorate preflight` tries the lookup of such a rule.";
 
 /// Who needs a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use quorate_api::NodeError;
 use quorate_api::enrolment::Operation;
 use quorate_api::login::Failure;
@@ -18,7 +17,6 @@ use quorate_base::tls::{self, Channel, NodeCertificate, Tls};
 use quorate_base::types::{
     Announcement, ClusterId, ErrorKind, MemberStatus, NodeName, RaftId, Warning,
 };
-use quorate_config::EnrolmentConfig;
 use quorate_gossip::Gossip;
 use quorate_providers::Io;
 use quorate_raft::{Freshness, Raft};
@@ -34,12 +32,13 @@ use super::decide::Origin;
 use super::duties::Records;
 use super::majority::{Comparison, Digests};
 use super::message::{self, Proof, Request, TokenFault};
+use super::policy::{Policies, Policy};
 use super::refusals::{Refusals, RefusedNode};
 use super::relay::relay;
 use super::remedy;
 use super::response::{self, Details, Grant, Reply, Response};
 use super::review::Findings;
-use super::rules::{Denial, Rules, refused};
+use super::rules::{Denial, refused};
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
 const CONNECTIONS_MAX: usize = 512;
@@ -91,7 +90,7 @@ pub trait Server: Sync {
 /// Admits nodes and signs their certificates.
 #[derive(Debug)]
 pub struct Issuer {
-    pub(super) policy: ArcSwap<Policy>,
+    pub(super) policy: Policies,
     predecessors: watch::Receiver<Predecessors>,
     pub(super) raft: Raft,
     pub(super) gossip: Gossip,
@@ -102,6 +101,8 @@ pub struct Issuer {
     next_turn: Mutex<Instant>,
     /// Held while links between CAs are added, so that concurrent enrolments add each once.
     pub(super) ca_turn: tokio::sync::Mutex<()>,
+    /// Held while a group is changed, so that no change overwrites another.
+    pub(super) group_turn: tokio::sync::Mutex<()>,
     pub(super) refusals: Mutex<LogLimiter<String>>,
     refused_nodes: Mutex<Refusals>,
     arrivals: Mutex<Arrivals>,
@@ -115,13 +116,6 @@ pub struct Issuer {
     /// See [`Self::tell_nodes`].
     pub(super) has_news: AtomicBool,
     reduced_by_reload: AtomicUsize,
-}
-
-/// Whom the servers admit. A reload replaces it.
-#[derive(Debug)]
-pub struct Policy {
-    pub settings: EnrolmentConfig,
-    pub rules: Rules,
 }
 
 /// The connection and the process that a request comes from.
@@ -176,7 +170,7 @@ impl Issuer {
         predecessors: watch::Receiver<Predecessors>,
     ) -> Result<Arc<Self>, tls::TlsError> {
         let issuer = Arc::new(Self {
-            policy: ArcSwap::from_pointee(policy),
+            policy: Policies::new(policy, raft.clone()),
             io,
             predecessors,
             raft,
@@ -186,6 +180,7 @@ impl Issuer {
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_turn: Mutex::new(Instant::now()),
             ca_turn: tokio::sync::Mutex::default(),
+            group_turn: tokio::sync::Mutex::default(),
             refusals: Mutex::default(),
             refused_nodes: Mutex::default(),
             arrivals: Mutex::default(),
@@ -206,13 +201,14 @@ impl Issuer {
     }
 
     /// Applies reloaded settings to all further enrolments and renewals.
-    pub fn reload(self: &Arc<Self>, settings: EnrolmentConfig, rules: Rules) {
-        let nodes = self.count_reduced(&settings.secure_join.rules);
+    pub fn reload(self: &Arc<Self>, files: Policy) {
+        let before = self.policy.current();
+        self.policy.reload(files);
+        let nodes = self.count_reduced(&before);
         if nodes > 0 {
             warn!(target: "agent.server", nodes, "the new rules take rights from running nodes");
         }
         self.reduced_by_reload.store(nodes, Ordering::Relaxed);
-        self.policy.store(Arc::new(Policy { settings, rules }));
         if let Err(error) = self.admit_nodes() {
             warn!(target: "agent.server", %error, "cannot accept enrolments");
         }
@@ -224,7 +220,7 @@ impl Issuer {
     }
 
     fn admit_nodes(self: &Arc<Self>) -> Result<(), tls::TlsError> {
-        if !self.policy.load().settings.admits_nodes() {
+        if !self.policy.of_files().enrols() {
             return Ok(());
         }
         self.tls
@@ -233,7 +229,12 @@ impl Issuer {
 
     /// How long a new certificate is valid.
     pub(super) fn lifetime_ms(&self) -> u64 {
-        let lifetime = self.policy.load().settings.secure_join.certificate_ttl();
+        let lifetime = self
+            .policy
+            .of_files()
+            .settings
+            .secure_join
+            .certificate_ttl();
         lifetime.as_millis().try_into().unwrap_or_default()
     }
 

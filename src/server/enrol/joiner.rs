@@ -263,11 +263,12 @@ impl Joiner {
                  their port {port}. If they use another, set the same `ports.server` on {name}."
             ),
             (Reason::TlsMismatch, ProofKind::JoinToken) if !is_enrolled => format!(
-                "If the certificate is for another name, the servers are not in `{}`: set `datacenter` on \
+                "If the certificate is for another name, the servers are not in `{}`, or have another \
+                 `domain`: set `datacenter` and `domain` on \
                  {name} to theirs, and restart it. If it is from another CA, and `retry_join` finds \
                  another cluster, correct that tag or list. Otherwise the token is from another \
                  cluster, or from before a rotation: create one on these servers with `quorate \
-                 secure-join token create` or `lasting-token`.",
+                 secure-join admit` or `token create`.",
                 config.datacenter
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
@@ -280,7 +281,8 @@ impl Joiner {
                  audience with the servers' rules; see `node not enrolled` in the leader's log."
             ),
             (Reason::TlsMismatch, _) => format!(
-                "If the certificate is for another name, the servers are not in `{}`: set `datacenter` on \
+                "If the certificate is for another name, the servers are not in `{}`, or have another \
+                 `domain`: set `datacenter` and `domain` on \
                  {name} to theirs. If it is from another CA, and `retry_join` finds another cluster, \
                  correct that tag or list; otherwise set `secure_join.ca_digest` to the output of \
                  `quorate secure-join show ca-digest FILE` on a server (with your own certificates, \

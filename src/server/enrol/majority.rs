@@ -69,7 +69,7 @@ pub(super) struct Comparison {
 
 impl Issuer {
     pub(super) fn digests(&self) -> Digests {
-        let settings = &self.policy.load().settings.secure_join;
+        let settings = &self.policy.of_files().settings.secure_join;
         let rules = settings
             .rules
             .iter()

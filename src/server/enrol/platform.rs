@@ -28,7 +28,7 @@ impl Issuer {
             return Err(refused("the request holds no proof"));
         };
         let proof = (Platform::parse(platform).map_err(refused)?, bearer.expose());
-        let policy = self.policy.load_full();
+        let policy = self.policy.current();
         policy.rules.check_platform(proof, challenge, name).await
     }
 
@@ -73,7 +73,7 @@ impl Issuer {
     fn has_rule_of(&self, verdict: &Verdict) -> bool {
         let Ok(admitted) = verdict else { return true };
         let id = admitted.method.rule().and_then(|(_claims, id)| id);
-        let rules = &self.policy.load().settings.secure_join.rules;
+        let rules = &self.policy.current().settings.secure_join.rules;
         rules.iter().any(|it| Some(it.id().as_str()) == id)
     }
 }

@@ -8,9 +8,10 @@ use quorate_base::types::{JoinTokenText, NodeName, Warning};
 use quorate_config::Platform;
 use quorate_state::enrolment::{Method, NO_RECORD, refusal};
 
+use super::Policy;
 use super::decide::{Condition, Refusal};
 use super::inventory::Turn;
-use super::issuer::{Caller, Policy};
+use super::issuer::Caller;
 use super::message::{Proof, Request, TokenFault};
 use super::rules::{Denial, refused};
 
@@ -87,8 +88,9 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
                 HEXLOWER.encode(digest)
             ),
             format!(
-                "If the token is new, give all servers its rule, and run `quorate reload` on each. If it \
-                 was replaced, give {name} the current token of its group."
+                "If it was replaced, give {name} the current token of its group. Otherwise add it to a group \
+                 with `quorate secure-join admit -join-token-file=FILE`. If you have a rule for it in a \
+                 file, give all servers its rule instead, and run `quorate reload` on each."
             ),
         ),
         Refusal::Revoked(record) => Warning::new(
@@ -124,6 +126,17 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
                  shows that running, or after `quorate secure-join forget {name}`."
             ),
         ),
+        Refusal::OwnerMayReturn => Warning::new(
+            format!(
+                "{}: it ran beside this one, and may only be rebooting",
+                refusal::NAME_IN_USE
+            ),
+            format!(
+                "If both machines should run, set another `node_name` on the one at {address}, and restart \
+                 it. If that one replaces the other, run `quorate secure-join forget {name}`. Otherwise it \
+                 gets the name once the other has been away for 15 minutes."
+            ),
+        ),
         Refusal::ClientsHeld => Warning::new(
             "the clients of the replaced cluster are still held back",
             format!(
@@ -152,9 +165,10 @@ fn unmet(group: &str, condition: &Condition, name: &NodeName, address: IpAddr) -
     match condition {
         Condition::Networks => Warning::new(
             format!("{address} is outside the networks of the group {group}"),
-            belongs(
-                "add its range to that rule's `networks` on all servers, and run `quorate reload` on each.",
-            ),
+            belongs(&format!(
+                "run `quorate secure-join admit -network=RANGE {group}`; for a rule in a file, add its range \
+                 to that rule's `networks` on all servers, and run `quorate reload` on each."
+            )),
         ),
         Condition::Listed(without_address) if !without_address.is_empty() => Warning::new(
             format!(
@@ -198,8 +212,8 @@ fn for_stored(reason: &str, name: &NodeName) -> String {
         ),
         refusal::NAME_IN_USE => format!(
             "If both machines should run, set another `node_name` on one of them, and restart it. \
-             Otherwise the agent gets in by itself soon after the other {name} has stopped, and no list \
-             shows it running. If that one is \
+             If the new one replaces the other {name}, stop that, and run `quorate secure-join forget {name}` \
+             unless the new one gets in by itself. If the other is \
              an external node, or comes from Consul's snapshot, remove it with `PUT /v1/catalog/deregister`. \
              A client of Consul can also keep its `data_dir` instead."
         ),
@@ -259,9 +273,11 @@ pub(super) fn add_grant(
     field: &str,
     flag: &str,
 ) -> Option<String> {
+    let group = method.and_then(Method::group).unwrap_or("GROUP");
     let to_rule = |rule: &str| {
         format!(
-            "Add `{field}` to {rule} in `secure_join.rules` on all servers, and run `quorate reload` on each."
+            "Run `quorate secure-join admit {flag} {group}`. If `quorate secure-join groups` shows the rule in \
+             a file, add `{field}` to {rule} in `secure_join.rules` on all servers, and run `quorate reload` on each."
         )
     };
     let to_token = format!(
@@ -291,10 +307,11 @@ pub(super) fn not_enabled(setting: &str) -> Denial {
     refused(format!("{setting} is not set")).with_remedy(switch_on(setting))
 }
 
-/// Advises the rule that admits an identity. `value_of` returns what its proof has shown for a
+/// Advises the group that admits an identity. `value_of` returns what its proof has shown for a
 /// field, or else an empty text.
 pub(super) fn add_rule(platform: Platform, value_of: impl Fn(&str) -> String) -> String {
     let mut fields = vec![format!("platform = {:?}", platform.as_str())];
+    let mut flags = vec![format!("-platform={}", platform.as_str())];
     for &field in platform.claims().iter().chain(&["audience", "partition"]) {
         let value = match (platform, field, value_of(field).as_str()) {
             (_, "partition", "" | "aws") | (Platform::Aws | Platform::Gce, "audience", "") => {
@@ -305,12 +322,20 @@ pub(super) fn add_rule(platform: Platform, value_of: impl Fn(&str) -> String) ->
             (_, _, value) => value.to_owned(),
         };
         fields.push(format!("{field} = {value:?}"));
+        let quoted = shlex::try_quote(&value).unwrap_or_default();
+        // Consul Enterprise has given `-namespace` and `-partition` another meaning.
+        let flag = match field {
+            "namespace" | "partition" => format!("{}-{field}", platform.as_str()),
+            _ => field.replace('_', "-"),
+        };
+        flags.push(format!("-{flag}={quoted}"));
     }
     format!(
-        "If every machine with this identity may join, give all servers the rule `secure_join {{ rules \
-         {{ {}, services = [], dns = true }} }}`, {RELOAD} List the services that it registers, and \
-         keep `dns` if its programs look up others. Copy any URL or file from the platform's other rules. \
-         If the machine has the wrong role, change that instead.",
+        "If every machine with this identity may join, run `quorate secure-join admit {} GROUP`, with \
+         -service for each service that it registers. Or give all servers the rule `secure_join {{ rules \
+         {{ {}, services = [], dns = true }} }}`, {RELOAD} Copy any URL or file from the platform's other \
+         rules. If the machine has the wrong role, change that instead.",
+        flags.join(" "),
         fields.join(", ")
     )
 }
@@ -336,7 +361,7 @@ pub(super) fn unverified(platform: Platform, failure: Failure) -> Denial {
     };
     Denial::from(failure).with_remedy(format!(
         "The servers get no usable answer from {verifier}. Let them reach it, or correct its address \
-         in `secure_join.rules`. Nothing is needed on the client."
+         in the group, or in `secure_join.rules`. Nothing is needed on the client."
     ))
 }
 
@@ -363,7 +388,7 @@ mod tests {
             let advice = add_rule(Platform::parse(name).unwrap(), |field| {
                 shown.get(field).copied().unwrap_or_default().to_owned()
             });
-            let rule = advice.split('`').nth(1).unwrap();
+            let rule = advice.split('`').nth(3).unwrap();
             let server =
                 r#"server = true data_dir = "/none" secure_join { secret_file = "/none" }"#;
             let dir = tempfile::tempdir().unwrap();

@@ -100,7 +100,7 @@ impl Issuer {
         loop {
             sleep(TICK).await;
             lock(&self.reviews).clear();
-            let policy = self.policy.load_full();
+            let policy = self.policy.current();
             if self.may_review(&policy) && self.has_shared_settings() {
                 let groups = &policy.rules.token_groups;
                 let reviews = join_all(
@@ -117,7 +117,7 @@ impl Issuer {
     }
 
     fn may_review(&self, policy: &Arc<Policy>) -> bool {
-        self.raft.view().borrow().is_leader && Arc::ptr_eq(policy, &self.policy.load())
+        self.raft.view().borrow().is_leader && Arc::ptr_eq(policy, &self.policy.current())
     }
 
     /// Lets the records of groups that no longer have a rule expire, for as long as this server may review.
@@ -250,6 +250,7 @@ impl Issuer {
                 former_key: None,
                 former_name: None,
                 is_renamed: false,
+                has_met_owner: false,
                 origin: Origin::Here,
                 now_ms: record.renewed_ms,
             };
@@ -351,7 +352,7 @@ impl Issuer {
 
     /// A list for the removal of terminated clients; `None` without `machines`, or if no lookup is due yet.
     pub async fn list_group(&self, group: &str) -> Option<Listing> {
-        let policy = self.policy.load_full();
+        let policy = self.policy.current();
         let inventory = policy
             .rules
             .token_group(group)

@@ -13,7 +13,7 @@ use quorate_state::State;
 use quorate_state::acl::{Acls, Change};
 use quorate_state::enrolment::{Basis, Enrolment, Record};
 
-use super::{Issuer, Server};
+use super::{Issuer, Policy, Server};
 
 /// How many tokens are changed in one round, because each change wakes all blocking queries.
 const CHANGES_MAX: usize = 100;
@@ -170,7 +170,7 @@ impl Alignment {
 impl Issuer {
     /// The links of the token for a node that is being admitted.
     pub(super) fn links_for(&self, record: &Record, basis: Basis) -> Links {
-        let (state, policy) = (self.raft.shared_state(), self.policy.load());
+        let (state, policy) = (self.raft.shared_state(), self.policy.current());
         let rules = Index::new(&policy.settings.secure_join.rules);
         let rights = rules.rights_of(&state, record, basis);
         let datacenter = self.gossip.own().datacenter.to_string();
@@ -179,7 +179,7 @@ impl Issuer {
 
     /// Each record, with the most that its node is granted.
     pub(super) fn grants<'a>(&self, state: &'a State) -> Vec<(&'a Record, NodeRights)> {
-        let policy = self.policy.load();
+        let policy = self.policy.current();
         let rules = Index::new(&policy.settings.secure_join.rules);
         let records = state.enrolment().records();
         records
@@ -188,7 +188,7 @@ impl Issuer {
     }
 
     /// The records of the running nodes for which `is_wanted` holds, by name.
-    fn running<'a>(
+    pub(super) fn running<'a>(
         &self,
         state: &'a State,
         is_wanted: impl Fn(&Record) -> bool,
@@ -209,12 +209,12 @@ impl Issuer {
         records
     }
 
-    /// How many running nodes would have fewer rights under the rules `next`.
-    pub(super) fn count_reduced(&self, next: &[JoinRule]) -> usize {
+    /// How many running nodes have fewer rights now than under the policy `earlier`.
+    pub(super) fn count_reduced(&self, earlier: &Policy) -> usize {
         let state = self.raft.shared_state();
-        let policy = self.policy.load();
-        let now = Index::new(&policy.settings.secure_join.rules);
-        let next = Index::new(next);
+        let policy = self.policy.current();
+        let now = Index::new(&earlier.settings.secure_join.rules);
+        let next = Index::new(&policy.settings.secure_join.rules);
         let reduced = self.running(&state, |record| {
             let before = now.most_rights(&state, record);
             let after = next.most_rights(&state, record);
@@ -238,7 +238,7 @@ impl Issuer {
             return None;
         }
         let state = self.raft.shared_state();
-        let policy = self.policy.load();
+        let policy = self.policy.current();
         let rules = Index::new(&policy.settings.secure_join.rules);
         let records = self.running(&state, |record| rules.lacks_rule(record));
         let first = records.first()?;
@@ -249,14 +249,15 @@ impl Issuer {
                 "running nodes match no rule, so they lose their services and DNS: {names}; {} has enrolled by `{claims}`",
                 first.name
             ),
-            "Put their rule back into `secure_join.rules` on all servers, beside any new one, and run \
-             `quorate reload` on each. Remove it only once those machines are gone.",
+            "If their group was deleted, admit it again under its name with `quorate secure-join admit`. \
+             Otherwise put their rule back into `secure_join.rules` on all servers, beside any new one, and \
+             run `quorate reload` on each. Remove a rule only once its machines are gone.",
         ))
     }
 
     /// Whether a new proof may show which rule admits the node.
     pub(super) fn is_rule_uncertain(&self, name: &str) -> bool {
-        let (state, policy) = (self.raft.shared_state(), self.policy.load());
+        let (state, policy) = (self.raft.shared_state(), self.policy.current());
         let rules = Index::new(&policy.settings.secure_join.rules);
         state.enrolment().record(name).is_some_and(|it| {
             rules.rights_of(&state, it, Basis::Record).is_none()
@@ -270,9 +271,10 @@ impl Issuer {
         server: &impl Server,
         alignment: &mut Alignment,
     ) -> Result<(), NodeError> {
+        // The state comes first, so that the policy has the group of each of its nodes.
         let outdated = alignment.outdated_tokens(
             &self.raft.shared_state(),
-            &self.policy.load().settings.secure_join.rules,
+            &self.policy.current().settings.secure_join.rules,
             self.gossip.own().datacenter.as_str(),
         );
         for (member, token) in outdated {

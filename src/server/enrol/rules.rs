@@ -1,5 +1,6 @@
 //! Verifies a proof, and matches its claims and the requested name with the servers' rules.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
@@ -7,7 +8,7 @@ use quorate_api::login::{Claims, Failure, Verifier};
 use quorate_base::tls::sha256;
 use quorate_base::types::NodeName;
 use quorate_config::{
-    Authorization, Config, EnrolmentConfig, Platform, PlatformRule, azure_application,
+    Authorization, Config, EnrolmentConfig, JoinRule, Platform, PlatformRule, azure_application,
 };
 use quorate_state::enrolment::{Digest, Method};
 use serde::{Deserialize, Serialize};
@@ -67,19 +68,19 @@ pub(super) fn refused(reason: impl Into<String>) -> Denial {
     Failure::Refused(reason.into()).into()
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Rules {
     /// Rules with equal settings share a verifier, so that a proof is verified once.
     pub(super) groups: Vec<Group>,
-    pub(super) intro: Option<(Verifier, Authorization)>,
-    pub(super) token_groups: Vec<Inventory>,
+    pub(super) intro: Option<(Arc<Verifier>, Authorization)>,
+    pub(super) token_groups: Vec<Arc<Inventory>>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Group {
     pub(super) platform: Platform,
     config: Value,
-    pub(super) verifier: Verifier,
+    pub(super) verifier: Arc<Verifier>,
     rules: Vec<PlatformRule>,
 }
 
@@ -99,24 +100,6 @@ impl Rules {
     /// A rule of `secure_join` cannot be used.
     pub fn new(config: &Config) -> Result<Self, String> {
         let settings = &config.enrolment;
-        let mut groups: Vec<Group> = Vec::new();
-        for rule in settings.secure_join.platform_rules() {
-            // Loading the configuration has warned about it.
-            if rule.platform == Platform::Azure && rule.flaw().is_some() {
-                continue;
-            }
-            let config = verifier_config(rule).map_err(|it| invalid(rule, &it))?;
-            let (verifier, config) = (verifier(rule, &config)?, config.1);
-            match groups.iter_mut().find(|group| group.config == config) {
-                Some(group) => group.rules.push(rule.clone()),
-                None => groups.push(Group {
-                    platform: rule.platform,
-                    config,
-                    verifier,
-                    rules: vec![rule.clone()],
-                }),
-            }
-        }
         let intro = settings.auto_config.authorization.clone().and_then(|it| {
             // Earlier versions ignored the block, so it must not keep a server from starting.
             let verifier = Verifier::for_enrolment("jwt", &it.jwt).inspect_err(|error| {
@@ -125,19 +108,55 @@ impl Rules {
                     "auto_config.authorization is invalid and admits nobody"
                 );
             });
-            Some((verifier.ok()?, it))
+            Some((Arc::new(verifier.ok()?), it))
         });
-        let token_rules = settings.secure_join.token_rules().cloned();
-        let inventory = |rule| Inventory::new(rule, config.cloud.provider_dir.clone());
-        Ok(Self {
-            groups,
+        let mut rules = Self {
+            groups: Vec::new(),
             intro,
-            token_groups: token_rules.map(inventory).collect(),
-        })
+            token_groups: Vec::new(),
+        };
+        for rule in &settings.secure_join.rules {
+            rules.add(rule, config, None)?;
+        }
+        Ok(rules)
+    }
+
+    /// Adds a rule after the others. If `earlier` has it too, its lookups keep their pace.
+    pub(super) fn add(
+        &mut self,
+        rule: &JoinRule,
+        config: &Config,
+        earlier: Option<&Self>,
+    ) -> Result<(), String> {
+        match rule {
+            JoinRule::Token(rule) => {
+                let mut known = earlier.iter().flat_map(|rules| &rules.token_groups);
+                let known = known.find(|inventory| inventory.rule == *rule).cloned();
+                let new = || Inventory::new(rule.clone(), config.cloud.provider_dir.clone()).into();
+                self.token_groups.push(known.unwrap_or_else(new));
+            }
+            // Loading the configuration has warned about it.
+            JoinRule::Platform(rule)
+                if rule.platform == Platform::Azure && rule.flaw().is_some() => {}
+            JoinRule::Platform(rule) => {
+                let config = verifier_config(rule).map_err(|why| invalid(rule, &why))?;
+                let (verifier, config) = (verifier(rule, &config)?, config.1);
+                match self.groups.iter_mut().find(|group| group.config == config) {
+                    Some(group) => group.rules.push(rule.clone()),
+                    None => self.groups.push(Group {
+                        platform: rule.platform,
+                        config,
+                        verifier: Arc::new(verifier),
+                        rules: vec![rule.clone()],
+                    }),
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn token_group(&self, name: &str) -> Option<&Inventory> {
-        let mut groups = self.token_groups.iter();
+        let mut groups = self.token_groups.iter().map(Arc::as_ref);
         groups.find(|group| group.rule.group == name)
     }
 

@@ -15,7 +15,7 @@ use quorate_gossip::Gossip;
 use quorate_gossip::members::{expected, has_raft_id};
 use quorate_raft::{PeerStatus, Raft};
 use quorate_state::releases::{NEWEST_IN_LOG, OLDEST, command_since};
-use quorate_state::{Command, State, Version};
+use quorate_state::{Command, RestoreStep, State, Version};
 
 use super::upgrade::announced;
 
@@ -29,11 +29,24 @@ pub fn cluster_version(state: &State) -> Version {
 /// # Errors
 /// `TooOld`, with the servers that have to be upgraded first.
 pub(crate) fn check(command: &Command, raft: &Raft, gossip: &Gossip) -> Result<(), NodeError> {
-    let needed = command_since(command);
-    if needed <= cluster_version(&raft.shared_state()) {
+    let state = raft.shared_state();
+    let backup = match command {
+        Command::Restore {
+            step: RestoreStep::Finish { .. },
+            ..
+        } => state.upload_since(),
+        _ => None,
+    };
+    let needed = backup.unwrap_or_else(|| command_since(command));
+    if needed <= cluster_version(&state) {
         return Ok(());
     }
-    Err(Versions::observe(raft, gossip).refusal(needed))
+    let versions = Versions::observe(raft, gossip);
+    // A new cluster may restore its backup before it has recorded a version.
+    if backup.is_some() && versions.all_run(needed) {
+        return Ok(());
+    }
+    Err(versions.refusal(needed))
 }
 
 /// The versions of a cluster and of the servers in its raft configuration.
@@ -41,8 +54,6 @@ pub(crate) fn check(command: &Command, raft: &Raft, gossip: &Gossip) -> Result<(
 pub struct Versions {
     cluster: Version,
     recorded: Option<Version>,
-    /// No later version is recorded or required.
-    newest: Version,
     servers: Vec<Server>,
     /// Whether there are at least `bootstrap_expect` servers.
     is_complete: bool,
@@ -76,7 +87,6 @@ impl Versions {
         Self {
             cluster: cluster_version(state),
             recorded: state.recorded_version(),
-            newest: NEWEST_IN_LOG,
             is_complete: servers.len() >= expected(members).unwrap_or(0),
             servers,
             is_applied: true,
@@ -87,7 +97,7 @@ impl Versions {
     /// [`OLDEST`], because it could not take part with less.
     pub fn to_record(&self) -> Option<Version> {
         let limit = if self.is_complete {
-            self.newest
+            NEWEST_IN_LOG
         } else {
             OLDEST
         };
@@ -105,7 +115,15 @@ impl Versions {
     pub fn required(&self) -> Version {
         let known = self.servers.iter().filter_map(|server| server.version);
         let oldest = known.min().filter(|_| self.is_complete || !self.is_applied);
-        oldest.unwrap_or(OLDEST).min(self.newest).max(self.cluster)
+        oldest
+            .unwrap_or(OLDEST)
+            .min(NEWEST_IN_LOG)
+            .max(self.cluster)
+    }
+
+    fn all_run(&self, needed: Version) -> bool {
+        let mut servers = self.servers.iter();
+        servers.all(|server| server.version >= Some(needed))
     }
 
     /// The error for a command that needs a higher cluster version.
@@ -182,14 +200,6 @@ pub(super) mod tests {
 
     const NEXT: Version = Version::new(0, 9);
 
-    /// As a release sees them that has added a command in [`NEXT`].
-    fn with_new_command(found: Versions) -> Versions {
-        Versions {
-            newest: NEXT,
-            ..found
-        }
-    }
-
     #[test]
     fn newest_version_is_that_of_the_last_command_and_not_above_this_build() {
         let commands = quorate_formats::samples::<Command>().into_values();
@@ -201,16 +211,16 @@ pub(super) mod tests {
 
     #[test]
     fn release_without_a_new_command_keeps_no_server_out() {
-        let upgraded = versions(&["0.9.0"; 3], &[Command::RaiseVersion(V0_8)]);
-        assert_eq!((upgraded.to_record(), upgraded.required()), (None, V0_8));
-        assert_eq!(versions(&["0.9.0"; 3], &[]).to_record(), Some(V0_8));
+        let upgraded = versions(&["0.10.0"; 3], &[Command::RaiseVersion(NEXT)]);
+        assert_eq!((upgraded.to_record(), upgraded.required()), (None, NEXT));
+        assert_eq!(versions(&["0.10.0"; 3], &[]).to_record(), Some(NEXT));
     }
 
     #[test]
     fn cluster_without_a_record_or_with_an_old_one_has_the_oldest_version() {
         for log in [&[][..], &[Command::RaiseVersion(Version::new(0, 6))]] {
             let one_known = versions(&["0.9.0"], log);
-            assert_eq!((one_known.cluster, one_known.required()), (OLDEST, OLDEST));
+            assert_eq!(one_known.cluster, OLDEST);
             assert_eq!(one_known.to_record(), Some(OLDEST));
             let one_too_old = versions(&["0.9.0", "0.9.0", "0.7.0"], log);
             assert_eq!(one_too_old.required(), OLDEST);
@@ -221,7 +231,7 @@ pub(super) mod tests {
     #[test]
     fn version_is_recorded_once_every_server_is_known_to_run_it() {
         let log = [Command::RaiseVersion(V0_8)];
-        let found = |builds: &[&str]| with_new_command(versions(builds, &log));
+        let found = |builds: &[&str]| versions(builds, &log);
         let refusal = |builds: &[&str]| found(builds).refusal(NEXT).to_string();
         assert_eq!(found(&["0.9.0", "0.9.0", "0.8.0"]).to_record(), None);
         assert!(refusal(&["0.9.0", "0.9.0", "0.8.0"]).ends_with("upgrade s3 first"));
@@ -237,7 +247,7 @@ pub(super) mod tests {
     fn last_old_server_can_be_replaced_with_the_old_version() {
         let members = [1, 2].map(|number| running(number, "0.9.0", MemberStatus::Alive));
         let state = after(&[Command::RaiseVersion(V0_8)]);
-        let two_of_three = with_new_command(Versions::new(&members, &[peer(1), peer(2)], &state));
+        let two_of_three = Versions::new(&members, &[peer(1), peer(2)], &state);
         assert_eq!(two_of_three.to_record(), None);
         assert_eq!(two_of_three.required(), V0_8);
         let refusal = two_of_three.refusal(NEXT).to_string();

@@ -69,6 +69,7 @@ impl Request {
 
         const ACLS: Option<&str> = Some("list the tokens or other ACL objects that it concerns");
         const COPY: Option<&str> = Some("run `quorate acl replication status`");
+        const GROUPS: Option<&str> = Some("list the groups with `quorate secure-join groups`");
         const JOINS: Option<&str> = Some("list the join tokens, nodes or CAs with `quorate secure-join`");
         const PARTIAL: Option<&str> = Some("discard the partial snapshot");
         const VOTERS: Option<&str> = Some("check the raft configuration");
@@ -143,6 +144,9 @@ impl Request {
                 | Operation::Stage        => (V0_8, Internal, Rule(Acl, Read), None),
                 // Datacenters that share a secret file rotate it together.
                 Operation::Status         => (V0_8, Control, Rule(Acl, Read), None),
+                Operation::Groups         => (V0_9, Internal, Rule(Acl, Read), None),
+                Operation::Admit(..)
+                | Operation::DeleteGroup(_) => (V0_9, Internal, Rule(Acl, Write), GROUPS),
                 // Enrolment decides who gets a token.
                 _                         => (V0_8, Internal, Rule(Acl, Write), JOINS),
             },

@@ -472,6 +472,8 @@ fn describe_enrolment(operation: &Operation) -> Description {
             ("secure-join.token.create", vec![name.clone()])
         }
         Operation::DeleteToken(id) => ("secure-join.token.delete", vec![short(id)]),
+        Operation::Admit(name, _) => ("secure-join.admit", vec![name.clone()]),
+        Operation::DeleteGroup(name) => ("secure-join.group.delete", vec![name.clone()]),
         Operation::RotateCa => ("secure-join.rotate-ca", Vec::new()),
         _ => ("secure-join.read", Vec::new()),
     }

@@ -80,6 +80,9 @@ sections! {
     Version = "cluster-version" => version,
     Contacts = "contacts" => contacts,
     CaLinks = "ca-links" => ca_links,
+    Groups = "groups" => groups,
+    ServerChain = "server-chain" => server_chain,
+    Namesakes = "namesakes" => namesakes,
 }
 
 /// Why a stored state cannot be read.

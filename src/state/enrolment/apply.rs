@@ -107,18 +107,7 @@ impl State {
             {
                 Err("the record is revoked, or belongs to another node")
             }
-            Change::LinkCa {
-                signer_created_ms,
-                certificate,
-            } => {
-                let links = self
-                    .ca_links
-                    .0
-                    .update(*signer_created_ms, certificate.clone());
-                self.ca_links.0 = links.skip(links.len().saturating_sub(CAS_MAX));
-                Ok(())
-            }
-            change => self.enrolment.change(change),
+            change => self.change_one_table(change),
         };
         if decision.is_ok() {
             self.granted.note(&command.change, named.as_ref());
@@ -148,6 +137,42 @@ impl State {
             |reason| Applied::Refused(reason.to_owned()),
             |()| Applied::Done,
         )
+    }
+
+    fn change_one_table(&mut self, change: &Change) -> Decision {
+        match change {
+            Change::LinkCa {
+                signer_created_ms,
+                certificate,
+            } => {
+                let links = self
+                    .ca_links
+                    .0
+                    .update(*signer_created_ms, certificate.clone());
+                self.ca_links.0 = links.skip(links.len().saturating_sub(CAS_MAX));
+                Ok(())
+            }
+            Change::SetGroup(name, group) => {
+                match group {
+                    Some(group) => self.groups.0.insert(name.clone(), group.clone()),
+                    None => self.groups.0.remove(name),
+                };
+                Ok(())
+            }
+            Change::ExtendServerChain(certificates) => {
+                self.server_chain.add(certificates);
+                Ok(())
+            }
+            Change::NoteMeeting(name, meeting) => {
+                if self.enrolment.record(name).is_some() {
+                    self.namesakes
+                        .0
+                        .insert(name.to_lowercase(), meeting.clone());
+                }
+                Ok(())
+            }
+            change => self.enrolment.change(change),
+        }
     }
 
     fn replace_records(&mut self, index: u64, it: &Replacement, changes: &mut Changes) -> Decision {
@@ -202,6 +227,7 @@ impl State {
                 self.given_cas.0.remove(&name);
                 self.enrolled_ids.0.remove(&name);
                 self.contacts.0.remove(&name);
+                self.namesakes.0.remove(&name);
                 self.granted.nodes.remove(&name);
             }
         }
@@ -288,7 +314,10 @@ impl Enrolment {
             | Change::Replace(_)
             | Change::ReplaceWithId(..)
             | Change::ReplaceWithContact(..)
-            | Change::LinkCa { .. } => {
+            | Change::LinkCa { .. }
+            | Change::SetGroup(..)
+            | Change::ExtendServerChain(_)
+            | Change::NoteMeeting(..) => {
                 return Err("this change concerns other tables too");
             }
         }

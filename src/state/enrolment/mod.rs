@@ -5,11 +5,14 @@
 
 mod apply;
 mod contact;
+mod groups;
 mod index;
+mod namesakes;
 mod record;
 pub mod refusal;
 mod restore;
 mod rights;
+mod server_chain;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -23,11 +26,15 @@ use crate::Version;
 use crate::counted::CountedMap;
 pub(crate) use contact::Contacts;
 pub use contact::{Contact, ContactStatus};
+pub use groups::{Group, Groups};
 pub use index::Class;
+pub use namesakes::Meeting;
+pub(crate) use namesakes::Namesakes;
 use quorate_base::acl::{NodeRights, Object};
 use quorate_base::types::{NodeId, NodeName};
 pub use record::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
 pub(crate) use rights::Granted;
+pub(crate) use server_chain::ServerChain;
 
 const DAY_MS: u64 = 86_400_000;
 /// How long a replaced CA is still trusted: the longest life of a certificate.
@@ -142,6 +149,12 @@ pub enum Change {
         signer_created_ms: u64,
         certificate: Vec<u8>,
     },
+    /// Stores the group with this name, or deletes it.
+    SetGroup(String, Option<Group>),
+    /// Adds these certificates to the [`ServerChain`].
+    ExtendServerChain(Vec<Vec<u8>>),
+    /// Records who has met the owner of this name.
+    NoteMeeting(String, Meeting),
 }
 
 /// A change to the nodes that are enrolled. Only the leader creates one.

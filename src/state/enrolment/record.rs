@@ -117,6 +117,11 @@ impl Record {
         })
     }
 
+    /// Whether it is a result of [`Self::superseded`].
+    pub fn is_superseded(&self) -> bool {
+        self.accessor.is_none() && self.name.as_str().contains(".former-")
+    }
+
     /// Whether this record may be written. `others` are the records with its name, key or instance.
     /// Servers of every version must agree on this.
     pub fn check_beside(&self, others: &[&Self], is_name_in_use: bool) -> Result<(), &'static str> {

@@ -20,6 +20,8 @@ impl State {
         let saved = std::mem::replace(&mut self.enrolment, current.enrolment.clone());
         (self.given_cas, self.granted) = (current.given_cas.clone(), current.granted.clone());
         self.enrolled_ids = current.enrolled_ids.clone();
+        self.groups = current.groups.clone();
+        self.server_chain = current.server_chain.clone();
         for old in saved.records() {
             let now = current.enrolment.record(old.name.as_str());
             if now.is_none_or(|now| now.is_revoked || now.public_key != old.public_key) {
@@ -33,6 +35,8 @@ impl State {
     ///
     /// Servers of version 0.4 do the same for a log entry, so the result must not change.
     pub(crate) fn keep_enrolment(&mut self, index: u64, current: &Self) {
+        self.groups.0.extend(current.groups.0.clone());
+        self.server_chain.add(current.server_chain());
         self.given_cas.0.extend(current.given_cas.0.clone());
         for name in current.enrolment.records.keys() {
             self.enrolled_ids.0.remove(name);

@@ -6,7 +6,7 @@ use super::*;
 
 /// Serves STS, the instance's metadata and the endpoint of EKS Pod Identity. A key's id is the name
 /// of its role, or `user`.
-async fn aws() -> String {
+pub(super) async fn aws() -> String {
     let key = |id: &str| {
         let key = json!({
             "Code": "Success",

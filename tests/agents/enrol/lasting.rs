@@ -90,6 +90,16 @@ impl Site {
         self.start(&[]).await;
     }
 
+    pub(crate) async fn restart_server(&mut self) {
+        self.server.take().unwrap().kill().await;
+        self.start(&[]).await;
+    }
+
+    pub(crate) async fn lose_server(&mut self) {
+        self.server.take().unwrap().kill().await;
+        std::fs::remove_dir_all(self.world.path("data-1")).unwrap();
+    }
+
     pub(crate) const fn server(&self) -> &Agent {
         self.server.as_ref().unwrap()
     }

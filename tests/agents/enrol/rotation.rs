@@ -97,6 +97,27 @@ async fn client_that_was_off_catches_up_and_an_older_join_token_ends() {
 }
 
 #[tokio::test]
+#[ignore = "restarts the server for each of seven rotations"]
+async fn image_and_client_that_was_off_get_in_after_more_rotations_than_the_file_remembers() {
+    let (mut cluster, file) = cluster().await;
+    let network = format!("-network={}/24", cluster.world.addr(1));
+    let admit = ["secure-join", "admit", "-format=json", &network, "web"];
+    let group: Value = serde_json::from_str(&cluster.run(&admit).await).unwrap();
+    let image = format!("-join-token={}", group["Token"].as_str().unwrap());
+    let mut off = enrolled(&cluster, 2, &image).await;
+    leave(&mut off).await;
+    for _ in 0..7 {
+        take(&mut cluster, "add", &file).await;
+        take(&mut cluster, "switch", &file).await;
+        cluster.servers[0].logged("recorded a rotation").await;
+        take(&mut cluster, "finish", &file).await;
+    }
+    let _new = enrolled(&cluster, 3, &image).await;
+    off.restart();
+    off.logged("certificate renewed").await;
+}
+
+#[tokio::test]
 async fn step_that_comes_too_early_is_refused_and_steps_can_be_undone() {
     let (mut cluster, file) = cluster().await;
     let (other, _) = init(&cluster.world, "other.secret").await;

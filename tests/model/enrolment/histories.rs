@@ -14,6 +14,10 @@ enum Property {
     ServingNodeStays,
     /// A name does not pass to another machine while the list shows its owner running.
     NameStaysWithRunningOwner,
+    /// Without a list, a name does not pass to a machine that has just met its owner.
+    NameStaysWithRebootingOwner,
+    /// Two serving machines can swap their names, at once or one after the other.
+    MachinesCanSwapNames,
     /// A review reports exactly the serving nodes that do not meet their rule.
     NodeOutsideRuleIsReported,
     /// Any disk that has enrolled can be revoked, and a listed machine keeps its record.
@@ -59,6 +63,8 @@ fn beginnings(old_rule: Option<OldRule>) -> Vec<World> {
         name: number,
         token: Some(0),
         stored: None,
+        called_from: number,
+        has_met: None,
         is_member: false,
         is_barred: false,
     };
@@ -133,6 +139,12 @@ fn check_step(before: &World, event: Event, after: &World) -> Result<(), Propert
             .token
             .is_some_and(|group| meets(after, disk, group));
         require(is_allowed, Property::OnlyMachinesOfARuleEnrol)?;
+        let owner = before.enrolment.record(NAMES[before.disks[disk].name]);
+        let is_unlisted = owner.is_some_and(|owner| owner.instance.is_empty());
+        require(
+            !is_unlisted || !before.has_met_owner(disk),
+            Property::NameStaysWithRebootingOwner,
+        )?;
     }
     for old in before
         .enrolment
@@ -211,6 +223,9 @@ fn check_state(world: &World) -> Result<(), Property> {
             Property::NodeOutsideRuleIsReported,
         )?;
     }
+    if reported.is_empty() {
+        check_swap(&reviewed)?;
+    }
     // A list gives no serial number for a stopped machine.
     let is_known = reviewed.ids != Ids::Reused || reviewed.slots.iter().all(|slot| slot.is_running);
     let mut absent = reviewed
@@ -220,6 +235,43 @@ fn check_state(world: &World) -> Result<(), Property> {
         !is_known || absent.all(|record| listed_slot(&reviewed, record).is_some()),
         Property::RecordsOfGoneMachinesExpire,
     )
+}
+
+fn check_swap(world: &World) -> Result<(), Property> {
+    use Event::{Rename, Run, Stop};
+    let is_ready = |disk: usize| world.serves(disk) && world.disks[disk].token.is_some();
+    let at_once = [
+        Stop(0),
+        Stop(1),
+        Rename(0),
+        Rename(1),
+        Run(0),
+        Run(1),
+        Run(0),
+    ];
+    let in_turn = [
+        Stop(0),
+        Rename(0),
+        Run(0),
+        Stop(1),
+        Rename(1),
+        Run(1),
+        Run(0),
+        Run(1),
+    ];
+    for events in [&at_once[..], &in_turn]
+        .into_iter()
+        .filter(|_| (0..2).all(is_ready))
+    {
+        let end = events
+            .iter()
+            .fold(world.clone(), |world, event| world.after(*event).unwrap());
+        require(
+            end.serves(0) && end.serves(1),
+            Property::MachinesCanSwapNames,
+        )?;
+    }
+    Ok(())
 }
 
 /// A property that does not hold, with the history and the state that show it.
@@ -265,7 +317,7 @@ fn every_property_holds_after_six_events() {
 }
 
 #[test]
-fn search_finds_each_rule_of_version_0_7() {
+fn search_finds_each_rule_of_earlier_versions() {
     for (old_rule, property) in [
         (OldRule::TokenJudgesRenewal, Property::ServingNodeStays),
         (
@@ -283,6 +335,14 @@ fn search_finds_each_rule_of_version_0_7() {
         (
             OldRule::FormerKeyOnlyWithoutList,
             Property::RevokedDiskStaysOut,
+        ),
+        (
+            OldRule::WaitingMachineKeepsName,
+            Property::MachinesCanSwapNames,
+        ),
+        (
+            OldRule::NamesakeForgetsOwner,
+            Property::NameStaysWithRebootingOwner,
         ),
     ] {
         let (found, history, world) = search(Some(old_rule), 4).unwrap_err();

@@ -96,6 +96,7 @@ const fn candidate<'a>(name: &'a NodeName, key: &'a [u8], address: IpAddr) -> Ca
         former_key: None,
         former_name: None,
         is_renamed: false,
+        has_met_owner: false,
         origin: Origin::Here,
         now_ms: 0,
     }

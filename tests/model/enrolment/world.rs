@@ -7,7 +7,7 @@ use super::*;
 pub(super) const GROUPS: [&str; 2] = ["web", "db"];
 pub(super) const SLOTS: usize = 3;
 
-/// A rule of version 0.7, which the search must find to be wrong.
+/// A rule of an earlier version, which the search must find to be wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OldRule {
     /// A node that shows another group's token is judged by that group, even for a renewal.
@@ -20,6 +20,10 @@ pub(super) enum OldRule {
     EveryRecordExpires,
     /// A revoked disk under a new name is refused only if the rule has no list.
     FormerKeyOnlyWithoutList,
+    /// A renamed machine keeps its earlier name until it has its new one.
+    WaitingMachineKeepsName,
+    /// Without a list, a name passes on as soon as its owner's agent has stopped.
+    NamesakeForgetsOwner,
 }
 
 /// What the rule of `web` demands. That of `db` always has a list.
@@ -57,6 +61,10 @@ pub(super) struct Disk {
     pub(super) token: Option<usize>,
     /// The name and key of its credentials.
     pub(super) stored: Option<(usize, u8)>,
+    /// The slot from which it last enrolled.
+    pub(super) called_from: usize,
+    /// The key of the running owner of its name, whom it has lately met.
+    pub(super) has_met: Option<u8>,
     /// Whether its agent is a member.
     pub(super) is_member: bool,
     /// Whether an operator has revoked it.
@@ -186,6 +194,11 @@ impl World {
 
     /// What the leader decides if the agent on a disk calls now.
     pub(super) fn decide(&self, disk: usize) -> Result<Decision, Refusal> {
+        self.decide_and_give_up(disk).0
+    }
+
+    /// Also returns the record that a refused machine gives up.
+    fn decide_and_give_up(&self, disk: usize) -> (Result<Decision, Refusal>, Option<Record>) {
         let it = self.disks[disk];
         let own = it.stored.filter(|(name, _)| *name == it.name);
         let mut former = it
@@ -202,6 +215,9 @@ impl World {
         let candidate = Candidate {
             former_key: former.as_ref().map(|(_, key)| key.as_slice()),
             former_name: former.as_ref().map(|(name, _)| name),
+            is_renamed: it.called_from == it.slot,
+            has_met_owner: self.has_met_owner(disk)
+                && self.old_rule != Some(OldRule::NamesakeForgetsOwner),
             now_ms: 1,
             ..candidate(&name, &key, address(it.slot))
         };
@@ -218,7 +234,7 @@ impl World {
                 Some(group) if let Some(refusal) = situation.review(&candidate, group).refusal => {
                     Err(refusal)
                 }
-                _ => situation.admit(&candidate, evidence),
+                _ => situation.admit(&candidate, evidence.clone()),
             }
         });
         if matches!(decided, Err(Refusal::OwnerRuns { .. }))
@@ -226,19 +242,47 @@ impl World {
         {
             let mut forgotten = self.clone();
             forgotten.enrolment.0.retain(|record| record.name != name);
-            let replaced = self
-                .enrolment
-                .0
-                .clone()
-                .into_iter()
-                .filter(|record| record.name == name)
-                .collect();
-            return forgotten.decide(disk).map(|decision| Decision {
-                replaced,
-                ..decision
+            let decided = forgotten.decide(disk).map(|mut decision| {
+                decision
+                    .replaced
+                    .extend(self.enrolment.record(name.as_str()).cloned());
+                decision
             });
+            return (decided, None);
         }
-        decided
+        let refusal = decided.as_ref().err();
+        let refusal = refusal.filter(|_| self.old_rule != Some(OldRule::WaitingMachineKeepsName));
+        let given_up = refusal.and_then(|refusal| {
+            self.with_situation(disk, &self.lists(), |situation| {
+                situation.given_up(&candidate, &evidence, refusal).cloned()
+            })
+        });
+        (decided, given_up)
+    }
+
+    fn owner_key(&self, disk: usize) -> Option<u8> {
+        Some(
+            self.enrolment
+                .record(NAMES[self.disks[disk].name])?
+                .public_key[0],
+        )
+    }
+
+    pub(super) fn has_met_owner(&self, disk: usize) -> bool {
+        self.disks[disk]
+            .has_met
+            .is_some_and(|key| self.owner_key(disk) == Some(key))
+    }
+
+    fn give_up(&mut self, old: Record) {
+        if old.instance.is_empty() {
+            self.enrolment.0.retain(|record| *record != old);
+        } else {
+            assert!(
+                self.enrolment
+                    .write(old.superseded().unwrap(), &[old], false)
+            );
+        }
     }
 
     fn run(&mut self, disk: usize) {
@@ -249,12 +293,19 @@ impl World {
         if is_name_in_use && it.stored.is_some_and(|(name, _)| name == it.name) {
             return;
         }
+        let (decided, given_up) = self.decide_and_give_up(disk);
+        if let Some(old) = given_up {
+            self.give_up(old);
+        }
+        if is_name_in_use && matches!(decided, Err(Refusal::Stored(_))) {
+            self.disks[disk].has_met = self.owner_key(disk);
+        }
         let Ok(Decision {
             record,
             mut replaced,
             superseded,
             ..
-        }) = self.decide(disk)
+        }) = decided
         else {
             self.disks[disk].is_member = false;
             return;
@@ -272,6 +323,7 @@ impl World {
             "{self:?}"
         );
         (self.disks[disk].stored, self.disks[disk].is_member) = (Some((it.name, key)), true);
+        (self.disks[disk].called_from, self.disks[disk].has_met) = (it.slot, None);
     }
 
     /// Reviews every group once, and returns the disks that do not meet a rule.
@@ -407,11 +459,14 @@ impl World {
             Event::ChangeRule if self.demand == Demand::List => next.demand = Demand::Networks,
             Event::ChangeRule => next.demand = Demand::List,
             Event::Outage => next.are_lists_down ^= true,
-            Event::MonthsPass => next
-                .enrolment
-                .0
-                .iter_mut()
-                .for_each(|record| record.renewed_ms = 0),
+            Event::MonthsPass => {
+                for record in &mut next.enrolment.0 {
+                    record.renewed_ms = 0;
+                }
+                for disk in &mut next.disks {
+                    disk.has_met = None;
+                }
+            }
             Event::Review => drop(next.review()),
             Event::Revoke(disk) => next.revoke(disk)?,
         }

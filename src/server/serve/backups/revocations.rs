@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_autojoin::backup::Name;
 use quorate_gossip::Key;
 use quorate_state::State;
-use quorate_state::enrolment::Digest;
+use quorate_state::enrolment::{Digest, Groups};
 use tokio::time::Instant;
 
 /// The pause before the first such backup in an interval, which gathers the steps of one change.
@@ -23,6 +23,8 @@ const SHARE: u32 = 10;
 pub(super) struct Revocations {
     gossip_key: Option<Key>,
     join_tokens: Vec<Digest>,
+    /// Any change counts, because a lost group would keep out every machine of its image.
+    groups: Groups,
     /// The last backup, if only a revocation has caused it.
     extra: Option<Name>,
     /// When the last backup was stored that stays for its whole time.
@@ -33,6 +35,7 @@ pub(super) struct Revocations {
 impl Revocations {
     pub(super) fn note_credentials(&mut self, state: &State, gossip_key: Option<Key>, now_ms: u64) {
         self.gossip_key = gossip_key;
+        self.groups = state.groups().clone();
         self.join_tokens = state
             .enrolment()
             .tokens(now_ms)
@@ -52,6 +55,7 @@ impl Revocations {
         age >= pause.max(self.took * SHARE)
             && (state.acls().rights_index() > saved_index
                 || gossip_key != self.gossip_key.as_ref()
+                || *state.groups() != self.groups
                 || !self
                     .join_tokens
                     .iter()

@@ -1,0 +1,235 @@
+//! The groups that an operator admits with a command, and that the cluster stores (ADR 77).
+//!
+//! `edit` changes a group, `rule` turns it into a rule like those in the files, and `invitation` tells a new
+//! machine how to join. This file carries out the operator's requests at the leader.
+
+mod edit;
+mod invitation;
+mod rule;
+#[cfg(test)]
+mod testing;
+
+use std::collections::BTreeMap;
+
+use data_encoding::HEXLOWER;
+use quorate_api::NodeError;
+use quorate_base::acl::Secret;
+use quorate_base::log::info;
+use quorate_base::tls::sha256;
+use quorate_base::types::{JoinTokenText, MemberStatus};
+use quorate_config::JoinRule;
+use quorate_state::enrolment::{Change, Digest, Group, Record};
+use serde_json::{Value, json};
+
+use super::admin::{done, invalid};
+use super::{Issuer, Server};
+use edit::Edit;
+pub(super) use rule::rule_of;
+
+/// Maximum number of stored groups. The leader visits all records for each group.
+const GROUPS_MAX: usize = 256;
+
+/// How many records each rule has, and how many of those nodes run, by the rule's id.
+struct Counts {
+    enrolled: BTreeMap<String, usize>,
+    running: BTreeMap<String, usize>,
+}
+
+impl Issuer {
+    /// Creates or changes a group, and returns it with what a new machine needs.
+    pub(super) async fn admit_group(
+        &self,
+        server: &impl Server,
+        name: &str,
+        edit: &Secret,
+    ) -> Result<Value, NodeError> {
+        let _turn = self.group_turn.lock().await;
+        let (state, files) = (self.raft.shared_state(), self.policy.of_files());
+        if !files.settings.secure_join.admits_nodes() && !files.config.secret.is_set() {
+            return Err(invalid(
+                "the servers enrol no clients; give them a secret file, or with your own certificates set \
+                 secure_join.allow_tokens",
+            ));
+        }
+        let old = state.groups().get(name);
+        if old.is_none() && state.groups().iter().len() >= GROUPS_MAX {
+            return Err(invalid("a cluster stores at most 256 groups"));
+        }
+        self.check_not_in_files(name)?;
+        let edit = Edit::parse(edit.expose()).map_err(NodeError::Invalid)?;
+        if edit.pin().is_some_and(|pin| !self.has_had_ca(&pin)) {
+            return Err(invalid(
+                "that token was made for another cluster, whose machines it would admit",
+            ));
+        }
+        let group = edit.apply(old, rand::random).map_err(NodeError::Invalid)?;
+        let rule = self.check_group(name, &group).map_err(NodeError::Invalid)?;
+        let pin = self.pin()?;
+        let is_changed = old != Some(&group);
+        if is_changed {
+            let change = Change::SetGroup(name.to_owned(), Some(group.clone()));
+            done(self.change(server, change).await?)?;
+            info!(target: "agent.server", group = name, "stored a group");
+        }
+
+        let members = self.gossip.servers();
+        let present = members
+            .iter()
+            .filter(|member| member.status != MemberStatus::Left);
+        let servers: Vec<_> = present.map(|member| member.says.gossip_addr).collect();
+        let token = group
+            .secrets
+            .last()
+            .map(|&secret| JoinTokenText { secret, pin });
+        let mut shown = show(name, "cluster", &rule, &self.counts());
+        shown.extend([
+            ("Changed", json!(is_changed)),
+            ("Token", json!(token.as_ref().map(JoinTokenText::reveal))),
+            (
+                "Flags",
+                json!(invitation::flags(&files.config, &servers, &rule, &pin)),
+            ),
+        ]);
+        Ok(json!(shown))
+    }
+
+    fn has_had_ca(&self, pin: &Digest) -> bool {
+        let (state, secret) = (self.raft.shared_state(), self.tls.secret());
+        let in_file = secret.iter().flat_map(|secret| secret.chain());
+        let mut earlier = in_file.chain(state.server_chain().iter().cloned());
+        self.server_cas().contains(pin) || earlier.any(|ca| sha256(&ca) == *pin)
+    }
+
+    fn check_not_in_files(&self, name: &str) -> Result<(), NodeError> {
+        if self.policy.of_files().rules.token_group(name).is_some() {
+            return Err(NodeError::Invalid(format!(
+                "the group {name} is in `secure_join.rules` of the servers' files; change it there on all \
+                 servers, and run `quorate reload` on each"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns the group's rule, if it can admit machines and takes none from another rule.
+    fn check_group(&self, name: &str, group: &Group) -> Result<JoinRule, String> {
+        let (state, files) = (self.raft.shared_state(), self.policy.of_files());
+        let rule = rule_of(name, group, &files.config)?;
+        rule::check(&rule)?;
+        files.rules.clone().add(&rule, &files.config, None)?;
+        if let Some(other) = files.clash(&rule) {
+            return Err(format!(
+                "the rule `{}` in the servers' files has the same identity or token; change that one on all \
+                 servers, and run `quorate reload` on each",
+                other.describe()
+            ));
+        }
+        for (other, stored) in state.groups().iter().filter(|(other, _)| *other != name) {
+            if rule_of(other, stored, &files.config).is_ok_and(|other| other.clashes_with(&rule)) {
+                return Err(format!(
+                    "the group {other} has the same identity or token; change that group instead"
+                ));
+            }
+        }
+        Ok(rule)
+    }
+
+    /// Returns the group as it was.
+    pub(super) async fn delete_group(
+        &self,
+        server: &impl Server,
+        name: &str,
+    ) -> Result<Value, NodeError> {
+        let _turn = self.group_turn.lock().await;
+        let state = self.raft.shared_state();
+        let Some(group) = state.groups().get(name) else {
+            self.check_not_in_files(name)?;
+            return Err(invalid(
+                "no group has this name; `quorate secure-join groups` lists them",
+            ));
+        };
+        let shown = self.show_stored(name, group, &self.counts());
+        done(
+            self.change(server, Change::SetGroup(name.to_owned(), None))
+                .await?,
+        )?;
+        info!(target: "agent.server", group = name, "deleted a group");
+        Ok(shown)
+    }
+
+    /// All rules, in the order in which they are tried.
+    pub(super) fn list_groups(&self) -> Value {
+        let (state, files, counts) = (
+            self.raft.shared_state(),
+            self.policy.of_files(),
+            self.counts(),
+        );
+        let of_file = |rule: &JoinRule| {
+            let name = rule.of_token().map_or("", |rule| &rule.group);
+            json!(show(name, "file", rule, &counts))
+        };
+        let stored = state.groups().iter();
+        let stored = stored.map(|(name, group)| self.show_stored(name, group, &counts));
+        files
+            .settings
+            .secure_join
+            .rules
+            .iter()
+            .map(of_file)
+            .chain(stored)
+            .collect()
+    }
+
+    fn show_stored(&self, name: &str, group: &Group, counts: &Counts) -> Value {
+        let files = self.policy.of_files();
+        match rule_of(name, group, &files.config) {
+            Ok(rule) if files.clash(&rule).is_some() => {
+                json!(show(name, "cluster, hidden by a file", &rule, counts))
+            }
+            Ok(rule) => json!(show(name, "cluster", &rule, counts)),
+            Err(why) => {
+                json!({"Name": name, "Origin": "cluster", "Admits": format!("nobody: {why}")})
+            }
+        }
+    }
+
+    fn counts(&self) -> Counts {
+        let state = self.raft.shared_state();
+        let count = |records: Vec<&Record>| {
+            let mut counts = BTreeMap::<String, usize>::new();
+            for id in records.iter().filter_map(|record| record.method.rule()?.1) {
+                *counts.entry(id.to_owned()).or_default() += 1;
+            }
+            counts
+        };
+        let records = state.enrolment().records();
+        Counts {
+            enrolled: count(records.filter(|record| !record.is_revoked).collect()),
+            running: count(self.running(&state, |_| true)),
+        }
+    }
+}
+
+fn show(
+    name: &str,
+    origin: &str,
+    rule: &JoinRule,
+    counts: &Counts,
+) -> BTreeMap<&'static str, Value> {
+    let (id, rights) = (rule.id(), rule.rights());
+    let digests = rule.of_token().into_iter().flat_map(|rule| &rule.digests);
+    BTreeMap::from([
+        ("Name", json!(name)),
+        ("Origin", json!(origin)),
+        ("Admits", json!(rule.demands())),
+        ("Services", json!(rights.services)),
+        ("Policies", json!(rights.policies)),
+        ("DNS", json!(rights.dns)),
+        ("TokenDigests", digests.map(show_digest).collect()),
+        ("Nodes", json!(counts.enrolled.get(&id).unwrap_or(&0))),
+        ("Running", json!(counts.running.get(&id).unwrap_or(&0))),
+    ])
+}
+
+fn show_digest(digest: &Digest) -> String {
+    format!("sha256:{}", HEXLOWER.encode(digest))
+}

@@ -1,0 +1,70 @@
+//! Who gets a name that two machines ask for.
+
+use super::lasting::{Hetzner, Site};
+use super::*;
+
+async fn stop(mut client: Agent) {
+    client.signal("INT").await;
+    client.ended().await;
+}
+
+async fn has_name(site: &Site, name: &str, n: u8) {
+    eventually(&format!("{name} is the machine {n}"), || async {
+        let node = site.get(&format!("catalog/node/{name}")).await;
+        (node["Node"]["Address"] == site.world.addr(n).to_string()).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "waits for several lists"]
+async fn listed_machines_swap_their_names() {
+    let mut site = Site::new().await;
+    let (api, query) = Hetzner::start().await;
+    for n in [2, 3] {
+        api.lock().unwrap().set(&site.world, n, "web", "running");
+    }
+    let token = site.group("web", &format!("-machines={query}web")).await;
+    site.start(&[]).await;
+    for names in [["a", "b"], ["b", "a"]] {
+        let start = |n, name| site.client(n, &[&token, EAGER, "-node", name]);
+        let clients = [start(2, names[0]), start(3, names[1])];
+        has_name(&site, names[0], 2).await;
+        has_name(&site, names[1], 3).await;
+        assert_eq!(
+            site.get("secure-join/nodes")
+                .await
+                .as_array()
+                .unwrap()
+                .len(),
+            2
+        );
+        for client in clients {
+            stop(client).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn machine_that_has_met_the_owner_leaves_it_the_name_until_it_is_forgotten() {
+    let mut site = Site::new().await;
+    let token = site.group("web", &site.network()).await;
+    site.start(&[]).await;
+    let flags = [token.as_str(), EAGER, "-node=web-1"];
+    let owner = site.client(2, &flags);
+    has_name(&site, "web-1", 2).await;
+    let _namesake = site.refuses(3, &flags, "another node has this name").await;
+
+    stop(owner).await;
+    site.warning("enrolment-refused", "may only be rebooting")
+        .await;
+    site.restart_server().await;
+    site.warning("enrolment-refused", "may only be rebooting")
+        .await;
+    let owner = site.client(2, &flags);
+    has_name(&site, "web-1", 2).await;
+
+    stop(owner).await;
+    site.run(&["secure-join", "forget", "web-1"]).await;
+    has_name(&site, "web-1", 3).await;
+}
