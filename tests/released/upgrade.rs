@@ -173,8 +173,8 @@ async fn restarted_under_writes(
 }
 
 /// Upgrades three servers and a client of the released program, with a way back in between. They begin
-/// with the cluster version `before`.
-async fn upgrade(agents: &mut [Agent], before: &str) {
+/// with the cluster version `before`, and end with `after`.
+async fn upgrade(agents: &mut [Agent], before: &str, after: &str) {
     for agent in &*agents {
         agent.write("before", "1").await;
     }
@@ -199,8 +199,7 @@ async fn upgrade(agents: &mut [Agent], before: &str) {
         plain + Duration::from_millis(500),
         Duration::from_secs(4),
     );
-    has_cluster_version(&agents[0], UPGRADED).await;
-    put(&agents[0], GROUP, &json!({"Networks": ["::1"]})).await;
+    has_cluster_version(&agents[0], after).await;
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;
         (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
@@ -214,7 +213,8 @@ async fn secured_cluster_is_upgraded_one_agent_at_a_time_and_no_write_or_lock_is
     let world = World::of(&released());
     let mut agents = secured::servers(&world, &released()).await;
     agents.push(secured::enrol(&released(), &world, 4, &agents[0]).await);
-    upgrade(&mut agents, PREVIOUS).await;
+    upgrade(&mut agents, PREVIOUS, UPGRADED).await;
+    put(&agents[0], GROUP, &json!({"Networks": ["::1"]})).await;
     // A scaling group may still start clients from the old image.
     secured::enrol(&released(), &world, 5, &agents[0]).await;
 }
@@ -225,7 +225,8 @@ async fn secured_cluster_without_a_recorded_version_is_upgraded_in_the_same_way(
     let world = World::of(&released());
     let mut agents = secured::without_recorded_version(&world).await;
     // No record can be below 0.6, so the released program has inferred this one.
-    upgrade(&mut agents, "0.5").await;
+    // While a server is missing, the new program records no later version than the previous one.
+    upgrade(&mut agents, "0.5", PREVIOUS).await;
 }
 
 #[tokio::test]

@@ -137,7 +137,8 @@ impl Fault {
         match (self, asked) {
             (Self::Ours(Rejection::Other(_)), Some(asked)) => {
                 Self::Ours(Rejection::Other(format!(
-                    "it asks for {asked}, but this server is {own}, so the two agents differ in `{setting}`"
+                    "it has the wrong name: the caller asks for {asked}, and this server is {own}, so the two \
+                     agents differ in `{setting}`"
                 )))
             }
             (other, _) => other,

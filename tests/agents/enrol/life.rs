@@ -153,6 +153,8 @@ async fn platform_client_gets_in_whatever_is_stored() {
     let heir = fleet.machine(5, ACCOUNTS[1], &["-node=other"]).await;
     says(&heir, "credentials", "another node has this name").await;
     leave(&mut renamed).await;
+    // The heir has met the owner, which might only be rebooting.
+    cluster.run(&["secure-join", "forget", "other"]).await;
     cluster.admits(&heir, "other").await;
 }
 

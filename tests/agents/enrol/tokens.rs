@@ -173,7 +173,7 @@ async fn name_of_a_live_client_is_refused() {
     let before = cluster.records().await;
     let second = cluster.client(3, &[&token, "-node=N2"], Env::new());
     says(&second, "credentials", "another node has this name").await;
-    second.logged("the agent gets in by itself").await;
+    second.logged("set another `node_name`").await;
     assert_eq!(cluster.records().await, before);
 }
 
