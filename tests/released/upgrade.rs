@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use super::secured;
 use crate::agents::recovery::backups::{back_up, explains, first_answer};
 use crate::support::{
-    Agent, SOON, World, assert_time_with_slack, eventually, our_program, ready, vote,
+    Agent, SOON, World, assert_time_with_slack, eventually, lead, our_program, ready, vote,
 };
 
-/// The version of the previous release, and of every cluster that this program leads.
+/// The version of the previous release.
 const PREVIOUS: &str = "0.8";
 /// The cluster version once all servers are upgraded.
 const UPGRADED: &str = "0.9";
@@ -312,22 +312,6 @@ async fn backups_go_on_through_an_upgrade_and_restore_a_later_loss() {
     put(&new[0], &replace, &Value::Null).await;
     assert_eq!(first_answer(&new[0], "before").await, "1");
     assert_eq!(first_answer(&new[0], "after").await, "2");
-}
-
-/// Makes this server the leader. A leader refuses that until it regards the server as healthy.
-async fn lead(server: &Agent) {
-    let transfer = format!(
-        "/v1/operator/raft/transfer-leader?id={}",
-        server.node_id().await
-    );
-    eventually(&format!("{} leads", server.addr()), || async {
-        if server.led().await == format!("{}:8300", server.addr()) {
-            return Some(());
-        }
-        drop(server.http().post(server.url(&transfer)).send().await);
-        None
-    })
-    .await;
 }
 
 async fn new_feature_needs_the_upgrade(server: &Agent) {

@@ -98,6 +98,22 @@ pub(crate) async fn make_leader(server: &Agent) {
     }
 }
 
+/// Makes this server the leader, and waits for that. A leader refuses until it regards the server as healthy.
+pub(crate) async fn lead(server: &Agent) {
+    let transfer = format!(
+        "/v1/operator/raft/transfer-leader?id={}",
+        server.node_id().await
+    );
+    eventually(&format!("{} leads", server.addr()), || async {
+        if server.led().await == format!("{}:8300", server.addr()) {
+            return Some(());
+        }
+        drop(server.http().post(server.url(&transfer)).send().await);
+        None
+    })
+    .await;
+}
+
 /// Waits until exactly these servers vote, according to each of them.
 pub(crate) async fn vote(servers: &[&Agent]) {
     voters_are(servers, |voters, these| voters == these).await;

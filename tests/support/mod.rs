@@ -33,7 +33,7 @@ pub(crate) use agent::{Agent, from_to, our_program, time_of_day};
 pub(crate) use cli::{Output, quorate, quorate_with};
 pub(crate) use clock::Clock;
 pub(crate) use cluster::{
-    Cluster, SOON, all_vote, founding, leader_and_others, make_leader, ready, vote,
+    Cluster, SOON, all_vote, founding, lead, leader_and_others, make_leader, ready, vote,
 };
 pub(crate) use disk::{Errno, FaultyDisk};
 pub(crate) use eventually::{PATIENCE, eventually, within};

@@ -1,7 +1,7 @@
 //! The last backup of servers that stop, also if some of them lack the store.
 
 use super::*;
-use crate::support::{all_vote, make_leader};
+use crate::support::{all_vote, lead};
 
 const NEVER_DUE: &str = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
 
@@ -16,8 +16,12 @@ async fn three_servers(site: &Site, schedule: &str) -> Vec<Agent> {
     };
     let servers = Vec::from([1, 2, 3].map(start));
     all_vote(&servers.iter().collect::<Vec<_>>()).await;
-    make_leader(&servers[0]).await;
-    verified(&servers[0], "", 0).await;
+    // A new server stores nothing until it knows that its cluster awaits no restore. It forwards reads
+    // meanwhile, so only its own work at the store shows that it knows.
+    for server in servers.iter().rev() {
+        lead(server).await;
+        verified(server, "", 0).await;
+    }
     servers
 }
 
@@ -70,8 +74,6 @@ async fn follower_leaves_the_backup_to_a_leader_that_goes_on() {
     let site = Site::new();
     let mut servers = three_servers(&site, NEVER_DUE).await;
     servers[0].write("k", "1").await;
-    // A new server stores nothing, and serves no read, until it knows that its cluster awaits no restore.
-    servers[1].holds("k").await;
     let before = site.list().await;
     stop(&mut servers[2]).await;
     assert_eq!(site.list().await, before);
