@@ -41,11 +41,11 @@ def resources_of(module: Values) -> list[Values]:
 class Workspace:
     """The operator's folder, with a copy of the modules where the pages expect it."""
 
-    def __init__(self, folder: Path, module: str, page: str) -> None:
+    def __init__(self, folder: Path, module: str, page: str, source: Path = ROOT / "config/opentofu") -> None:
         self.folder = folder
         self.page = page
         self.module = folder / "quorate/config/opentofu" / module
-        shutil.copytree(ROOT / "config/opentofu", self.module.parent)
+        shutil.copytree(source, self.module.parent)
         shutil.copytree(TESTS / module, self.module, dirs_exist_ok=True)
         outside("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / "operator")
 
@@ -55,14 +55,16 @@ class Workspace:
         passed = re.search(r"Success! [1-9]\d* passed", printed)
         check(f"tofu test: {passed and passed[0]}", passed, printed)
 
-    def apply(self, variables: Mapping[str, object]) -> Plan:
-        """Applies the page's example with the page's service, and these variables in place of its own."""
+    def example(self, variables: Mapping[str, object]) -> str:
+        """The page's example with the page's service, and these variables in place of its own."""
         example = block(self.page, 'module "quorate"')
         for name, value in variables.items():
             example = re.sub(rf"^  {name} +=.*\n", "", example, flags=re.MULTILINE)
             example = example.replace("  source ", f"  {name} = {json.dumps(value)}\n  source ")
-        example = example.replace("  source ", block("opentofu.md", "client_settings") + "  source ")
-        (self.folder / "main.tf").write_text(example)
+        return example.replace("  source ", block("opentofu.md", "client_settings") + "  source ")
+
+    def apply(self, variables: Mapping[str, object]) -> Plan:
+        (self.folder / "main.tf").write_text(self.example(variables))
 
         mocks = (self.module / "module.tftest.hcl").read_text().split("\nvariables {")[0]
         mocks = mocks.replace("target = ", "target = module.quorate.")

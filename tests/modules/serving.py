@@ -37,9 +37,7 @@ def as_json(value: object, status: int = 200) -> Reply:
     return Reply(status, json.dumps(value), {"Content-Type": "application/json"})
 
 
-def serve(network: Network, address: str, answer: Callable[[Request], Reply], signer: Signer | None = None) -> None:
-    """Listens on port 80, or with a signer for HTTPS."""
-
+def handler(answer: Callable[[Request], Reply]) -> type[http.server.BaseHTTPRequestHandler]:
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
         disable_nagle_algorithm = True
@@ -62,15 +60,20 @@ def serve(network: Network, address: str, answer: Callable[[Request], Reply], si
             if self.command != "HEAD":
                 self.wfile.write(body)
 
-        do_HEAD = do_PUT = do_POST = do_DELETE = do_GET
+        do_HEAD = do_PUT = do_POST = do_DELETE = do_CONNECT = do_GET
 
+    return Handler
+
+
+def serve(network: Network, address: str, answer: Callable[[Request], Reply], signer: Signer | None = None) -> None:
+    """Listens on port 80, or with a signer for HTTPS."""
     if signer is None:
-        network.serve(address, 80, Handler)
+        network.serve(address, 80, handler(answer))
         return
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(signer.certificate, signer.key)
     network.add_address(address)
-    server = network.at_end.enter_context(http.server.ThreadingHTTPServer((address, 443), Handler))
+    server = network.at_end.enter_context(http.server.ThreadingHTTPServer((address, 443), handler(answer)))
     server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
     threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
     network.at_end.callback(server.shutdown)

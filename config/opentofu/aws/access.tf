@@ -79,6 +79,16 @@ resource "aws_security_group" "agent" {
   name_prefix = "${var.name}-${each.key}-"
   description = "Quorate ${each.key}s"
   vpc_id      = data.aws_subnet.given[0].vpc_id
+
+  lifecycle {
+    # With `depends_on` on the module, a plan may not know the data source, and would replace the group.
+    ignore_changes = [vpc_id]
+
+    postcondition {
+      condition     = alltrue([for subnet in data.aws_subnet.given : subnet.vpc_id == self.vpc_id])
+      error_message = "subnet_ids must all be in ${self.vpc_id}. To move the cluster, first end all machines, and then apply with -replace for both security groups."
+    }
+  }
 }
 
 resource "aws_vpc_security_group_ingress_rule" "agents" {

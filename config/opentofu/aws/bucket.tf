@@ -1,7 +1,11 @@
-# The bucket for the backups. `tofu destroy` does not delete it while it has objects.
+# The bucket for the backups.
 
 resource "aws_s3_bucket" "backups" {
   bucket_prefix = "${var.name}-backups-"
+
+  lifecycle {
+    prevent_destroy = true
+  }
 }
 
 resource "aws_s3_bucket_public_access_block" "backups" {

@@ -112,6 +112,7 @@ module "agent" {
   package                   = var.package
   datacenter                = var.datacenter
   ca_digest                 = var.ca_digest
+  server_count              = var.server_count
   server_settings           = var.server_settings
   backup_interval           = var.backup_interval
   backup_retain             = var.backup_retain
@@ -126,6 +127,10 @@ module "agent" {
 resource "aws_secretsmanager_secret" "cluster" {
   name_prefix = "${var.name}-"
   description = "Quorate's secret file. The backups cannot be opened without it."
+
+  lifecycle {
+    prevent_destroy = true
+  }
 }
 
 resource "aws_launch_template" "agent" {

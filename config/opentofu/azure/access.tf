@@ -40,10 +40,19 @@ resource "azurerm_role_assignment" "store_backups" {
   principal_type       = "ServicePrincipal"
 }
 
+# Taken straight from the data source, this would replace the assignment whenever a plan does not know it.
+resource "terraform_data" "first_operator" {
+  input = data.azurerm_client_config.current.object_id
+
+  lifecycle {
+    ignore_changes = [input]
+  }
+}
+
 resource "azurerm_role_assignment" "store_secret" {
   role_definition_name = "Key Vault Secrets Officer"
   scope                = azurerm_key_vault.cluster.id
-  principal_id         = coalesce(var.secret_officer_id, data.azurerm_client_config.current.object_id)
+  principal_id         = var.secret_officer_id == null ? terraform_data.first_operator.input : var.secret_officer_id
 }
 
 # A client enrols with a token for this application, which is of no use anywhere else.

@@ -44,6 +44,11 @@ locals {
 resource "azurerm_resource_group" "cluster" {
   name     = var.name
   location = var.location
+
+  # It holds the secret file and the backups.
+  lifecycle {
+    prevent_destroy = true
+  }
 }
 
 module "agent" {
@@ -57,6 +62,9 @@ module "agent" {
     for role, identity in local.identities :
     role => "provider=azure subscription_id=${data.azurerm_client_config.current.subscription_id} resource_group=${var.name} vm_scale_set=${var.name}-server client_id=${identity.client_id}"
   }
+
+  # The provider replaces a scale set to change this.
+  fixed = { image = var.image_id == null ? "stock Debian" : "an image_id" }
 
   # Azure proves no name of a machine, so the rule can only keep clients from the servers' names.
   rule = {
@@ -81,6 +89,7 @@ module "agent" {
   package                   = var.package
   datacenter                = var.datacenter
   ca_digest                 = var.ca_digest
+  server_count              = var.server_count
   server_settings           = var.server_settings
   backup_interval           = var.backup_interval
   backup_retain             = var.backup_retain

@@ -1,4 +1,7 @@
-# The places for the secret file and the backups. `tofu destroy` deletes both with their content.
+# The places for the secret file and the backups.
+#
+# Their names come from a data source, which a plan may not know if the module has `depends_on`. So they are
+# in ignore_changes.
 
 # The operator stores the secret file here, so that it never enters OpenTofu's state. Until then the
 # servers restart and try again.
@@ -9,6 +12,11 @@ resource "azurerm_key_vault" "cluster" {
   tenant_id                  = data.azurerm_client_config.current.tenant_id
   sku_name                   = "standard"
   rbac_authorization_enabled = true
+
+  lifecycle {
+    prevent_destroy = true
+    ignore_changes  = [name]
+  }
 }
 
 resource "azurerm_storage_account" "backups" {
@@ -32,9 +40,18 @@ resource "azurerm_storage_account" "backups" {
       days = 7
     }
   }
+
+  lifecycle {
+    prevent_destroy = true
+    ignore_changes  = [name]
+  }
 }
 
 resource "azurerm_storage_container" "backups" {
   name               = "backups"
   storage_account_id = azurerm_storage_account.backups.id
+
+  lifecycle {
+    prevent_destroy = true
+  }
 }

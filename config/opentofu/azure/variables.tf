@@ -10,7 +10,7 @@ variable "name" {
 }
 
 variable "datacenter" {
-  description = "The agents' datacenter, which is converted to lower case. Clusters that are linked need different ones."
+  description = "The agents' datacenter, which is converted to lower case. Clusters that are linked need different ones. It cannot change while servers run."
   type        = string
   default     = "dc1"
 }
@@ -43,7 +43,7 @@ variable "architecture" {
 }
 
 variable "image_id" {
-  description = "The id of an image with cloud-init, curl, Python 3 and Azure's Linux agent. The default is the newest Debian 13 when a machine is created."
+  description = "The id of an image with cloud-init, curl, Python 3 and Azure's Linux agent. The default is the newest Debian 13 when a machine is created. Setting or removing it needs server_count = 0."
   type        = string
   default     = null
 }
@@ -65,7 +65,7 @@ variable "ssh_networks" {
 }
 
 variable "secret_officer_id" {
-  description = "The object id of the user or group that may read and store the secret file. The default is whoever applies the module."
+  description = "The object id of the user or group that may read and store the secret file. The default is whoever first applies the module."
   type        = string
   default     = null
 }

@@ -65,6 +65,9 @@ resource "google_compute_firewall" "agents" {
     protocol = "udp"
     ports    = ["8301"]
   }
+
+  # That module refuses another network, at the latest during the apply.
+  depends_on = [module.agent]
 }
 
 resource "google_compute_firewall" "health_check" {

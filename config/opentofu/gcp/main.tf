@@ -51,6 +51,9 @@ module "agent" {
   backup_url     = local.backup_url
   secret_program = templatefile("${path.module}/secret.tftpl", { secret = google_secret_manager_secret.cluster.id })
 
+  # The firewall's rules would leave the running servers' network.
+  fixed = { network = data.google_compute_subnetwork.given.network }
+
   rule = {
     project         = var.project
     service_account = google_service_account.client.email
@@ -61,6 +64,7 @@ module "agent" {
   package                   = var.package
   datacenter                = var.datacenter
   ca_digest                 = var.ca_digest
+  server_count              = var.server_count
   server_settings           = var.server_settings
   backup_interval           = var.backup_interval
   backup_retain             = var.backup_retain
@@ -91,8 +95,9 @@ resource "google_compute_instance_template" "agent" {
     disk_type    = can(regex("^[a-z]+[4-9]", each.value.type)) ? "hyperdisk-balanced" : "pd-balanced"
   }
 
+  # With `depends_on` on the module, a plan may not know the data source, and would replace the template.
   network_interface {
-    subnetwork = data.google_compute_subnetwork.given.self_link
+    subnetwork = var.subnet_id
   }
 
   # With this scope, only the account's roles limit the machine. The default scopes cannot store a backup.

@@ -14,9 +14,15 @@ resource "google_secret_manager_secret" "cluster" {
   replication {
     auto {}
   }
+
+  # Unlike prevent_destroy, this still holds after the module's block is removed.
+  deletion_protection = true
+
+  lifecycle {
+    prevent_destroy = true
+  }
 }
 
-# `tofu destroy` does not delete the bucket while it has objects.
 resource "google_storage_bucket" "backups" {
   project                     = var.project
   name                        = "${local.global_name}-backups"
@@ -38,5 +44,9 @@ resource "google_storage_bucket" "backups" {
     condition {
       age = 1
     }
+  }
+
+  lifecycle {
+    prevent_destroy = true
   }
 }

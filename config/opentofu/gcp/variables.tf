@@ -10,7 +10,7 @@ variable "name" {
 }
 
 variable "datacenter" {
-  description = "The agents' datacenter, which is converted to lower case. Clusters that are linked need different ones."
+  description = "The agents' datacenter, which is converted to lower case. Clusters that are linked need different ones. It cannot change while servers run."
   type        = string
   default     = "dc1"
 }

@@ -1,5 +1,5 @@
 # What the three clouds' modules share: the agents' settings, and the scripts that their machines boot with.
-# It creates nothing. It lies here because a copy of the folder `aws` alone has to keep working.
+# It creates nothing in a cloud. It lies here because a copy of the folder `aws` alone has to keep working.
 
 terraform {
   required_version = ">= 1.8"
@@ -8,6 +8,9 @@ terraform {
 locals {
   # The agent converts the name too, and stores its backups under the result.
   datacenter = lower(var.datacenter)
+
+  # Servers of another datacenter do not join the old ones, and could replace them with an empty cluster.
+  fixed = merge(var.fixed, { datacenter = local.datacenter })
 
   # A machine opens this port once its agent has been ready. See open-ready-port.tftpl.
   ready_port = 8310
@@ -54,9 +57,31 @@ locals {
   }
 }
 
+# Remembers the values that the running servers began with. It takes new ones only while no server is wanted,
+# and in the plan that starts the next servers.
+resource "terraform_data" "fixed" {
+  input            = local.fixed
+  triggers_replace = var.server_count == 0 ? local.fixed : null
+
+  lifecycle {
+    ignore_changes = [input]
+
+    postcondition {
+      condition = alltrue([for name, value in local.fixed : lookup(self.input, name, value) == value])
+      error_message = join(" ", concat(
+        [for name, value in local.fixed : "The ${name} would change from ${self.input[name]} to ${value}." if lookup(self.input, name, value) != value],
+        ["That would end all servers at once. Undo it, or first apply server_count = 0 and wait until the servers are gone."],
+      ))
+    }
+  }
+}
+
 output "scripts" {
   description = "The boot scripts of the roles `server` and `client`."
   value       = local.scripts
+
+  # If a fixed value is unknown in the plan, the apply has to check it before it changes a group.
+  depends_on = [terraform_data.fixed]
 
   precondition {
     condition     = var.package != null || var.has_own_image

@@ -37,6 +37,12 @@ variable "start" {
   default     = null
 }
 
+variable "fixed" {
+  description = "What cannot change while servers run, by its name in the error message."
+  type        = map(string)
+  default     = {}
+}
+
 variable "has_own_image" {
   description = "Whether the operator has named an image."
   type        = bool
@@ -64,6 +70,7 @@ variable "ca_digest" {
 
 variable "package" { type = object({ url = string, sha256 = string }) }
 variable "client_package" { type = object({ url = string, sha256 = string }) }
+variable "server_count" { type = number }
 variable "server_settings" { type = string }
 variable "backup_interval" { type = string }
 variable "backup_retain" { type = number }

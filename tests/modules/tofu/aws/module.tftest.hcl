@@ -6,6 +6,7 @@ mock_provider "aws" {
   mock_data "aws_region" { defaults = { region = "eu-west-1" } }
   mock_data "aws_ami_ids" { defaults = { ids = ["ami-0newest", "ami-0older"] } }
   mock_data "aws_ami" { defaults = { architecture = "x86_64", root_device_name = "/dev/xvda" } }
+  mock_data "aws_subnet" { defaults = { vpc_id = "vpc-0main" } }
   mock_resource "aws_launch_template" { defaults = { id = "lt-0123456789abcdef0", latest_version = 1 } }
   mock_resource "aws_s3_bucket" { defaults = { bucket = "quorate-backups-1", arn = "arn:aws:s3:::quorate-backups-1" } }
 

@@ -3,6 +3,13 @@
 mock_provider "google" {
   mock_resource "google_secret_manager_secret" { defaults = { id = "projects/shop-prod/secrets/quorate-cluster" } }
   mock_resource "google_project_iam_custom_role" { defaults = { name = "projects/shop-prod/roles/quorate_find_servers" } }
+
+  mock_data "google_compute_subnetwork" {
+    defaults = {
+      network   = "https://www.googleapis.com/compute/v1/projects/shop-prod/global/networks/main"
+      self_link = "https://www.googleapis.com/compute/v1/projects/shop-prod/regions/europe-west4/subnetworks/agents"
+    }
+  }
 }
 
 override_resource {
@@ -44,6 +51,11 @@ run "stock_debian_installs_the_package" {
   assert {
     condition     = google_compute_firewall.health_check.project == "shop-network"
     error_message = "In a Shared VPC, the firewall's rules belong to the network's project."
+  }
+
+  assert {
+    condition     = google_secret_manager_secret.cluster.deletion_protection
+    error_message = "Removing the module's block would delete the secret file."
   }
 }
 
