@@ -142,6 +142,9 @@ ui:
     pathType: Prefix
     # Such as [{host: quorate.example.com}]. An entry's `paths` are ["/"] by default; the page needs /ui and /v1.
     hosts: []
-    # Such as [{hosts: [quorate.example.com], secretName: quorate-tls}]. Without it, tokens travel in plain text.
+    # Such as [{hosts: [quorate.example.com], secretName: quorate-tls}]. The Ingress needs this or the next value.
     tls: []
+    # Accepts an Ingress without `tls`. Tokens then travel in plain text, unless something else adds TLS,
+    # such as a load balancer that an annotation gives a certificate.
+    allowPlainHTTP: false
     annotations: null

@@ -18,7 +18,7 @@ CLIENTS = f"client: {{enabled: true, caDigest: 'sha256:{'0' * 64}'}}"
 NO_SECRET_FILE = "global: {secretFile: {secretKey: ''}}"
 ENFORCED = "server: {enforceACLs: true}"
 NODE_PORT = ENFORCED + "\nui: {service: {type: NodePort}}"
-INGRESS = ENFORCED + "\nui: {ingress: {enabled: true, hosts: [{host: a.example.com}]}}"
+INGRESS = ENFORCED + "\nui: {ingress: {enabled: true, hosts: [{host: a.example.com}], tls: [{hosts: [a.example.com]}]}}"
 
 
 def run(*command: str | Path, text: str = "") -> str:
@@ -178,6 +178,20 @@ class OpenApi(Case):
         self.assert_refused("needs a secret file", NO_SECRET_FILE, self.DENY, NODE_PORT)
         self.assert_refused("may not have ports", "dns: {additionalSpec: 'ports: [{port: 8500}]'}")
         self.assert_refused("may not have ports", ENFORCED, "ui: {service: {additionalSpec: {selector: {a: b}}}}")
+
+    def test_ingress_needs_tls_or_a_refusal_of_it(self) -> None:
+        for values in ("tls: []", "tls: null", "tls: [], allowPlainHTTP: false"):
+            self.assert_refused("tokens in plain text", INGRESS, f"ui: {{ingress: {{{values}}}}}")
+        self.assert_refused("allowPlainHTTP.*want boolean", INGRESS, "ui: {ingress: {tls: [], allowPlainHTTP: 'false'}}")
+        release = render(INGRESS, "ui: {ingress: {tls: [], allowPlainHTTP: true}}")
+        self.assertNotIn("tls", release.objects()["Ingress/quorate-ui"]["spec"])
+        self.assertNotIn("WARNING", release.notes)
+
+    def test_notes_name_a_host_without_tls(self) -> None:
+        for tls in ("[{hosts: [b.example.com]}]", "[{hosts: ['*.com']}]"):
+            self.assertIn("does not cover a.example.com", render(INGRESS, f"ui: {{ingress: {{tls: {tls}}}}}").notes)
+        for tls in ("[{hosts: ['*.example.com']}]", "[{secretName: all}]", "[{hosts: [a.example.com]}, {hosts: [b.example.com]}]"):
+            self.assertNotIn("WARNING", render(INGRESS, f"ui: {{ingress: {{tls: {tls}}}}}").notes)
 
     def test_way_in_selects_only_pods_that_deny(self) -> None:
         release = render("server: {extraConfig: {acl: {default_policy: allow}}}", NODE_PORT)

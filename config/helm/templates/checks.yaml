@@ -60,6 +60,9 @@
   {{- if and $ingress.enabled (not $ingress.hosts) }}
     {{- fail "ui.ingress needs hosts, such as [{host: quorate.example.com}]" }}
   {{- end }}
+  {{- if and $ingress.enabled (not $ingress.tls) (not $ingress.allowPlainHTTP) }}
+    {{- fail "ui.ingress would carry tokens in plain text; set ui.ingress.tls, or set ui.ingress.allowPlainHTTP to true if TLS ends elsewhere" }}
+  {{- end }}
 {{- else if and .Values.ui.enabled $ingress.enabled }}
   {{- fail "ui.ingress needs the Service that ui.service.enabled turns off" }}
 {{- end }}
