@@ -68,6 +68,8 @@ CASES = {
     "depends_on": Case({}, waits=True),
     "name": Case({"name": "other"}, refusal=KEPT),
     "datacenter": Case({"datacenter": "dc2"}, refusal="from dc1 to dc2"),
+    # This replacement gives the state that `stopped` describes.
+    "no_servers": Case({"server_count": 0}, frozenset([FIXED])),
     "datacenter_after_the_servers": Case({"datacenter": "dc2"}, frozenset([FIXED]), was_stopped=True),
 }
 
@@ -104,11 +106,19 @@ CLOUDS = {
                     "client_instance_type": "Standard_D2ps_v5",
                     "client_backend_pool_ids": [f"{GROUP}/Microsoft.Network/loadBalancers/web/backendAddressPools/web"],
                     "ssh_public_key": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43,
+                    "zones": ["2", "3", "4"],
+                    "server_disk_gib": 512,
                     "ssh_networks": ["10.1.0.0/24"],
                 }
             ),
+            # The plan does not know the id, as with an application of the same configuration.
+            "application": Case(
+                {"application": {"client_id": "${terraform_data.pending.id}"}},
+                frozenset(f"azuread_{kind}.cluster[0]" for kind in ("application_registration", "application_identifier_uri", "service_principal")),
+            ),
             "location": Case({"location": "northeurope"}, refusal=KEPT),
             "image": Case({"image_id": IMAGE}, refusal="from stock Debian to an image_id"),
+            # azurerm 4.81 plans an update of the sets instead.
             "image_after_the_servers": Case(
                 {"image_id": IMAGE},
                 frozenset([FIXED, *(f"module.{role}.{kind}" for role in ("server", "client") for kind in (SET, "azurerm_monitor_autoscale_setting.size[0]"))]),

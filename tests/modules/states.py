@@ -99,6 +99,7 @@ class Planner:
         module = self.workspace.module
         shutil.rmtree(module.parent)
         shutil.copytree(ROOT / "config/opentofu", module.parent)
+        # The other overrides would turn off what is under test.
         for file in (TESTS / module.name).glob("versions_override.tf"):
             shutil.copy(file, module)
 

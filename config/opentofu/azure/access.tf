@@ -2,6 +2,7 @@
 
 locals {
   identities = { server = azurerm_user_assigned_identity.server, client = azurerm_user_assigned_identity.client }
+  audience   = var.application == null ? azuread_application_identifier_uri.cluster[0].identifier_uri : "api://${lower(var.application.client_id)}"
 }
 
 resource "azurerm_user_assigned_identity" "server" {
@@ -57,17 +58,23 @@ resource "azurerm_role_assignment" "store_secret" {
 
 # A client enrols with a token for this application, which is of no use anywhere else.
 resource "azuread_application_registration" "cluster" {
+  count = var.application == null ? 1 : 0
+
   display_name = "Quorate cluster ${var.name}"
 }
 
 resource "azuread_application_identifier_uri" "cluster" {
-  application_id = azuread_application_registration.cluster.id
-  identifier_uri = "api://${azuread_application_registration.cluster.client_id}"
+  count = var.application == null ? 1 : 0
+
+  application_id = azuread_application_registration.cluster[0].id
+  identifier_uri = "api://${azuread_application_registration.cluster[0].client_id}"
 }
 
 # Without it, Entra ID issues no token for the application.
 resource "azuread_service_principal" "cluster" {
-  client_id = azuread_application_registration.cluster.client_id
+  count = var.application == null ? 1 : 0
+
+  client_id = azuread_application_registration.cluster[0].client_id
 }
 
 resource "azurerm_application_security_group" "agents" {

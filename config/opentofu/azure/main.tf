@@ -5,9 +5,10 @@ terraform {
   required_version = ">= 1.8"
 
   required_providers {
+    # Older versions use an API of Key Vault that Azure retires on 27 February 2027.
     azurerm = {
       source  = "hashicorp/azurerm"
-      version = "~> 4.74"
+      version = "~> 4.81"
     }
     azuread = {
       source  = "hashicorp/azuread"
@@ -36,8 +37,16 @@ locals {
     application_security_group_id = azurerm_application_security_group.agents.id
     stock_sku                     = local.is_arm ? "13-arm64" : "13-gen2"
     ssh_public_key                = var.ssh_public_key
-    disk_gib                      = var.disk_gib
+    zones                         = var.zones
     ready_port                    = module.agent.ready_port
+  }
+}
+
+# It only warns, because some regions offer a size in no more than two zones.
+check "three_zones" {
+  assert {
+    condition     = length(var.zones) >= 3
+    error_message = "With two zones, the loss of one can stop the cluster."
   }
 }
 
@@ -63,7 +72,7 @@ module "agent" {
     role => "provider=azure subscription_id=${data.azurerm_client_config.current.subscription_id} resource_group=${var.name} vm_scale_set=${var.name}-server client_id=${identity.client_id}"
   }
 
-  # The provider replaces a scale set to change this.
+  # Changing this can take a new scale set.
   fixed = { image = var.image_id == null ? "stock Debian" : "an image_id" }
 
   # Azure proves no name of a machine, so the rule can only keep clients from the servers' names.
@@ -71,12 +80,12 @@ module "agent" {
     tenant       = data.azurerm_client_config.current.tenant_id
     subscription = data.azurerm_client_config.current.subscription_id
     object_id    = azurerm_user_assigned_identity.client.principal_id
-    audience     = azuread_application_identifier_uri.cluster.identifier_uri
+    audience     = local.audience
     name_prefix  = "${var.name}-client"
   }
 
   proof = {
-    audience        = azuread_application_identifier_uri.cluster.identifier_uri
+    audience        = local.audience
     azure_client_id = azurerm_user_assigned_identity.client.client_id
   }
 
@@ -107,6 +116,7 @@ module "server" {
   size              = var.server_count
   instance_type     = coalesce(var.server_instance_type, local.is_arm ? "Standard_D2ps_v5" : "Standard_D2s_v5")
   image_id          = var.image_id
+  disk_gib          = coalesce(var.server_disk_gib, max(var.disk_gib, 128))
   script            = module.agent.scripts.server
   identity_id       = azurerm_user_assigned_identity.server.id
   security_group_id = azurerm_network_security_group.agent["server"].id
@@ -130,6 +140,7 @@ module "client" {
   size              = var.client_count
   instance_type     = coalesce(var.client_instance_type, local.is_arm ? "Standard_B2pls_v2" : "Standard_B2ls_v2")
   image_id          = var.client_image_id == null ? var.image_id : var.client_image_id
+  disk_gib          = var.disk_gib
   script            = module.agent.scripts.client
   identity_id       = azurerm_user_assigned_identity.client.id
   security_group_id = azurerm_network_security_group.agent["client"].id

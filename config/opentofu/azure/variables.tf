@@ -16,8 +16,32 @@ variable "datacenter" {
 }
 
 variable "location" {
-  description = "The region of the subnet. It must have three availability zones."
+  description = "The region of the subnet. It must have availability zones."
   type        = string
+}
+
+variable "zones" {
+  description = "The zones that offer the VM sizes to your subscription. A later change has no effect."
+  type        = set(string)
+  default     = ["1", "2", "3"]
+  nullable    = false
+
+  validation {
+    condition     = length(var.zones) >= 2
+    error_message = "Name three zones, or two if no third offers the VM sizes."
+  }
+}
+
+# An object, so that a plan can tell it from null before it knows the id.
+variable "application" {
+  description = "An application in Entra ID that only this cluster uses, with the identifier URI api://CLIENT_ID and a service principal. By default, the module registers one."
+  type        = object({ client_id = string })
+  default     = null
+
+  validation {
+    condition     = var.application == null ? true : can(regex("^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$", var.application.client_id))
+    error_message = "Give the application's client id, which `az ad app show` calls appId, without api://."
+  }
 }
 
 variable "subnet_id" {
@@ -93,8 +117,14 @@ variable "server_settings" {
   default     = ""
 }
 
+variable "server_disk_gib" {
+  description = "The size of a server's system disk, which also sets its speed: 120 IOPS at 32 GiB, 500 at 128, and 2,300 at 512. The default is 128, or disk_gib if that is more."
+  type        = number
+  default     = null
+}
+
 variable "disk_gib" {
-  description = "The size of each machine's encrypted system disk, at least that of the image."
+  description = "The size of a client's encrypted system disk, at least that of the image."
   type        = number
   default     = 32
 }

@@ -70,7 +70,7 @@ resource "terraform_data" "fixed" {
       condition = alltrue([for name, value in local.fixed : lookup(self.input, name, value) == value])
       error_message = join(" ", concat(
         [for name, value in local.fixed : "The ${name} would change from ${self.input[name]} to ${value}." if lookup(self.input, name, value) != value],
-        ["That would end all servers at once. Undo it, or first apply server_count = 0 and wait until the servers are gone."],
+        ["That could end all servers at once. Undo it, or first apply server_count = 0 and wait until the servers are gone."],
       ))
     }
   }

@@ -13,7 +13,7 @@ resource "azurerm_linux_virtual_machine_scale_set" "agent" {
   location            = var.common.location
   sku                 = var.instance_type
   instances           = coalesce(var.size, 0)
-  zones               = ["1", "2", "3"]
+  zones               = var.common.zones
   admin_username      = "azureuser"
   source_image_id     = var.image_id
   custom_data         = base64encode(var.script)
@@ -51,7 +51,7 @@ resource "azurerm_linux_virtual_machine_scale_set" "agent" {
   # With a write cache, a host's crash could lose what Raft has stored.
   os_disk {
     caching              = "ReadOnly"
-    disk_size_gb         = var.common.disk_gib
+    disk_size_gb         = var.disk_gib
     storage_account_type = "Premium_LRS"
   }
 
@@ -122,8 +122,8 @@ resource "azurerm_linux_virtual_machine_scale_set" "agent" {
   }
 
   lifecycle {
-    # The autoscale setting keeps the size.
-    ignore_changes = [instances, rolling_upgrade_policy]
+    # The autoscale setting keeps the size. Dropping a zone would replace the set, and end all its machines at once.
+    ignore_changes = [instances, rolling_upgrade_policy, zones]
   }
 }
 
@@ -154,6 +154,8 @@ output "set" {
     name           = azurerm_linux_virtual_machine_scale_set.agent.name
     instance_type  = azurerm_linux_virtual_machine_scale_set.agent.sku
     stock_sku      = one(azurerm_linux_virtual_machine_scale_set.agent.source_image_reference[*].sku)
+    zones          = azurerm_linux_virtual_machine_scale_set.agent.zones
+    disk_gib       = azurerm_linux_virtual_machine_scale_set.agent.os_disk[0].disk_size_gb
     overprovisions = azurerm_linux_virtual_machine_scale_set.agent.overprovision
     keeps_size     = length(azurerm_monitor_autoscale_setting.size) > 0
   }

@@ -1,6 +1,7 @@
 variable "name" { type = string }
 variable "is_server" { type = bool }
 variable "instance_type" { type = string }
+variable "disk_gib" { type = number }
 variable "script" { type = string }
 variable "identity_id" { type = string }
 variable "security_group_id" { type = string }
@@ -28,7 +29,7 @@ variable "common" {
     application_security_group_id = string
     stock_sku                     = string
     ssh_public_key                = string
-    disk_gib                      = number
+    zones                         = set(string)
     ready_port                    = number
   })
 }

@@ -73,7 +73,38 @@ variables {
   ssh_networks   = ["10.0.0.0/24"]
 }
 
+# These two come first, because the zones of existing sets do not change.
+run "one_zone_is_refused" {
+  command = plan
+
+  variables {
+    zones = ["1"]
+  }
+
+  expect_failures = [var.zones]
+}
+
+run "two_zones_are_taken_with_a_warning" {
+  command = plan
+
+  variables {
+    zones = ["1", "3"]
+  }
+
+  assert {
+    condition     = module.server.set.zones == toset(["1", "3"]) && module.client.set.zones == toset(["1", "3"])
+    error_message = "The sets are in other zones."
+  }
+
+  expect_failures = [check.three_zones]
+}
+
 run "stock_debian_installs_the_package" {
+  assert {
+    condition     = module.server.set.disk_gib == 128 && module.client.set.disk_gib == 32
+    error_message = "The servers' disk is too slow, or the clients pay for it too."
+  }
+
   assert {
     condition     = module.server.set.stock_sku == "13-gen2"
     error_message = "The servers do not start Debian."
@@ -118,4 +149,52 @@ run "clients_can_have_their_own_image_and_autoscaler" {
     condition     = module.server.set.keeps_size && !module.client.set.keeps_size
     error_message = "A scale set can have only one autoscale setting."
   }
+}
+
+run "large_disks_of_servers_do_not_shrink" {
+  variables {
+    disk_gib = 256
+  }
+
+  assert {
+    condition     = module.server.set.disk_gib == 256
+    error_message = "The servers' disk is smaller than disk_gib."
+  }
+}
+
+run "servers_can_keep_a_small_disk" {
+  variables {
+    server_disk_gib = 32
+  }
+
+  assert {
+    condition     = module.server.set.disk_gib == 32
+    error_message = "server_disk_gib has no effect."
+  }
+}
+
+run "existing_application_is_the_audience" {
+  variables {
+    application = { client_id = "0B9E4C52-7A31-4F68-8D20-5C1E9A7B3F46" }
+  }
+
+  assert {
+    condition     = length(azuread_application_registration.cluster) + length(azuread_application_identifier_uri.cluster) + length(azuread_service_principal.cluster) == 0
+    error_message = "The module still writes to Entra ID."
+  }
+
+  assert {
+    condition     = alltrue([for script in module.agent.scripts : strcontains(script, "audience = \"api://0b9e4c52-7a31-4f68-8d20-5c1e9a7b3f46\"")])
+    error_message = "The servers and the clients do not both name the application."
+  }
+}
+
+run "uri_of_an_application_is_refused" {
+  command = plan
+
+  variables {
+    application = { client_id = "api://0b9e4c52-7a31-4f68-8d20-5c1e9a7b3f46" }
+  }
+
+  expect_failures = [var.application]
 }
