@@ -17,7 +17,7 @@ mkdir -p "$home" && cd "$home"
 [[ -f go.mod ]] || go mod init api-suite >/dev/null 2>&1
 if [[ ! -d "api-$API" ]]; then
     rm -rf "api-$API.new"
-    cp -r "$(download "github.com/hashicorp/consul/api@$API")" "api-$API.new" && chmod -R u+w "api-$API.new"
+    cp -R "$(download "github.com/hashicorp/consul/api@$API")" "api-$API.new" && chmod -R u+w "api-$API.new"
     cd "api-$API.new"
     for module in $(sed -n 's/^\t\?\(replace \)\?\(github[^ ]*\) => \..*/\2/p' go.mod); do go mod edit -dropreplace="$module"; done
     GOFLAGS=-mod=mod go mod tidy >/dev/null 2>"$home/tidy.log"

@@ -37,7 +37,7 @@ logs_equal() {
     [ "$a" != 0 ] && [ "$a" = "$b" ] && [ "$b" = "$c" ]
 }
 one_leads() { [ "$(grep -l 'cluster leadership acquired' "$dir"/s?.log | wc -l)" -ge 1 ]; }
-in_catalog() { ask 1 /v1/catalog/nodes | grep -q "\"$1\""; }
+in_catalog() { grep -q "\"$1\"" < <(ask 1 /v1/catalog/nodes); }
 
 walk() {
     start c0 5 -retry-join "$net.2"

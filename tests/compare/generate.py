@@ -3,12 +3,10 @@
 import base64
 import copy
 import random
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from cluster import AGENTS, Json, Request
-
-T = TypeVar("T")
 
 KEYS = ["app", "app/", "app/a", "app/b", "app/secret/x", "app/secret/y", "apple", "lock", "ops/a"]
 PREFIXES = ["", "ap", "app", "app/", "app/secret/", "ops/", "none/"]
@@ -48,10 +46,10 @@ HEALTH_FIELDS = ["Node.Node", "Node.Meta.env", "Service.Tags", "Service.Port", "
 
 
 class Generator(random.Random):
-    def pick(self, *options: T) -> T:
+    def pick[T](self, *options: T) -> T:
         return self.choice(options)
 
-    def rarely(self, usual: T, *others: Any) -> T:
+    def rarely[T](self, usual: T, *others: Any) -> T:
         return self.choice(others) if self.random() < 0.08 else usual
 
     def some(self, **fields: Json) -> dict[str, Json]:

@@ -12,7 +12,6 @@ The test needs root, cgroup2, `ip` and mmdebstrap.
 """
 
 import contextlib
-import ctypes
 import http.server
 import ipaddress
 import os
@@ -26,24 +25,21 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self, TypeVar
+from typing import Self
 
 HERE = Path(__file__).resolve().parent
 # The user ID of the machines' root outside. It is far above those of real users.
 OWNER = 500_000
 # In seconds. Only a failing run waits this long.
 PATIENCE = 180
-CLONE_NEWNET = 0x4000_0000
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8"}
-
-T = TypeVar("T")
 
 
 class Failed(Exception):
     """A command or an expectation has failed."""
 
 
-def until(what: str, probe: Callable[[], T | None], patience: float = PATIENCE, pause: float = 0.25) -> T:
+def until[T](what: str, probe: Callable[[], T | None], patience: float = PATIENCE, pause: float = 0.25) -> T:
     """Waits until the probe returns something true without failing, and returns that."""
     deadline = time.monotonic() + patience
     last = ""
@@ -63,11 +59,6 @@ def outside(*command: str | Path) -> str:
     if ended.returncode != 0:
         raise Failed(f"{shlex.join(map(str, command))}\n{ended.stdout}{ended.stderr}")
     return ended.stdout.strip()
-
-
-def libc(function: str, *arguments: int) -> None:
-    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments) != 0:
-        raise OSError(ctypes.get_errno(), f"{function}: {os.strerror(ctypes.get_errno())}")
 
 
 @dataclass(frozen=True)
@@ -104,7 +95,7 @@ class Result:
 class Host:
     """One machine. Its default route leads to the test, over the first card."""
 
-    def __init__(self, network: "Network", name: str, cards: Sequence[Card]) -> None:
+    def __init__(self, network: Network, name: str, cards: Sequence[Card]) -> None:
         self.network = network
         self.name = name
         self.cards = list(cards)
@@ -149,7 +140,7 @@ class Host:
     def read(self, path: str) -> bytes:
         return subprocess.run(self.command(f"cat {shlex.quote(path)}"), stdout=subprocess.PIPE, check=True).stdout
 
-    def copy_to(self, other: "Host", *paths: str) -> None:
+    def copy_to(self, other: Host, *paths: str) -> None:
         """Copies files to the same paths on another machine, where only root can read them."""
         for path in paths:
             other.write(path, self.read(path), 0o600)
@@ -291,8 +282,8 @@ class Network:
             at_end.callback(self.cgroup.rmdir)
             self.users = f"/proc/{os.getpid()}/fd/{new_user_namespace(at_end)}"
             before = at_end.enter_context(open("/proc/thread-self/ns/net", "rb"))
-            libc("unshare", CLONE_NEWNET)
-            at_end.callback(libc, "setns", before.fileno(), CLONE_NEWNET)
+            os.unshare(os.CLONE_NEWNET)
+            at_end.callback(os.setns, before, os.CLONE_NEWNET)
             outside("ip", "link", "set", "lo", "up")
             # A new namespace inherits this setting, and would then route between the subnets.
             Path("/proc/sys/net/ipv4/ip_forward").write_text("0")

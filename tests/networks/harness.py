@@ -5,7 +5,6 @@ all of it when that process ends. That process is the set-up's switch, router, n
 """
 
 import argparse
-import ctypes
 import json
 import os
 import shutil
@@ -70,16 +69,10 @@ def nft(hook: str, rules: Sequence[str], enter: Sequence[str] = ()) -> None:
     output(*enter, "nft", f"table {family} rules {{ {chain}; }}")
 
 
-def set_namespace(descriptor: int) -> None:
-    # os.setns needs Python 3.12.
-    if ctypes.CDLL(None, use_errno=True).setns(descriptor, 0):
-        raise OSError(ctypes.get_errno(), "setns failed")
-
-
 class Host:
     """A machine with its own interfaces, host name, hosts file and resolv.conf."""
 
-    def __init__(self, net: "Network", number: int) -> None:
+    def __init__(self, net: Network, number: int) -> None:
         self.net, self.number, self.name = net, number, f"n{number}"
         self.v4, self.v6 = f"10.0.0.{number}", f"2001:db8::{number}"
         self.etc = net.folder / f"etc-{self.name}"
@@ -121,19 +114,19 @@ class Host:
     def inside(self) -> Iterator[None]:
         """Lets this thread open its sockets on the machine, which is cheaper than a process for each poll."""
         with open("/proc/thread-self/ns/net") as home, open(f"/proc/{self.holder.pid}/ns/net") as there:
-            set_namespace(there.fileno())
+            os.setns(there)
             try:
                 yield
             finally:
-                set_namespace(home.fileno())
+                os.setns(home)
 
-    def agent(self, *flags: str, hcl: str = "", token: str = "", **settings: Any) -> "Agent":
+    def agent(self, *flags: str, hcl: str = "", token: str = "", **settings: Any) -> Agent:
         """Starts an agent. `token` is for the test's own requests."""
         agent = Agent(self, flags, hcl, token, settings)
         self.net.agents.append(agent)
         return agent
 
-    def server(self, *join: str, **settings: Any) -> "Agent":
+    def server(self, *join: str, **settings: Any) -> Agent:
         """Starts a server, by default one of three."""
         defaults: dict[str, Any] = {"server": True, "bootstrap_expect": 3, "retry_join": join}
         return self.agent(**(defaults | settings))

@@ -35,7 +35,7 @@ class Loopback(Machine):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(self.localise(text))
 
-    def copy(self, path: str, other: "Loopback", folder: str) -> None:
+    def copy(self, path: str, other: Loopback, folder: str) -> None:
         shutil.copy(self.root / path, other.root / folder)
 
     def run(self, script: str) -> str:

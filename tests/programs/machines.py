@@ -8,7 +8,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from hosts import Failed, until
 from pages import BEGAN, block, check
@@ -113,14 +113,11 @@ class Machine(abc.ABC):
         return self.run(commands).split("SecretID:")[1].split()[0]
 
 
-M = TypeVar("M", bound=Machine)
-
-
 def settings(text: str, token: str) -> str:
     return block("programs.md", text).replace("TOKEN", token)
 
 
-def leader_of(servers: Sequence[M]) -> M:
+def leader_of[M: Machine](servers: Sequence[M]) -> M:
     address = until("there is a leader", lambda: servers[0].api("status/leader"))
     return next(server for server in servers if address == f"{server.address}:8300")
 
