@@ -12,13 +12,8 @@
 //! | `released` | the program of an earlier release |
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
     clippy::string_slice,
-    clippy::print_stdout,
-    reason = "a test panics after an unexpected result, and prints numbers"
+    reason = "a test panics after an unexpected result"
 )]
 
 mod agents;

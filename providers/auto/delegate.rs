@@ -28,7 +28,7 @@ pub(super) fn query(
         Cloud::Ecs => "aws",
         _ => cloud.word(),
     };
-    let provider = Some(("provider", name.to_owned())).filter(|_| !pairs.iter().any(has_name));
+    let provider = (!pairs.iter().any(has_name)).then(|| ("provider", name.to_owned()));
     let given = ADDRESS_KEYS.iter().filter_map(|key| {
         let value = lookup.query.value(key.name)?;
         Some((key.name, value.to_owned()))

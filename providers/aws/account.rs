@@ -26,7 +26,7 @@ const TIMEOUT_DIVISOR: u32 = 3;
 
 /// Pins the AWS SDK's default behaviour to the version that this code was written for.
 fn behavior() -> BehaviorVersion {
-    BehaviorVersion::v2026_01_12()
+    BehaviorVersion::v2026_12_14()
 }
 
 /// Regions and credentials for one lookup.

@@ -214,9 +214,7 @@ fn add_addresses(
     let outside = public.get(&config.id.to_ascii_lowercase());
     addresses.extend(outside.into_iter().flatten().copied().map(Address::public));
     let subnet = config.properties.subnet.as_ref();
-    let names = subnet
-        .map(|subnet| networks(&subnet.id))
-        .unwrap_or_default();
+    let names = subnet.map_or_default(|subnet| networks(&subnet.id));
     for address in addresses {
         let address = names.iter().fold(address, Address::in_network);
         let address = if is_spare { address.spare() } else { address };

@@ -268,7 +268,7 @@ async fn in_uniform_set(
     transport::pages(session, IN_SET, list, |page| {
         machines.extend(page.value.into_iter().filter_map(|one| {
             let view = one.properties.and_then(|all| all.instance_view);
-            let statuses = view.map(|view| view.statuses).unwrap_or_default();
+            let statuses = view.map_or_default(|view| view.statuses);
             known(one.resource, &one.zones, &statuses)
         }));
     })
@@ -278,7 +278,7 @@ async fn in_uniform_set(
 
 fn machine(one: models::VirtualMachine) -> Option<(String, Machine)> {
     let view = one.properties.and_then(|all| all.instance_view);
-    let statuses = view.map(|view| view.statuses).unwrap_or_default();
+    let statuses = view.map_or_default(|view| view.statuses);
     known(one.resource, &one.zones, &statuses)
 }
 

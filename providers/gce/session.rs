@@ -136,9 +136,7 @@ struct Detail {
 fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let failure: Option<Failure> = serde_json::from_slice(&reply.body).ok();
-    let reasons = failure
-        .map(|failure| failure.error.errors)
-        .unwrap_or_default();
+    let reasons = failure.map_or_default(|failure| failure.error.errors);
     let reason = reasons.first().map_or("", |detail| detail.reason.as_str());
     match (reply.status, reason) {
         (

@@ -75,7 +75,7 @@ impl Machines for Pods {
                 }
                 _ => error.with("pod", &name).with("hint", hint),
             })?;
-            let prefix = cluster.map(|cluster| cluster + "/").unwrap_or_default();
+            let prefix = cluster.map_or_default(|cluster| cluster + "/");
             place.machine = MachineId {
                 scope: format!("{prefix}{namespace}/{name}"),
                 id: pod.metadata.uid,

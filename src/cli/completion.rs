@@ -96,7 +96,7 @@ fn candidates(root: &Command, line: &str) -> Vec<String> {
             .filter(|word| word.starts_with('-'));
         let flag = flag.map(|word| word.trim_start_matches('-'));
         let arg = flags.find(|arg| arg.get_long() == flag && !arg.is_require_equals_set());
-        let values = arg.map(Arg::get_possible_values).unwrap_or_default();
+        let values = arg.map_or_default(Arg::get_possible_values);
         values
             .iter()
             .map(|value| value.get_name().to_owned())

@@ -76,7 +76,7 @@ async fn seen_stages(client: &Client) -> Vec<String> {
     let response = client.get("/v1/agent/why", "", &[]).await;
     let why: Option<WhyJson> = response.and_then(|got| got.json()).ok();
     let line = why.filter(|why| why.code == Reason::Leaving.code());
-    let line = line.map(|why| why.line).unwrap_or_default();
+    let line = line.map_or_default(|why| why.line);
     let (_, stages) = line.split_once(": ").unwrap_or_default();
     stages
         .split(" > ")

@@ -426,6 +426,6 @@ pub(super) fn grants(item: &Value, missing: &BTreeSet<String>) -> String {
 pub(super) fn cell(value: Option<&Value>) -> String {
     match value {
         Some(Value::String(text)) => text.clone(),
-        other => other.map(Value::to_string).unwrap_or_default(),
+        other => other.map_or_default(Value::to_string),
     }
 }

@@ -1,8 +1,6 @@
 //! Converts nested configuration blocks, such as service definitions, to generic values. Other
 //! modules validate their contents.
 
-use std::collections::btree_map::Entry as Place;
-
 use figment::value::{Dict, Value};
 
 use super::syntax::{Entry, Tree};
@@ -55,11 +53,10 @@ fn block(entries: Vec<Entry>) -> Dict {
             }
             (_, found) => found,
         };
-        match dict.entry(key) {
-            Place::Vacant(free) => {
-                free.insert(found);
-            }
-            Place::Occupied(mut taken) => merge(taken.get_mut(), found),
+        if let Some(first) = dict.get_mut(&key) {
+            merge(first, found);
+        } else {
+            dict.insert(key, found);
         }
     }
     dict

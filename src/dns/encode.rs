@@ -131,7 +131,7 @@ fn encode(
     message.emit(&mut encoder)?;
     // The encoder drops records that don't fit, and sets the TC (truncated) bit if it dropped any.
     let is_whole = bytes.get(2).is_some_and(|flags| flags & IS_TRUNCATED == 0);
-    Ok(Some(bytes).filter(|_| is_whole))
+    Ok(is_whole.then_some(bytes))
 }
 
 /// Removes the additional records that no remaining answer record refers to.
@@ -260,7 +260,7 @@ mod tests {
 
     #[test]
     fn single_oversized_answer_is_sent() {
-        let text = hickory_proto::rr::rdata::TXT::from_bytes(vec![&[b'x'; 255]; 3]);
+        let text = hickory_proto::rr::rdata::TXT::try_new([[b'x'; 255]; 3].into_iter()).unwrap();
         let record = Record::from_rdata(name("s1.node.consul."), 0, RData::TXT(text));
         let limits = Limits::new(Transport::Udp, None, &settings(""));
         let (length, message) =

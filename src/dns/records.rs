@@ -210,7 +210,7 @@ fn targets<'a>(instances: impl Iterator<Item = &'a Instance>, question: &Questio
         let (target, address) = match Endpoint::of(instance, question) {
             Endpoint::Host(host) => (host_name(host), None),
             Endpoint::Address(address) => {
-                let by_node = Some(node).filter(|_| service.address.is_empty());
+                let by_node = service.address.is_empty().then_some(node);
                 let by_node = by_node.and_then(|node| question.zone.node(node));
                 let name = by_node.or_else(|| question.zone.address(address));
                 (name, Some(address))
@@ -278,13 +278,15 @@ pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
 
 /// One TXT record for each metadata entry of a node.
 fn metadata(node: &NodeInfo, owner: &Name, ttl: u32) -> impl Iterator<Item = Record> {
-    node.meta.iter().map(move |(name, value)| {
+    node.meta.iter().filter_map(move |(name, value)| {
         let text = text(name, value);
         let mut parts: Vec<&[u8]> = text.as_bytes().chunks(TEXT_BYTES_MAX).collect();
         if parts.is_empty() {
             parts.push(b"");
         }
-        Record::from_rdata(owner.clone(), ttl, RData::TXT(TXT::from_bytes(parts)))
+        // This fails only for a text that no DNS message could hold.
+        let text = TXT::try_new(parts.into_iter()).ok()?;
+        Some(Record::from_rdata(owner.clone(), ttl, RData::TXT(text)))
     })
 }
 

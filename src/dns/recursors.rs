@@ -139,7 +139,7 @@ impl Recursors {
         };
         let answer = self.ask(&question, Transport::Udp).await;
         let answer = answer.and_then(|answer| Message::from_vec(&answer).ok());
-        answer.map(|answer| answer.answers).unwrap_or_default()
+        answer.map_or_default(|answer| answer.answers)
     }
 }
 

@@ -8,7 +8,7 @@ use hickory_proto::rr::Name;
 /// denotes exactly one IP address.
 pub(super) fn address(name: &Name) -> Option<IpAddr> {
     let net = name.parse_arpa_name().ok()?;
-    Some(net.addr()).filter(|_| net.prefix_len() == net.max_prefix_len())
+    (net.prefix_len() == net.max_prefix_len()).then_some(net.addr())
 }
 
 /// Whether a name is below `arpa.`, the domain of reverse look-ups.

@@ -88,7 +88,7 @@ impl Disks {
         }
         let known = lock(&self.peers).get(&id).copied();
         let valid = known.filter(|(_, at)| at.elapsed() < VALID_FOR);
-        valid.map(|(times, _)| times).unwrap_or_default()
+        valid.map_or_default(|(times, _)| times)
     }
 
     /// Records the times of peers.

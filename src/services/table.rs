@@ -225,7 +225,7 @@ impl Table {
     ) {
         self.choose_for_service(&mut caller, &service);
         let old = self.services.get(&service.id);
-        let (mut sync, is_listed) = old.map(|old| (old.sync, old.is_listed)).unwrap_or_default();
+        let (mut sync, is_listed) = old.map_or_default(|old| (old.sync, old.is_listed));
         let withheld_for = old.and_then(|old| old.withheld_for.clone());
         if old.is_none_or(|old| *old.service != service || old.caller != caller) {
             sync.changed = self.next();
@@ -260,14 +260,14 @@ impl Table {
             check.status = old.check.status;
             check.output.clone_from(&old.check.output);
         }
-        let mut sync = old.as_ref().map(|old| old.sync).unwrap_or_default();
+        let mut sync = old.as_ref().map_or_default(|old| old.sync);
         let is_changed = old
             .as_ref()
             .is_none_or(|old| *old.check != check || old.caller != caller);
         let critical_since = old.as_ref().and_then(|old| old.critical_since);
         let same = old.filter(|old| old.definition.as_deref() == definition.as_ref());
         let run = same.map(|old| (old.run, old.counter, old.is_restored));
-        let limits = definition.as_ref().map(|it| it.limits).unwrap_or_default();
+        let limits = definition.as_ref().map_or_default(|it| it.limits);
         let (run, counter, is_restored) = run.unwrap_or_else(|| {
             self.checks_version = self.next();
             (self.checks_version, Counter::new(limits), false)

@@ -1,14 +1,6 @@
 //! The benchmarks with real agents: `cargo bench --bench agents -- NAME [OPTIONS]`. They are one program, so
 //! that the tests' support code is compiled only once. Each module describes its options.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a benchmark prints, and panics after an unexpected result"
-)]
-
 mod acl;
 mod client;
 mod cure;

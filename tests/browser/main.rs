@@ -3,14 +3,6 @@
 //! Most tests use real agents. API responses are mocked for large data sets, unusual strings and
 //! rare states. Set `CHROMIUM` to choose the browser; otherwise it is looked up in `PATH`.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::expect_used,
-    reason = "a test panics after an unexpected result"
-)]
-
 mod access;
 mod acl_objects;
 mod changes;
@@ -40,7 +32,6 @@ mod servers;
 mod tab;
 mod text;
 #[path = "../support/timing.rs"]
-#[expect(clippy::print_stdout, reason = "it reports figures")]
 mod timing;
 mod token;
 mod unknown;

@@ -123,7 +123,6 @@ fn spawn(flags: &[String], env: &BTreeMap<String, String>, log: &NamedTempFile) 
 }
 
 impl Drop for Agent {
-    #[expect(clippy::print_stdout, reason = "the log explains a failed test")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             let log = std::fs::read_to_string(&self.log).unwrap_or_default();

@@ -8,13 +8,6 @@
 //! changes an existing line. Sample values are derived from field names, so a harmless rename also
 //! fails the test. In that case, delete the affected lines by hand.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "a test panics after an unexpected result"
-)]
-
 mod pages;
 mod sampler;
 

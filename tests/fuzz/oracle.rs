@@ -49,11 +49,7 @@ pub(crate) fn holds(bytes: &[u8]) {
 
 /// Checks that an error is a single line of limited length.
 fn is_one_line(query: &Result<Query, QueryError>) {
-    let line = query
-        .as_ref()
-        .err()
-        .map(ToString::to_string)
-        .unwrap_or_default();
+    let line = query.as_ref().err().map_or_default(ToString::to_string);
     assert!(!line.contains(breaks_lines), "{line:?}");
     assert!(line.chars().count() < 2_000, "{line}");
 }

@@ -1,14 +1,6 @@
 //! Exhaustive searches over the pure modules: the real code, every interleaving up to a bound.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a test panics after an unexpected result, and prints numbers"
-)]
-#![expect(
     unreachable_pub,
     reason = "the included files of the product export their items"
 )]

@@ -74,10 +74,7 @@ fn missing(subject: &Subject<'_>, key: &Key) -> Vec<Fault> {
         return Vec::new();
     };
     let empty = format!("{absent} {}=\"\"", key.name);
-    let texts = [
-        Some(absent),
-        Some(empty).filter(|_| key.need == Need::Filled),
-    ];
+    let texts = [Some(absent), (key.need == Need::Filled).then_some(empty)];
     let name = format!("`{}`", key.name);
     let fault = |text: String| match subject.parse(&text) {
         Err(error) if error.to_string().contains(&name) => None,

@@ -15,7 +15,7 @@ mod memory;
 mod multicast;
 mod proxy;
 mod real_http;
-mod tls;
+pub(crate) mod tls;
 
 pub use clock::{Clock, FakeClock, SystemClock};
 pub use dns::{Dns, DnsError, FakeDns, Known, Question, Record, RecordData, RecordKind, SystemDns};

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
@@ -54,9 +55,18 @@ impl Mode {
     }
 }
 
+/// The cryptography for TLS.
+#[expect(
+    deprecated,
+    reason = "`ring` has no post-quantum key exchange, but `deny.toml` allows no second library"
+)]
+pub(crate) fn ring() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// The TLS configuration for a route.
 pub(super) fn config(route: &Route, mode: &Mode) -> Result<ClientConfig, HttpError> {
-    let ring = Arc::new(rustls::crypto::ring::default_provider());
+    let ring = Arc::new(ring());
     let roots = match (route.roots_pem.as_deref(), mode) {
         (None, Mode::Plain | Mode::Socket(_)) => RootCertStore::empty(),
         (pem, _) => roots(pem)?,

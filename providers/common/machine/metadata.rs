@@ -225,7 +225,7 @@ impl<'a> Metadata<'a> {
     /// Fetches and parses the JSON document at `path`.
     pub(crate) async fn json<T: DeserializeOwned>(&self, path: &str) -> Result<T, ResolveError> {
         let reply = self.request(path).await?;
-        let body = reply.map(|reply| reply.body).unwrap_or_default();
+        let body = reply.map_or_default(|reply| reply.body);
         // Discard the parse error, because it could quote credentials.
         serde_json::from_slice(&body).map_err(|_shape| self.malformed(path, "unexpected format"))
     }

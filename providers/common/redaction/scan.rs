@@ -87,7 +87,7 @@ fn userinfo_len(url: &str, has_scheme: bool) -> usize {
     let port = authority.rsplit_once(':').map_or("", |(_, port)| port);
     let is_port = port.bytes().all(|c| c.is_ascii_digit()) || authority.ends_with(']');
     let position = match authority.rfind('@') {
-        Some(at) => Some(at).filter(|_| has_scheme || authority.contains(':')),
+        Some(at) => (has_scheme || authority.contains(':')).then_some(at),
         None => url.rfind('@').filter(|_| !is_port),
     };
     position.unwrap_or(0)

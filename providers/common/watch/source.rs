@@ -40,7 +40,7 @@ pub(super) async fn run(mut state: Update, shared: Shared, sender: Sender<Update
         };
         if reported.as_ref().map(compared) != Some(compared(&state)) {
             let before = reported.replace(state.clone());
-            let before = before.map(|update| update.contacts).unwrap_or_default();
+            let before = before.map_or_default(|update| update.contacts);
             let update = Update {
                 added: missing_in(&state.contacts, &before),
                 removed: missing_in(&before, &state.contacts),

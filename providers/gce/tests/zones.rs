@@ -32,7 +32,7 @@ fn page(ip: Option<&str>) -> String {
             r#"{{"id":"1","name":"a","status":"RUNNING","tags":{{"items":["consul"]}},"networkInterfaces":[{{"networkIP":"{ip}"}}]}}"#
         )
     };
-    let items = ip.map(one).unwrap_or_default();
+    let items = ip.map_or_default(one);
     format!(r#"{{"kind":"compute#instanceList","items":[{items}]}}"#)
 }
 

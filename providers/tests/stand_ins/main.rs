@@ -53,6 +53,7 @@ fn client(roots_pem: Option<&[u8]>) -> reqwest::Client {
     for root in CertificateDer::pem_slice_iter(roots_pem.unwrap_or_default()) {
         roots.add(root.unwrap()).unwrap();
     }
+    #[expect(deprecated, reason = "the providers use `ring` too")]
     let ring = std::sync::Arc::new(rustls::crypto::ring::default_provider());
     let tls = rustls::ClientConfig::builder_with_provider(ring)
         .with_safe_default_protocol_versions()

@@ -71,7 +71,7 @@ fn read(dir: &DataDir) -> Result<Overrides, DataDirError> {
         return Ok(Overrides::new());
     };
     let damaged = || DataDirError::Damaged {
-        path: dir.path().map(|it| it.join(FILE)).unwrap_or_default(),
+        path: dir.path().map_or_default(|it| it.join(FILE)),
         why: "it is not a JSON object of the agent's tokens",
     };
     let stored: Overrides =

@@ -17,7 +17,7 @@ pub enum RecoverError {
     #[error(
         "an agent is running on {}{}; stop it first",
         dir.display(),
-        pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
+        pid.map_or_default(|pid| format!(" (pid {pid})"))
     )]
     Running {
         /// The data directory.

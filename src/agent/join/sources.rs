@@ -167,7 +167,7 @@ impl Sources {
 
     /// The name of a source in the log: the configured text, with secrets masked.
     pub(super) fn name(&self, id: SourceId) -> String {
-        self.entry(id).map(ToString::to_string).unwrap_or_default()
+        self.entry(id).map_or_default(ToString::to_string)
     }
 
     /// Collects the addresses found through `retry_join` and `start_join`. The bootstrap protocol

@@ -265,14 +265,14 @@ fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
         ..
     } = failure;
     let refused = (reason != Reason::PeersUnreachable).then(|| Refused {
-        address: server.map(|addr| addr.to_string()).unwrap_or_default(),
+        address: server.map_or_default(|addr| addr.to_string()),
         reason,
         error: error.clone(),
     });
     let detail = Detail {
         error: Some(error),
         refused: Some(refused.into_iter().collect()),
-        silent: Some(silent),
+        silent: Some(silent.into()),
         retry_after,
         ..Detail::default()
     };

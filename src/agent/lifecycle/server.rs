@@ -248,7 +248,7 @@ async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Resu
         return Ok(ledger_store.remove_empty_log_marker().await?);
     }
     if ledger_store.ledger().cluster().is_some() && !ledger_store.has_empty_log_marker().await? {
-        let dir = base.dir.path().map(PathBuf::from).unwrap_or_default();
+        let dir = base.dir.path().map_or_default(PathBuf::from);
         return Err(AgentError::LogLost { dir });
     }
     Ok(())

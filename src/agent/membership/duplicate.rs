@@ -48,7 +48,7 @@ struct Duplicate {
 impl Duplicate {
     /// The original gets this advice too if its copy has started first.
     fn advice(self, dir: &DataDir) -> String {
-        let dir = dir.path().map(PathBuf::from).unwrap_or_default();
+        let dir = dir.path().map_or_default(PathBuf::from);
         format!(
             "this server has met a running server with its node id at {}, so it takes its data \
              directory for a copy, and no longer starts with it. To join as a new server, move {} \

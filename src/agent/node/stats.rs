@@ -117,8 +117,7 @@ fn quorate(components: &Components) -> Group {
     let cluster = components
         .membership
         .cluster()
-        .map(|id| id.to_string())
-        .unwrap_or_default();
+        .map_or_default(|id| id.to_string());
     let mut own = group([
         ("cluster_id", cluster),
         ("founding", components.bootstrap_state()),
@@ -226,8 +225,7 @@ fn server(components: &Components, status: &Status) -> Group {
     let (bytes, quota) = components
         .router
         .local()
-        .map(Local::size_and_quota)
-        .unwrap_or_default();
+        .map_or_default(Local::size_and_quota);
     group([
         ("state_bytes", bytes.to_string()),
         ("state_quota", quota.to_string()),

@@ -50,7 +50,7 @@ pub(crate) fn check(
     Err(AgentError::TooOld {
         hours: away / 3_600_000,
         max_hours: max.as_secs() / 3_600,
-        dir: dir.path().map(PathBuf::from).unwrap_or_default(),
+        dir: dir.path().map_or_default(PathBuf::from),
     })
 }
 

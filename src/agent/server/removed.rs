@@ -28,7 +28,7 @@ impl Verdict {
         let RemovalEntry { removal, index } = &self.said;
         let through = removal.through.as_ref();
         let through = through.map_or_else(String::new, |name| format!(", through {name}"));
-        let dir = dir.path().map(PathBuf::from).unwrap_or_default();
+        let dir = dir.path().map_or_default(PathBuf::from);
         format!(
             "removed: an operator removed this server (raft id {}) from cluster {} at {}{through} \
              (raft index {index}); it cannot rejoin with this data: move the data directory {} \

@@ -35,8 +35,7 @@ pub(crate) fn check(dir: &DataDir, secret: &ClusterSecret) -> Result<(), AgentEr
         let refuse = |why: &str| {
             let record = dir
                 .path()
-                .map(|it| it.join(format!("{RECORD}.record")))
-                .unwrap_or_default();
+                .map_or_default(|it| it.join(format!("{RECORD}.record")));
             Err(AgentError::Enrolment(format!(
                 "the secret file {why}. Put the cluster's current file back; `quorate secure-join rotate` \
                  changes its credentials. Only if that file is lost, delete {} to accept this one",

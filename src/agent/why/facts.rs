@@ -75,8 +75,7 @@ impl Gatherer {
             founding: components.bootstrap().map(BootstrapDriver::said),
             voters: status
                 .as_ref()
-                .map(|status| voters(status, &members))
-                .unwrap_or_default(),
+                .map_or_default(|status| voters(status, &members)),
             not_calling: components
                 .peers
                 .table(|table, now| table.not_calling(now).into_iter().collect()),

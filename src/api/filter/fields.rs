@@ -42,7 +42,7 @@ macro_rules! fields {
 
 fields! {
     pub fn node(it: CatalogNode) {
-        "ID" => text(it.info.id.map(|id| id.to_string()).unwrap_or_default()),
+        "ID" => text(it.info.id.map_or_default(|id| id.to_string())),
         "Node" => text(it.info.name.as_str()),
         "Address" => text(it.info.address),
         "Datacenter" => text(it.info.datacenter),
@@ -102,7 +102,7 @@ fields! {
     }
 
     pub fn catalog_instance(it: Instance) {
-        "ID" => text(it.node.info.id.map(|id| id.to_string()).unwrap_or_default()),
+        "ID" => text(it.node.info.id.map_or_default(|id| id.to_string())),
         "Node" => text(it.node.info.name.as_str()),
         "Address" => text(it.node.info.address),
         "Datacenter" => text(it.node.info.datacenter),

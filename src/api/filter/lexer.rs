@@ -100,7 +100,7 @@ fn bare(rest: &str) -> Result<(Token, &str), FilterError> {
         None => (rest, ""),
     };
     if text.is_empty() {
-        let found = rest.chars().next().map(String::from).unwrap_or_default();
+        let found = rest.chars().next().map_or_default(String::from);
         return Err(FilterError::Unexpected {
             expected: "a selector, an operator, or a value in double quotes or backticks",
             found: format!("`{found}`"),

@@ -52,14 +52,14 @@ impl Fetcher {
         let mut roots = self.roots.clone().unwrap_or_else(RootCertStore::empty);
         if roots.is_empty() {
             let system = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await;
-            roots.add_parsable_certificates(system.map(|it| it.certs).unwrap_or_default());
+            roots.add_parsable_certificates(system.map_or_default(|it| it.certs));
         }
         roots
     }
 
     async fn build(&self) -> Result<Client, Box<dyn Error + Send + Sync>> {
         let roots = self.roots().await;
-        let ring = Arc::new(rustls::crypto::ring::default_provider());
+        let ring = Arc::new(quorate_base::tls::ring());
         let tls = ClientConfig::builder_with_provider(ring)
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)

@@ -301,8 +301,9 @@ impl Observed {
         let mut next = self.led(manifest, member, leader);
         if self.order(manifest).is_some() {
             self.await_silence(manifest)?;
-            next.fork = Some(Fork::Confirmed)
-                .filter(|_| manifest.is_disputed())
+            next.fork = manifest
+                .is_disputed()
+                .then_some(Fork::Confirmed)
                 .or(manifest.fork);
             next.backup
                 .take_if(|backup| backup.name.cluster == member.cluster);
@@ -579,7 +580,7 @@ impl Observed {
         }
         next.phase = Phase::Lost {
             declared_by: self.own.clone(),
-            committed: next.backup.map(Backup::committed).unwrap_or_default(),
+            committed: next.backup.map_or_default(Backup::committed),
         };
         next.servers = survivors;
         next.has_old_machines = false;

@@ -150,7 +150,7 @@ pub(super) fn ready(cluster: ClusterId, stall: Option<&Stall>) -> Readiness {
     Readiness {
         reason: Reason::Ready,
         line: format!("in cluster {cluster}"),
-        missing: stall.map(|stall| stall.behind.clone()).unwrap_or_default(),
+        missing: stall.map_or_default(|stall| stall.behind.clone()),
     }
 }
 

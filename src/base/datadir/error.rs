@@ -22,7 +22,7 @@ pub enum DataDirError {
         "data directory {} is in use by another process{}; stop it, or give this agent a \
          directory of its own with -data-dir",
         dir.display(),
-        pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
+        pid.map_or_default(|pid| format!(" (pid {pid})"))
     )]
     Locked {
         /// The directory.

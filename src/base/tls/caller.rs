@@ -34,7 +34,7 @@ impl Caller {
     /// # Errors
     /// The first file that cannot be used, or an invalid server name.
     pub fn config(&self) -> Result<ClientConfig, TlsError> {
-        let ring = Arc::new(rustls::crypto::ring::default_provider());
+        let ring = Arc::new(crate::tls::ring());
         let builder = ClientConfig::builder_with_provider(Arc::clone(&ring))
             .with_safe_default_protocol_versions()
             .map_err(|_none| TlsError::Missing("this build supports no TLS version"))?;
@@ -122,7 +122,7 @@ mod tests {
             params.not_after = date_time_ymd(2022, 1, 1);
             let cert = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
             std::fs::write(file.path(), cert.pem()).unwrap();
-            let ring = Arc::new(rustls::crypto::ring::default_provider());
+            let ring = Arc::new(crate::tls::ring());
             let verifier = caller.verifier(ring).unwrap().unwrap();
             let accepted = [2019, 2021, 2023].map(|year| {
                 let seconds = date_time_ymd(year, 1, 1).unix_timestamp().unsigned_abs();

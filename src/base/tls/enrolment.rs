@@ -42,7 +42,7 @@ fn failed(reason: &str) -> Fault {
 }
 
 fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Fault> {
-    let ring = Arc::new(rustls::crypto::ring::default_provider());
+    let ring = Arc::new(crate::tls::ring());
     ClientConfig::builder_with_provider(ring)
         .with_protocol_versions(&[&version::TLS13])
         .map_err(|error| failed(&error.to_string()))

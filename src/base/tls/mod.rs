@@ -11,6 +11,7 @@
 //! verification against reloaded certificates.
 
 mod caller;
+mod crypto;
 mod enrolment;
 mod error;
 mod expiry;
@@ -27,6 +28,7 @@ mod successors;
 mod verify;
 
 pub use caller::Caller;
+pub use crypto::ring;
 pub use enrolment::{Channel, sha256};
 pub use error::TlsError;
 pub use expiry::Expiry;
@@ -168,7 +170,7 @@ impl Tls {
     pub fn cluster_cas(&self) -> Vec<Vec<u8>> {
         let inputs = lock(&self.inputs);
         let own = inputs.issued.as_ref().or(inputs.signed.as_ref());
-        own.map(|own| own.server_cas.clone()).unwrap_or_default()
+        own.map_or_default(|own| own.server_cas.clone())
     }
 
     /// The certificate of the last enrolment, in DER.

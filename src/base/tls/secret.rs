@@ -142,7 +142,7 @@ impl Generation {
     /// Empty if the PEM is damaged, which `check` rules out.
     fn ca_der(&self) -> Vec<u8> {
         let der = CertificateDer::from_pem_slice(self.ca.as_bytes());
-        der.map(|it| it.to_vec()).unwrap_or_default()
+        der.map_or_default(|it| it.to_vec())
     }
 
     /// The CA's certificate alone.

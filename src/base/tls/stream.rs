@@ -152,8 +152,7 @@ impl Tls {
     pub fn server_name(&self) -> String {
         let material = self.material.load();
         let name = material.server_name.as_ref();
-        name.map(|name| name.to_str().into_owned())
-            .unwrap_or_default()
+        name.map_or_default(|name| name.to_str().into_owned())
     }
 
     /// Like [`Self::server_name`], for another datacenter if one is given.

@@ -130,7 +130,7 @@ pub(super) fn verify_chain(
 }
 
 fn algorithms() -> WebPkiSupportedAlgorithms {
-    rustls::crypto::ring::default_provider().signature_verification_algorithms
+    crate::tls::ring().signature_verification_algorithms
 }
 
 pub(super) const fn is_out_of_date(error: &Error) -> bool {

@@ -424,7 +424,7 @@ impl Fields for BindingRuleFields {
         set(
             object,
             "BindVars",
-            Some(variables).filter(|_| !self.bind_vars.is_empty()),
+            (!self.bind_vars.is_empty()).then_some(variables),
         );
         Ok(())
     }

@@ -165,7 +165,7 @@ impl Explain {
         } else {
             let verdict = if is_allowed { "Allowed" } else { "Denied" };
             let rule = Some(text("Rule")).filter(|rule| !rule.is_empty());
-            let rule = rule.map(|rule| format!(": {rule}")).unwrap_or_default();
+            let rule = rule.map_or_default(|rule| format!(": {rule}"));
             world
                 .out
                 .line(format!("{verdict} by {}{rule}", text("Source")));

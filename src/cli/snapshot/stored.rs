@@ -266,7 +266,7 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure
         }
         let history = datacenter.history().await.map_err(failed)?;
         let path_of = |cluster| Some(format!("{folder}{}", history.source(cluster)?));
-        let rivals = manifest.map(|manifest| manifest.rivals).unwrap_or_default();
+        let rivals = manifest.map_or_default(|manifest| manifest.rivals);
         for latest in &history.latest() | &rivals {
             found.latest.extend(path_of(latest));
             for (old, claim) in history.claims_of(latest) {
@@ -287,9 +287,7 @@ fn only<'a>(
     match found {
         [only] => Ok(only),
         [] => {
-            let whose = wanted
-                .map(|it| format!(" of datacenter {it}"))
-                .unwrap_or_default();
+            let whose = wanted.map_or_default(|it| format!(" of datacenter {it}"));
             Err(Failure::new(format!("Error: {place} has no backup{whose}")))
         }
         _ => Err(Failure::new(format!(

@@ -69,7 +69,7 @@ impl Field for crate::Destinations {
 fn url(it: &mut Reader<'_>) -> Option<Location> {
     let parsed = it.text()?.parse().map_err(|why| ConfigError::Conflict {
         text: format!("backup.url {why}"),
-        from: it.value().map(|at| it.merged.place(at)).unwrap_or_default(),
+        from: it.value().map_or_default(|at| it.merged.place(at)),
     });
     parsed.map_err(|error| it.report.error(error)).ok()
 }

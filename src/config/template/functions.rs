@@ -171,7 +171,7 @@ fn attribute(by: &str, one: Option<&Interface>) -> Result<String, String> {
         "type" => |one| if one.addr.is_ipv4() { "IPv4" } else { "IPv6" }.to_owned(),
         _ => return Err(format!("has a template with the unknown attribute {by:?}")),
     };
-    Ok(one.map(read).unwrap_or_default())
+    Ok(one.map_or_default(read))
 }
 
 fn network(one: &Interface) -> IpAddr {

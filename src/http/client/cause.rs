@@ -92,7 +92,7 @@ pub enum ClientError {
 /// search for the message. `socket` is the path of the agent's Unix socket, or `None` for TCP.
 pub(super) fn innermost(error: &reqwest::Error, socket: Option<&Path>) -> String {
     let cause = quorate_base::types::root_cause(error);
-    let addr = error.url().map(host_and_port).unwrap_or_default();
+    let addr = error.url().map_or_default(host_and_port);
     let io = cause.downcast_ref::<io::Error>();
     if let Some(tls) = tls_in(error) {
         return of_tls(tls);

@@ -13,7 +13,7 @@ use rustls::{ClientConfig, RootCertStore};
 /// # Errors
 /// This build lacks the necessary cryptography. No input can cause this error.
 pub fn plain_http() -> Result<ClientConfig, rustls::Error> {
-    let ring = Arc::new(rustls::crypto::ring::default_provider());
+    let ring = Arc::new(quorate_base::tls::ring());
     let builder =
         ClientConfig::builder_with_provider(ring).with_safe_default_protocol_versions()?;
     let nobody = RootCertStore::empty();

@@ -97,7 +97,7 @@ pub(crate) fn parse(
     let mut invalid = None;
     let value = field(name, value, Object(schema), &mut invalid);
     match invalid {
-        None => Ok(value.map(|value| value.to_string()).unwrap_or_default()),
+        None => Ok(value.map_or_default(|value| value.to_string())),
         Some(field) => Err(Refusal::decode(&format!(
             "{name}: the field {field} has the wrong type, or is an invalid duration"
         ))),

@@ -344,9 +344,7 @@ impl From<ServerWord> for ServerWhyJson {
             Err(error) => (None, error),
         };
         let code = said.as_ref().map(|said| said.reason.code().to_owned());
-        let (line, missing) = said
-            .map(|said| (said.line, said.missing))
-            .unwrap_or_default();
+        let (line, missing) = said.map_or_default(|said| (said.line, said.missing));
         Self {
             node: server.name,
             id: server.node_id.to_string(),

@@ -95,17 +95,15 @@ fn encode(position: Position) -> [u8; LEN] {
     });
     let mut bytes = [0; LEN];
     let numbers = [position.bytes, !position.bytes, term, !term, next, !next];
-    for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
-        place.copy_from_slice(&number.to_be_bytes());
+    for (place, number) in bytes.as_chunks_mut().0.iter_mut().zip(numbers) {
+        *place = number.to_be_bytes();
     }
     bytes
 }
 
 fn decode(bytes: &[u8]) -> Option<Position> {
-    let numbers: Vec<u64> = bytes
-        .chunks_exact(8)
-        .filter_map(|chunk| Some(u64::from_be_bytes(chunk.try_into().ok()?)))
-        .collect();
+    let (numbers, _) = bytes.as_chunks();
+    let numbers: Vec<u64> = numbers.iter().copied().map(u64::from_be_bytes).collect();
     let &[bytes, not_bytes, term, not_term, next, not_next] = numbers.as_slice() else {
         return None;
     };

@@ -49,11 +49,11 @@ pub struct JoinFailure {
     /// The server that responded.
     pub server: Option<SocketAddr>,
     /// The addresses that accepted no connection.
-    pub silent: Vec<SocketAddr>,
+    pub silent: Box<[SocketAddr]>,
     /// Whether the leader has decided against this machine.
     pub is_refusal: bool,
     /// What heals it, if this machine or the leader knows the cause.
-    pub remedy: Option<String>,
+    pub remedy: Option<Box<str>>,
     /// The name under which a rule would admit this machine.
     pub(super) offered_name: Option<Box<NodeName>>,
     /// When the leader will read its list of machines again, if the outcome depends on that.
@@ -66,7 +66,7 @@ impl JoinFailure {
             reason,
             error: error.to_string(),
             server: None,
-            silent: Vec::new(),
+            silent: Box::default(),
             is_refusal: false,
             remedy: None,
             offered_name: None,
@@ -80,7 +80,7 @@ impl JoinFailure {
     }
 
     pub(super) fn with_remedy(mut self, remedy: &str) -> Self {
-        self.remedy = Some(remedy.to_owned());
+        self.remedy = Some(remedy.into());
         self
     }
 }
@@ -189,7 +189,7 @@ impl Client {
             );
             JoinFailure::new(Reason::PeersUnreachable, error)
         });
-        failure.silent = silent;
+        failure.silent = silent.into();
         Err(failure)
     }
 
@@ -253,7 +253,7 @@ impl Client {
             },
         };
         Err(JoinFailure {
-            remedy: reply.remedy,
+            remedy: reply.remedy.map(Box::from),
             retry_after: reply.retry_after,
             ..failure
         })

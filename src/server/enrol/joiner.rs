@@ -127,7 +127,7 @@ impl Joiner {
 
     /// See [`Context::claim`].
     fn claim(&self, token: Option<&JoinTokenText>) -> [u8; 32] {
-        let secret = token.map(|token| token.secret).unwrap_or_default();
+        let secret = token.map_or_default(|token| token.secret);
         let address = self.client.config.advertise_addr.to_string();
         let boot = boot_id(&*self.client.host);
         sha256(&[&secret, address.as_bytes(), boot.as_bytes()].concat())
@@ -252,7 +252,7 @@ impl Joiner {
         let former = self.stored.former.as_ref();
         let former = former.filter(|it| !is_enrolled && !it.is_same(name));
         let mut advice = match (failure.reason, self.client.kind) {
-            _ if let Some(remedy) = &failure.remedy => remedy.clone(),
+            _ if let Some(remedy) = failure.remedy.as_deref() => remedy.to_owned(),
             (Reason::Credentials, ProofKind::AclToken) => {
                 format!("Give {name} an agent token that may write its node.")
             }

@@ -31,9 +31,7 @@ fn has_met(meeting: &Meeting, newcomer: NodeId, now_ms: u64) -> bool {
 /// The newcomers to write if the owner answers now. `None` if nothing needs to be written yet.
 fn newcomers_after(known: Option<&Meeting>, newcomer: NodeId, now_ms: u64) -> Option<Vec<NodeId>> {
     let known = known.filter(|known| now_ms.abs_diff(known.at_ms) < REBOOT_MS);
-    let mut newcomers = known
-        .map(|known| known.newcomers.clone())
-        .unwrap_or_default();
+    let mut newcomers = known.map_or_default(|known| known.newcomers.clone());
     if !newcomers.contains(&newcomer) && newcomers.len() < NEWCOMERS_MAX {
         newcomers.push(newcomer);
     } else if known.is_some_and(|known| now_ms.abs_diff(known.at_ms) < REFRESH_MS) {

@@ -64,7 +64,7 @@ impl Status {
 impl Issuer {
     /// Where this server's secret file stands.
     pub(super) fn stage(&self) -> Stage {
-        self.tls.secret().map(|it| it.stage()).unwrap_or_default()
+        self.tls.secret().map_or_default(|it| it.stage())
     }
 
     /// The status, without what only each server itself can tell.

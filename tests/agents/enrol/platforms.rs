@@ -21,7 +21,7 @@ impl Issuer {
             let (issuer, uri) = (format!("http://{own}"), format!("http://{own}/keys"));
             let discovery = json!({"issuer": issuer, "jwks_uri": uri});
             let body = if path == "/keys" { &keys } else { &discovery };
-            let failed = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |count| {
+            let failed = left.try_update(Ordering::SeqCst, Ordering::SeqCst, |count| {
                 count.checked_sub(1)
             });
             failed.is_err().then(|| body.to_string())

@@ -44,9 +44,7 @@ async fn address_of(at: &Agent, name: &str) -> String {
     let member = members
         .iter()
         .find(|member| member["Name"] == name && member["Status"] == 1);
-    member
-        .map(|member| member["Addr"].as_str().unwrap().to_owned())
-        .unwrap_or_default()
+    member.map_or_default(|member| member["Addr"].as_str().unwrap().to_owned())
 }
 
 /// Waits until an agent reports this reason.

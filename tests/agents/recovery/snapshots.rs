@@ -53,7 +53,7 @@ async fn client_agent_saves_and_restores_a_state_of_several_chunks() {
     assert_eq!(woken, (200, "saved".to_owned()));
     for server in &servers {
         assert_eq!(server.get(&format!("{blocking}&stale")).await.1, "saved");
-        assert!(server.get("/v1/kv/big/3?raw&stale").await.1 == noise);
+        assert_eq!(server.get("/v1/kv/big/3?raw&stale").await.1, noise);
         assert_eq!(server.get("/v1/kv/new?stale").await.0, 404);
     }
 }

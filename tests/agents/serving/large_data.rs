@@ -33,11 +33,11 @@ async fn eighty_megabytes_are_exported_imported_and_restored_through_a_client_th
 
     run(&client, &["kv", "delete", "-recurse", "large/"]).await;
     run(&client, &["kv", "import", &file]).await;
-    assert!(run(&client, &["kv", "export"]).await == exported);
+    assert_eq!(run(&client, &["kv", "export"]).await, exported);
 
     run(&client, &["kv", "delete", "-recurse", "large/"]).await;
     run(&client, &["snapshot", "restore", &snapshot]).await;
-    assert!(run(&client, &["kv", "export"]).await == exported);
+    assert_eq!(run(&client, &["kv", "export"]).await, exported);
     let grown_kib = client.status_kib("VmHWM:") - before_kib;
     assert!(grown_kib < 60 << 10, "{grown_kib} KiB");
 

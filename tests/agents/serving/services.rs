@@ -172,7 +172,7 @@ async fn self_signed_certificate_among_the_system_roots_is_trusted_by_checks() {
     let key = rcgen::KeyPair::generate().unwrap();
     let cert = params.self_signed(&key).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let ring = rustls::crypto::ring::default_provider().into();
+    let ring = quorate_base::tls::ring().into();
     let config = rustls::ServerConfig::builder_with_provider(ring)
         .with_safe_default_protocol_versions()
         .unwrap()

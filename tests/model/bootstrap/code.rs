@@ -52,7 +52,10 @@ fn check_draft(view: &View, draft: &Draft) {
     let blank: BTreeSet<Server> = view.blank().map(|p| p.server.clone()).collect();
     assert!(draft.ask.iter().all(|s| blank.contains(s)), "I4: {view:?}");
     let is_own = |s: &&Server| **s == view.own.server || blank.contains(s);
-    assert!(draft.members.iter().filter(is_own).count() == draft.members.len());
+    assert_eq!(
+        draft.members.iter().filter(is_own).count(),
+        draft.members.len()
+    );
     assert!(view.clusters().is_empty(), "I3: {view:?}");
     let wanted = match view.own.expectation {
         Expectation::Servers(expect) => usize::try_from(expect).unwrap(),

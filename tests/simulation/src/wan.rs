@@ -282,7 +282,7 @@ impl Wan {
             .lock()
             .unwrap()
             .retain(|path, _| is_spared(*path));
-        self.recovering = Some(family).filter(|_| !is_everywhere);
+        self.recovering = (!is_everywhere).then_some(family);
         match procedure {
             Procedure::RotateSecretFile => operator::rotate_secret_file(self, &FAMILIES),
             Procedure::Restore => operator::restore(self, family),

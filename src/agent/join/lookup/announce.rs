@@ -65,7 +65,7 @@ impl Announcement {
                     RData::SRV(SRV::new(0, 0, addr.port(), host.clone())),
                 ),
                 // Every instance must have a TXT record, even an empty one.
-                (instance, RData::TXT(TXT::new(vec![String::new()]))),
+                (instance, RData::TXT(TXT::try_from(String::new()).ok()?)),
                 (host, RData::from(addr.ip())),
             ])
         };

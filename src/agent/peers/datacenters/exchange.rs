@@ -41,7 +41,7 @@ enum Failure {
     /// `serf_wan_allowed_cidrs` excludes the address.
     NotAllowed,
     /// This server rejects that claim.
-    Ours(Claim, Rejection),
+    Ours(Box<Claim>, Rejection),
 }
 
 impl Datacenters {
@@ -238,7 +238,7 @@ impl Datacenters {
         };
         match admitted {
             Ok(()) => Ok((met, welcome)),
-            Err(rejection) => Err(Failure::Ours(welcome.claim, rejection)),
+            Err(rejection) => Err(Failure::Ours(Box::new(welcome.claim), rejection)),
         }
     }
 
@@ -286,7 +286,7 @@ impl Datacenters {
                     .filter(|it| it.silent_hours.is_none())
                     .map(|it| it.name)
                     .collect(),
-                None => known.take().map(|it| it.reaches).unwrap_or_default(),
+                None => known.take().map_or_default(|it| it.reaches),
             };
             *known = Some(Neighbour {
                 addr: welcome.claim.addr,

@@ -122,7 +122,7 @@ fn verify(
     intermediates: &[CertificateDer<'_>],
     roots: &RootCertStore,
 ) -> Result<(), rustls::Error> {
-    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+    let algorithms = quorate_base::tls::ring().signature_verification_algorithms;
     let (signer, now) = (ParsedCertificate::try_from(signer)?, UnixTime::now());
     verify_server_cert_signed_by_trust_anchor(&signer, roots, intermediates, now, algorithms.all)
 }

@@ -82,9 +82,7 @@ impl World {
             // A raft message of any cluster arrives at each server.
             for at in 0..CLIENT {
                 let own = self.agents[at].0;
-                let ledger = own
-                    .map(|own| Ledger::default().with_cluster(own))
-                    .unwrap_or_default();
+                let ledger = own.map_or_default(|own| Ledger::default().with_cluster(own));
                 let sender = SenderCluster {
                     cluster,
                     has_committed: true,

@@ -260,10 +260,7 @@ impl Replica {
 
     /// The names of the other datacenters.
     pub(crate) fn linked(&self) -> Vec<String> {
-        self.link
-            .get()
-            .map(|link| link.linked())
-            .unwrap_or_default()
+        self.link.get().map_or_default(|link| link.linked())
     }
 
     /// The replication token. With a secret file, its management token is the default.

@@ -132,7 +132,7 @@ impl Quota {
         let class = Class::of_command(command, Some(&state));
         // Long outputs of failing checks make nobody a top writer.
         let caller = caller.filter(|_| class != Class::Health);
-        let id = caller.map(Caller::id).unwrap_or_default().in_class(class);
+        let id = caller.map_or_default(Caller::id).in_class(class);
         let pending = Pending {
             quota: self,
             caller,

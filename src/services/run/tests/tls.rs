@@ -22,7 +22,7 @@ async fn skip_verify_accepts_a_version_1_certificate() {
     let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
     let identity = Arc::new(CertifiedKey::new(vec![cert.into()], key));
     for version in [&TLS12, &TLS13] {
-        let ring = Arc::new(rustls::crypto::ring::default_provider());
+        let ring = Arc::new(quorate_base::tls::ring());
         let config = rustls::ServerConfig::builder_with_provider(ring)
             .with_protocol_versions(&[version])
             .unwrap()

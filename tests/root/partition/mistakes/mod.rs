@@ -160,7 +160,9 @@ async fn try_out(mistake: &Mistake, mut lane: Lane<'_>) -> Option<String> {
         let leads = |n: &u8| leader == lane.with_addresses(&format!("@{n}:8300"));
         let leader = ALL.into_iter().find(leads).unwrap();
         follower = leader % 3 + 1;
-        writer = Some(&agents[usize::from(leader) - 1]).filter(|_| lane.writes_large);
+        writer = lane
+            .writes_large
+            .then_some(&agents[usize::from(leader) - 1]);
         after(&lane, follower);
     }
     let fault = Instant::now();

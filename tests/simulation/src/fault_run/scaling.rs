@@ -102,7 +102,7 @@ impl FaultRun {
             self.world.computers[old].role.clone(),
             self.world.computers[old].ip,
         );
-        let ip = Some(ip).filter(|_| self.world.rng.random_bool(0.5));
+        let ip = self.world.rng.random_bool(0.5).then_some(ip);
         let new = self.launch(role.expect, ip);
         if self.world.rng.random_bool(0.5) {
             self.world.computers[new].role.name = role.name;
