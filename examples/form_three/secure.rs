@@ -52,7 +52,7 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
                 }
                 until(async || shell.run("quorate info -why").await.map_err(Failure::from)).await?;
             }
-            Step::Command(line) if line.starts_with("dig ") => {
+            Step::Command(line) if line.starts_with("getent ") => {
                 let name = line.rsplit(' ').next().unwrap_or_default();
                 let address = until(async || look_up((ip(4), 8600).into(), name).await).await?;
                 log(started, &format!("the client resolves {name} to {address}"));
@@ -94,7 +94,7 @@ pub(super) async fn until(
     }
 }
 
-/// Does what `dig` does, which may not be installed.
+/// Asks the agent itself, because this machine's resolver does not know it.
 pub(super) async fn look_up(agent: SocketAddr, name: &str) -> Result<String, Failure> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     socket.connect(agent).await?;

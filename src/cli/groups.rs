@@ -253,10 +253,10 @@ fn setup_line(group: &Value) -> String {
     let quoted = |text: &str| shlex::try_quote(text).unwrap_or_default().into_owned();
     let start = match group.get("Token").and_then(Value::as_str) {
         Some(token) => format!(
-            "echo {} | sudo quorate setup -join-token-file=-",
+            "echo {} | sudo quorate setup -resolver -join-token-file=-",
             quoted(token)
         ),
-        None => "sudo quorate setup".to_owned(),
+        None => "sudo quorate setup -resolver".to_owned(),
     };
     names(group, "Flags").fold(start, |line, flag| {
         let (name, value) = flag.split_once('=').unwrap_or_default();

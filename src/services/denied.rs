@@ -8,7 +8,7 @@ use quorate_state::NodeInfo;
 
 use super::Services;
 use super::batch::{Batch, Mark};
-use super::table::Table;
+use super::table::{Origin, Table};
 
 /// How many rejected writes a message names.
 const SHOWN: usize = 3;
@@ -183,6 +183,18 @@ impl Services {
                 }
             }
             (!lines.is_empty()).then(|| (summary(&lines), advice.join(" ")))
+        })
+    }
+
+    /// The ids of the files' services whose present definition has not reached the catalog.
+    pub fn unregistered(&self) -> Vec<String> {
+        self.read(|table| {
+            let of_files = table
+                .services
+                .iter()
+                .filter(|(_, row)| row.origin == Origin::File);
+            let missing = of_files.filter(|(_, row)| !row.sync.is_accepted());
+            missing.map(|(id, _)| id.clone()).collect()
         })
     }
 

@@ -123,7 +123,7 @@ def await_output(host: Host, command: str, wanted: str) -> None:
 
 
 def await_service(client: Host) -> None:
-    await_output(client, block("deploy.md", "dig +short"), client.address)
+    await_output(client, "dig +short @127.0.0.1 -p 8600 web.service.consul", client.address)
     check(f"{client.name} resolves its service", True)
 
 

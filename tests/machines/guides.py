@@ -49,11 +49,8 @@ def fixed_addresses(program: Path, packaged: bool) -> None:
             check(f"others cannot read {file}", host.attempt(f"sudo -u nobody cat /etc/consul.d/{file}").code == 1)
             check("the agent runs as consul", host.run("ps -o user= -C quorate") == "consul")
 
-        client.write("/etc/systemd/resolved.conf.d/consul.conf", block("dns.md", "[Resolve]"))
-        client.run("systemctl restart systemd-resolved")
-        resolve = "getent hosts web.service.consul | cut -d' ' -f1"
-        await_output(client, resolve, client.address)
-        check("programs resolve the service through systemd-resolved", True)
+        resolve = block("deploy.md", "getent hosts").strip() + " | cut -d' ' -f1"
+        check("programs resolve the service through systemd-resolved", client.run(resolve) == client.address)
 
         server.run(WITH_TOKEN + "quorate kv put kept yes")
         for host in hosts:

@@ -91,6 +91,58 @@ def changes(program: Path) -> None:
         check("the old token still works", server.run(WITH_TOKEN + "quorate kv put a 1"))
 
 
+def bad_days(program: Path) -> None:
+    """`setup` leaves no working machine worse, and `-remove` loses nothing."""
+    with new_fleet(program) as fleet:
+        *servers, client = hosts = fleet.boot_four()
+        first, second, third = servers
+        refuses(first, "an open server", "sudo quorate setup -server -bootstrap-expect=1", "-insecure")
+        deploy(hosts)
+        first.run(WITH_TOKEN + "quorate kv put kept yes")
+        refuses(first, "to forget a rule", SERVER_SETUP.replace(" -config-file=web.hcl", ""), "-drop=rule:web")
+
+        first.run("mkdir other; cd other\n" + block("deploy.md", "secure-join init"))
+        client.run("mkdir other")
+        first.copy_to(client, "other/web.token")
+        refuses(client, "another cluster's token", "cd other; " + CLIENT_SETUP, "a check has failed")
+
+        own = third.read("/etc/consul.d/zz-setup.hcl")
+        result = third.attempt(SERVER_SETUP + " -hcl='serf_lan_allowed_cidrs = [\"10.0.0.3/32\"]'")
+        check("a change that cuts a server off is undone", result.code == 1 and "is ready again" in result.output, result)
+        check("and its file is back", third.read("/etc/consul.d/zz-setup.hcl") == own)
+
+        result = client.attempt(CLIENT_SETUP + " -hcl='services { name = \"db\" }'")
+        check("a refused service fails, with the remedy", result.code == 2 and "-service=db" in result.output, result)
+        client.run(CLIENT_SETUP)
+
+        client.write("/etc/systemd/system/broken.service", "[Service]\nType=oneshot\nExecStart=false\n")
+        client.write("/etc/systemd/system/quorate.service.d/needs.conf", "[Unit]\nRequires=broken.service\nAfter=broken.service\n")
+        result = client.attempt("systemctl daemon-reload; systemctl stop quorate\n" + CLIENT_SETUP)
+        check("a failed dependency is named", result.code == 1 and "broken.service" in result.output, result)
+        client.run("rm /etc/systemd/system/quorate.service.d/needs.conf; systemctl daemon-reload\n" + CLIENT_SETUP)
+
+        await_healthy(first)
+        third.run(block("storage.md", "mv /opt/consul"))
+        until("the server has copied the data", lambda: third.run(WITH_TOKEN + "quorate kv get -stale kept"))
+        await_healthy(first)
+        check("a server starts with its data directory moved aside", True)
+
+        remove = block("setup.md", "setup -remove").strip()
+        second.run("systemctl kill --signal=STOP quorate")
+        refuses(third, "to remove the quorum", remove, "nothing")
+        second.run("systemctl kill --signal=CONT quorate")
+        await_healthy(first)
+        for host in client, third, second:
+            host.run(remove)
+        check("the last server has the data", first.run(WITH_TOKEN + "quorate kv get kept") == "yes")
+        refuses(first, "to remove the last copy", remove, "-drop=data")
+        first.run(remove + " -drop=data")
+        for host in hosts:
+            left = host.run("find /opt/consul /etc/consul.d -mindepth 1 ! -name consul.hcl ! -name consul.env; ip -br link | grep consul || true")
+            check(f"{host.name} keeps no credentials or data", left == "" and host.attempt("pgrep quorate").code == 1, left)
+        check("a removal can be repeated", UNCHANGED in client.run(remove))
+
+
 def bad_input(program: Path) -> None:
     with new_fleet(program, packaged=False) as fleet:
         host = fleet.boot("server-1", "10.0.0.1")

@@ -19,6 +19,7 @@ SCENARIOS: dict[str, Callable[[Path], None]] = {
     "by-tag": partial(guides.by_tag, packaged=True),
     "by-tag-bare": partial(guides.by_tag, packaged=False),
     "changes": repeats.changes,
+    "bad-days": repeats.bad_days,
     "bad-input": repeats.bad_input,
     "running-consul": repeats.running_consul,
     "upgrade": units.upgrade,
@@ -28,7 +29,7 @@ SCENARIOS: dict[str, Callable[[Path], None]] = {
     "cards-list": partial(addresses.choose, boot=addresses.with_two_cards, has_provider=False),
     "cards-provider": partial(addresses.choose, boot=addresses.with_two_cards, has_provider=True),
 }
-QUICK = ["deploy", "by-tag-bare", "changes", "cards-provider"]
+QUICK = ["deploy", "by-tag-bare", "changes", "bad-days", "cards-provider"]
 
 
 def main() -> int:

@@ -61,7 +61,7 @@ class Loopback(Machine):
 
     def set_up(self, setup: str) -> None:
         """Starts a plain agent with the flags of a `setup` command, whose secret file is already in /etc/consul.d."""
-        flags = setup.removeprefix("sudo quorate setup").replace("-secret-file=", "-secret-file=/etc/consul.d/")
+        flags = setup.removeprefix("sudo quorate setup").removeprefix(" -resolver").replace("-secret-file=", "-secret-file=/etc/consul.d/")
         self.agent = "quorate agent -config-dir=/etc/consul.d" + flags
         self.start_agent()
 

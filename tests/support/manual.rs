@@ -55,7 +55,8 @@ impl Shell {
         let flags = line.strip_prefix(SETUP).ok_or("this is no `setup`")?;
         let words = self.run(&format!("printf '%s\\n' {flags}")).await?;
         let absolute = format!("-file={}/", self.dir.display());
-        let flags = words.lines().map(|word| word.replace("-file=", &absolute));
+        let flags = words.lines().filter(|word| *word != "-resolver");
+        let flags = flags.map(|word| word.replace("-file=", &absolute));
         Ok(flags.collect())
     }
 

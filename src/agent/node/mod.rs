@@ -432,6 +432,7 @@ impl Node for AgentNode {
             founding: bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone()),
             open_api: self.components.open_api(),
             protection: self.components.protection(),
+            unregistered: self.components.services.unregistered(),
             ..self.components.why.report()
         }
     }

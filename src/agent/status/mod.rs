@@ -144,6 +144,7 @@ impl Why {
             founding: None,
             open_api: Vec::new(),
             protection: String::new(),
+            unregistered: Vec::new(),
         }
     }
 

@@ -34,6 +34,8 @@ pub struct Report {
     pub open_api: Vec<String>,
     /// What keeps strangers out of the cluster, in one line.
     pub protection: String,
+    /// The ids of the files' services whose present definition has not reached the catalog.
+    pub unregistered: Vec<String>,
 }
 
 impl Report {

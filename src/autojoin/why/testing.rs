@@ -67,5 +67,6 @@ pub fn waiting() -> Report {
         .into(),
         open_api: Vec::new(),
         protection: String::new(),
+        unregistered: Vec::new(),
     }
 }

@@ -30,6 +30,8 @@ pub(super) struct File {
 pub(super) enum Kind {
     Program,
     Unit,
+    /// The unit that sends names to the agent. The agent need not restart for it.
+    Resolver,
     Settings,
     Secret,
     Token,
@@ -61,7 +63,7 @@ impl Kind {
     const fn access(self, agent: Owner) -> (Owner, u32) {
         match self {
             Self::Program => (Owner::ROOT, 0o755),
-            Self::Unit => (Owner::ROOT, 0o644),
+            Self::Unit | Self::Resolver => (Owner::ROOT, 0o644),
             Self::Settings => (Owner { uid: 0, ..agent }, 0o640),
             Self::Secret | Self::Token => (agent, 0o600),
         }
@@ -90,11 +92,19 @@ impl File {
 }
 
 impl Change {
+    /// The file that it writes or removes.
+    pub(super) fn file(&self) -> Option<&Path> {
+        match self {
+            Self::File(File { path, .. }) | Self::Removal(path) => Some(path),
+            Self::User | Self::DataDir(_) => None,
+        }
+    }
+
     pub(super) fn is_needed(&self) -> bool {
         let agent = Owner::named(USER).ok();
         match self {
             Self::User => agent.is_none(),
-            Self::Removal(_) => true,
+            Self::Removal(path) => path.is_symlink() || path.exists(),
             // A folder with content keeps its owner, because the setting may name the wrong one.
             Self::DataDir(path) => {
                 let owner = path.metadata().ok().map(|found| found.uid());

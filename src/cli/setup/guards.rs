@@ -5,7 +5,6 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
-use quorate_agent::is_member;
 use quorate_base::host::why_not_bound;
 use quorate_base::tls::{ClusterSecret, Stage};
 use quorate_config::{ApiPlace, Config, Mode};
@@ -99,55 +98,14 @@ fn listeners(config: &Config) -> Vec<SocketAddr> {
     addrs
 }
 
-/// Refuses settings that would take the machine out of its cluster. `files` are about to be installed.
-pub(super) fn same_cluster(
+/// Only the next step of a rotation may replace a secret file. An earlier one would bring back
+/// credentials that were dropped, perhaps because they were stolen.
+pub(super) fn same_secret(
     current: Option<&Config>,
     next: &Config,
     files: &[File],
 ) -> Result<(), String> {
-    let secret = files.iter().find(|file| file.kind == Kind::Secret);
-    same_secret(current, next, secret)?;
-    let Some(current) = current else {
-        return Ok(());
-    };
-    let Some(data_dir) = current.data_dir.as_deref().filter(|dir| is_member(dir)) else {
-        return Ok(());
-    };
-    let is_secured =
-        |config: &Config| config.secret.is_set() || config.enrolment.proof_kind().is_some();
-    let rules = [
-        (
-            current.mode == Mode::Server && next.mode != Mode::Server,
-            "lacks -server",
-        ),
-        (current.data_dir != next.data_dir, "has another -data-dir"),
-        (
-            current.datacenter != next.datacenter,
-            "has another -datacenter",
-        ),
-        (
-            is_secured(current) && !is_secured(next),
-            "lacks its -secret-file, -join-token-file or -ca-digest",
-        ),
-    ];
-    rules.into_iter().find(|(is_broken, _)| *is_broken).map_or(Ok(()), |(_, what)| {
-        Err(format!(
-            "this machine is a member of a cluster in {} with its data in {}, and the new configuration \
-             {what}. Each run has to state all flags. If you mean the change, stop the agent, and \
-             move that directory's content away",
-            current.datacenter,
-            data_dir.display()
-        ))
-    })
-}
-
-/// Only the next step of a rotation may replace a secret file. An earlier one would bring back
-/// credentials that were dropped, perhaps because they were stolen.
-fn same_secret(
-    current: Option<&Config>,
-    next: &Config,
-    given: Option<&File>,
-) -> Result<(), String> {
+    let given = files.iter().find(|file| file.kind == Kind::Secret);
     let new = match given {
         Some(file) => ClusterSecret::parse(&file.content).ok(),
         None => next
@@ -168,7 +126,7 @@ fn same_secret(
             return Err(format!(
                 "the given secret file is neither the same as {0} nor the next step of its rotation. \
                  If your copy is outdated, use -secret-file={0}. If that file belongs to another \
-                 cluster, stop the agent, and move the file and the data directory aside",
+                 cluster, first run `quorate setup -remove`, which deletes it and the data",
                 path.display()
             ));
         }

@@ -2,27 +2,35 @@
 //!
 //! ```text
 //! flags and files --> plan --> guards --> preflight --> changes --> reload or restart --> wait
-//!                     +------ change nothing ------+
+//!                     +------ change nothing ------+    +-- undone if it is no longer ready --+
 //! ```
 
 mod change;
+mod essentials;
 mod guards;
+mod local_api;
 mod plan;
 mod preflight;
+mod remove;
+mod resolver;
 mod service;
 #[cfg(test)]
 mod tests;
+mod undo;
 mod wait;
 
 use std::path::Path;
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
-use quorate_config::CommandLine;
+use quorate_config::{CommandLine, Config};
 
 use super::process::Interrupt;
 use super::{DONE, FAILED, Failure, NOT_READY, World};
+use change::Change;
+use essentials::Essentials;
 use plan::Plan;
 use service::{Action, Unit};
+use wait::Outcome;
 
 pub(super) const NAME: &str = "setup";
 
@@ -30,8 +38,9 @@ pub(super) const NAME: &str = "setup";
 const USER: &str = "consul";
 const CONFIG_DIR: &str = "/etc/consul.d";
 
-#[derive(Debug, Clone, Copy, clap::Args)]
+#[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Options")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 struct Options {
     /// Go on until the agent is ready, also after a failed check that may pass later
     #[arg(long)]
@@ -40,6 +49,22 @@ struct Options {
     /// Show the changes, and make none
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
+
+    /// Let this machine's programs resolve the cluster's names, through systemd-resolved
+    #[arg(long)]
+    resolver: bool,
+
+    /// Allow a new server without TLS, gossip encryption or default deny
+    #[arg(long)]
+    insecure: bool,
+
+    /// Leave the cluster, disable the service, and delete its settings, credentials and data
+    #[arg(long, conflicts_with_all = ["wait", "resolver", "insecure"])]
+    remove: bool,
+
+    /// Allow the end of this protection, store, rule or data; the refusal gives the name
+    #[arg(long, value_name = "NAME")]
+    drop: Vec<String>,
 }
 
 /// Builds the command, which accepts all flags of `agent`.
@@ -52,7 +77,8 @@ pub(super) fn command() -> Command {
              written to a file in /etc/consul.d, and the files that they name are copied there. \
              Each run states all flags, and changes only what differs.\n\nExits with 0 if the agent \
              is ready, or is a server that only waits for its peers; with 2 if it is installed but \
-             not ready; and with 1 after an error.",
+             not ready, or lacks a service in the catalog; and with 1 after an error. If an agent was \
+             ready and no longer is, it gets its previous files back.",
         )
         .after_help(
             "Examples, as root:\n  quorate setup -server -bootstrap-expect=3 -retry-join=servers.example.org \
@@ -70,25 +96,38 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     }
     let mut interrupt = Interrupt::listen()?;
     tokio::select! {
-        ended = Box::pin(set_up(matches, options, world)) => ended,
+        ended = Box::pin(set_up(matches, &options, world)) => ended,
         // Dropping the work removes its temporary copies of the secret files.
         () = interrupt.received() => Ok(FAILED),
     }
 }
 
-async fn set_up(matches: &ArgMatches, options: Options, world: &mut World) -> Result<u8, Failure> {
-    let refused = |why: String| Failure::new(format!("Error: {why}\nNothing changed."));
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes it")]
+fn refused(why: String) -> Failure {
+    Failure::new(format!("Error: {why}\nNothing changed."))
+}
+
+async fn set_up(matches: &ArgMatches, options: &Options, world: &mut World) -> Result<u8, Failure> {
     let has_systemd = service::has_systemd();
     if has_systemd {
         guards::no_consul(&Unit::named("consul.service").await.map_err(refused)?)
             .map_err(refused)?;
     }
-    let plan = Plan::new(
-        CommandLine::from_matches(matches),
-        Path::new("/"),
-        &mut world.stdin,
-    );
-    let plan = plan.map_err(refused)?;
+    let given = CommandLine::from_matches(matches);
+    if options.remove {
+        if !given.paths.is_empty() || !given.to_hcl().trim().is_empty() {
+            return Err(refused(
+                "-remove takes none of the agent's flags".to_owned(),
+            ));
+        }
+        return remove::run(options, world).await;
+    }
+    let plan = Plan::new(given, options, Path::new("/"), &mut world.stdin).map_err(refused)?;
+    if !options.insecure {
+        Essentials::of(&plan.next)
+            .check_protected()
+            .map_err(refused)?;
+    }
     let unit = if has_systemd {
         Unit::named(service::NAME).await.map_err(refused)?
     } else {
@@ -99,7 +138,7 @@ async fn set_up(matches: &ArgMatches, options: Options, world: &mut World) -> Re
     }
     let action = Action::needed(&plan, &unit);
     if !plan.changes.is_empty() || action != Action::Keep {
-        preflight::run(&plan, options.wait, world)
+        preflight::run(&plan, unit.is_ready(), options.wait, world)
             .await
             .map_err(refused)?;
     }
@@ -108,24 +147,90 @@ async fn set_up(matches: &ArgMatches, options: Options, world: &mut World) -> Re
         show(&plan, has_systemd.then_some((&unit, action)), world);
         return Ok(DONE);
     }
-    for change in &plan.changes {
+    if !has_systemd {
+        apply(&plan.changes, world)?;
+        return Ok(without_systemd(&plan, world));
+    }
+    let undo = undo::changes(&plan, Path::new(CONFIG_DIR));
+    let outcome = install(&plan, &unit, action, options.wait, world).await;
+    let current = plan.current.as_ref();
+    match (
+        outcome,
+        current.filter(|_| unit.is_ready() && !undo.is_empty()),
+    ) {
+        (Ok(Outcome::Done), _) => Ok(DONE),
+        (Ok(Outcome::Unregistered), _) | (Ok(Outcome::NotReady), None) => Ok(NOT_READY),
+        (Err(failure), None) => Err(failure),
+        (outcome, Some(current)) => {
+            if let Err(failure) = outcome {
+                world.out.line(failure.text);
+            }
+            go_back(&undo, current, &unit, world).await
+        }
+    }
+}
+
+fn apply<'a>(
+    changes: impl IntoIterator<Item = &'a Change>,
+    world: &mut World,
+) -> Result<(), Failure> {
+    for change in changes {
         let failed = |why| Failure::new(format!("Error: cannot {}: {why}", change.describe()));
         change.apply().map_err(failed)?;
         world.out.line(format!("changed  {}", change.describe()));
     }
-    if !has_systemd {
-        return Ok(without_systemd(&plan, world));
-    }
-    let replaced = service::apply(&plan, &unit, action, world).await;
+    Ok(())
+}
+
+async fn install(
+    plan: &Plan,
+    unit: &Unit,
+    action: Action,
+    waits: bool,
+    world: &mut World,
+) -> Result<Outcome, Failure> {
+    apply(&plan.changes, world)?;
+    let replaced = service::apply(plan, unit, action, world).await;
     let replaced = replaced.map_err(Failure::context("Error"))?;
     if plan.changes.is_empty() && action == Action::Keep && unit.is_enabled {
         world.out.line("Nothing changed.");
     }
-    wait::until_settled(&plan.next, replaced.as_deref(), options.wait, world).await
+    let outcome = wait::until_settled(&plan.next, replaced.as_deref(), waits, world).await?;
+    if let Some(route) = &plan.route {
+        let now = Unit::named(service::NAME).await;
+        route
+            .start(plan, now.is_ok_and(|now| now.is_ready()), world)
+            .await;
+    }
+    Ok(outcome)
+}
+
+/// Runs the agent with its previous files again. `before` is the unit as it was with them.
+async fn go_back(
+    undo: &[Change],
+    previous: &Config,
+    before: &Unit,
+    world: &mut World,
+) -> Result<u8, Failure> {
+    world
+        .out
+        .line("The agent was ready before, so it gets its previous files back.");
+    let needed = undo.iter().filter(|change| change.is_needed());
+    apply(needed, world)?;
+    let replaced = service::load_again(before).await;
+    let replaced = replaced.map_err(Failure::context("Error"))?;
+    let state = match wait::until_settled(previous, replaced.as_deref(), false, world).await? {
+        Outcome::Done | Outcome::Unregistered => "is ready again",
+        Outcome::NotReady => "is not ready with them either",
+    };
+    Err(Failure::new(format!(
+        "Error: the new settings have failed. The previous files are back, and the agent {state}. \
+         If the settings only work once other machines have them too, add -wait"
+    )))
 }
 
 fn show(plan: &Plan, service: Option<(&Unit, Action)>, world: &mut World) {
-    let mut steps: Vec<String> = plan.changes.iter().map(change::Change::describe).collect();
+    let mut steps: Vec<String> = plan.changes.iter().map(Change::describe).collect();
     if let Some((unit, action)) = service {
         steps.extend((!unit.is_enabled).then(|| service::ENABLE.to_owned()));
         steps.extend(action.describe());

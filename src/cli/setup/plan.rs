@@ -11,10 +11,13 @@ use quorate_base::host::open_regular;
 use quorate_base::tls::ClusterSecret;
 use quorate_config::{CommandLine, Config, Mode, Setting, Unchecked};
 use quorate_server::enrol::Rules;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::change::{Change, File, Kind};
-use super::{CONFIG_DIR, USER, guards};
+use super::essentials::Essentials;
+use super::resolver::{self, Route};
+use super::{CONFIG_DIR, Options, USER, guards};
 use crate::cli::agent::check_query;
 use crate::cli::lasting_token::{read_token, token_from};
 
@@ -22,14 +25,19 @@ use crate::cli::lasting_token::{read_token, token_from};
 /// as flags do.
 pub(super) const OWN_FILE: &str = "zz-setup.hcl";
 /// Begins the files that the next run may replace.
-const HEADER: &str = "# Written by `quorate setup`, which replaces this file at each run.";
+pub(super) const HEADER: &str =
+    "# Written by `quorate setup`, which replaces this file at each run.";
 /// Begins the line of that file which lists the copies of the given configuration files.
 const COPIED: &str = "# Copied by that command, and removed once it no longer names them: ";
+/// Begins the line of that file which stands in for the installed files if one of them is invalid.
+const ESSENTIALS: &str = "# The next run checks that it keeps these: ";
 /// Keeps the last content of a replaced or removed file, which somebody may have edited.
 const BACKUP_DIR: &str = "/var/backups/consul.d";
-const SECRET_FILE: &str = "cluster.secret";
-const TOKEN_FILE: &str = "join.token";
+pub(super) const SECRET_FILE: &str = "cluster.secret";
+pub(super) const TOKEN_FILE: &str = "join.token";
 const DATA_DIR: &str = "/opt/consul";
+const DROP_IN: &str = "/etc/systemd/system/quorate.service.d/setup.conf";
+const UNIT: &str = "/etc/systemd/system/quorate.service";
 const PACKAGE_PROGRAM: &str = "/usr/bin/quorate";
 const PACKAGE_UNIT: &str = include_str!("../../../config/debian/quorate.service");
 
@@ -40,6 +48,7 @@ pub(super) struct Plan {
     pub(super) next: Config,
     /// The program that the service runs.
     pub(super) program: PathBuf,
+    pub(super) route: Option<Route>,
     /// Those that are needed, in the order in which they have to be made.
     pub(super) changes: Vec<Change>,
 }
@@ -48,6 +57,7 @@ impl Plan {
     /// `root` is `/`, except in tests.
     pub(super) fn new(
         mut given: CommandLine,
+        options: &Options,
         root: &Path,
         stdin: &mut dyn Read,
     ) -> Result<Self, String> {
@@ -65,14 +75,19 @@ impl Plan {
             CommandLine::of_paths(Vec::from_iter(folder.exists().then(|| folder.clone())));
         let mut kept = by_name(&installed)?;
         kept.retain(|(name, _)| !named.iter().any(|(other, _)| other == name));
-        let copied_before = copied_files(&folder);
+        let copied_before: Vec<String> = recorded(&folder, COPIED).unwrap_or_default();
         let was_copied =
             |name: &OsString| copied_before.iter().any(|copied| name == copied.as_str());
         let dropped: Vec<Named> = kept.extract_if(.., |(name, _)| was_copied(name)).collect();
         let next = settings(&mut given, &kept, &named)?;
 
         let current = load(&installed).ok();
-        guards::same_cluster(current.as_ref(), &next, &files)?;
+        guards::same_secret(current.as_ref(), &next, &files)?;
+        let essentials = Essentials::of(&next);
+        let before = current.as_ref().map(Essentials::of);
+        if let Some(before) = before.or_else(|| recorded(&folder, ESSENTIALS)) {
+            before.check_next(&essentials, &options.drop)?;
+        }
         guards::mounted(&next, root)?;
         let mut copied = Vec::new();
         for (name, source) in named {
@@ -90,7 +105,12 @@ impl Plan {
             .chain(dropped.iter().map(|(_, path)| path));
         let backups: Vec<File> = outdated.filter_map(|path| backup(path, root)).collect();
         files.extend(exposed_variables(&folder));
-        let own = format!("{HEADER}\n{COPIED}{}\n\n{}", json!(copied), given.to_hcl());
+        let own = format!(
+            "{HEADER}\n{COPIED}{}\n{ESSENTIALS}{}\n\n{}",
+            json!(copied),
+            json!(essentials),
+            given.to_hcl()
+        );
         files.push(file(folder.join(OWN_FILE), own.into(), Kind::Settings));
         let program = service_files(root, &mut files)?;
         files.extend(
@@ -98,6 +118,9 @@ impl Plan {
                 .as_deref()
                 .map(|dir| mount_dependency(dir, root)),
         );
+
+        let route = Route::wanted(options.resolver, &next, root)?;
+        files.extend(route.as_ref().and_then(|route| route.unit(root)));
 
         let mut changes = vec![Change::User];
         changes.extend(next.data_dir.clone().map(Change::DataDir));
@@ -110,6 +133,7 @@ impl Plan {
             current,
             next,
             program,
+            route,
             changes,
         })
     }
@@ -129,10 +153,9 @@ impl Plan {
 
     /// Whether the file at `path` is written or removed.
     pub(super) fn touches(&self, path: &Path) -> bool {
-        self.changes.iter().any(|change| match change {
-            Change::File(File { path: touched, .. }) | Change::Removal(touched) => touched == path,
-            Change::User | Change::DataDir(_) => false,
-        })
+        self.changes
+            .iter()
+            .any(|change| change.file() == Some(path))
     }
 
     pub(super) fn differences(&self) -> Vec<&'static Setting> {
@@ -166,7 +189,7 @@ impl Plan {
     }
 }
 
-fn below(root: &Path, path: &str) -> PathBuf {
+pub(super) fn below(root: &Path, path: &str) -> PathBuf {
     root.join(path.trim_start_matches('/'))
 }
 
@@ -178,12 +201,10 @@ const fn file(path: PathBuf, content: Vec<u8>, kind: Kind) -> File {
     }
 }
 
-/// The names of the configuration files that the last run has copied into the folder.
-fn copied_files(folder: &Path) -> Vec<String> {
-    let own = fs::read_to_string(folder.join(OWN_FILE)).unwrap_or_default();
-    let list = own.lines().find_map(|line| line.strip_prefix(COPIED));
-    list.and_then(|list| serde_json::from_str(list).ok())
-        .unwrap_or_default()
+/// What the last run has written after `prefix` in its own file.
+fn recorded<T: DeserializeOwned>(folder: &Path, prefix: &str) -> Option<T> {
+    let own = fs::read_to_string(folder.join(OWN_FILE)).ok()?;
+    serde_json::from_str(own.lines().find_map(|line| line.strip_prefix(prefix))?).ok()
 }
 
 fn copy(source: &Path, path: PathBuf) -> Result<File, String> {
@@ -213,12 +234,33 @@ fn exposed_variables(folder: &Path) -> Option<File> {
     Some(file(path, content, Kind::Settings))
 }
 
+/// Quotes a text, so that systemd takes it as one word.
+pub(super) fn unit_word(text: &str) -> String {
+    json!(text).to_string().replace('%', "%%")
+}
+
+/// Whether `setup` has written the file.
+pub(super) fn is_own(path: &Path) -> bool {
+    fs::read_to_string(path).is_ok_and(|text| text.starts_with(HEADER))
+}
+
+/// What the runs so far have installed, apart from the program. The file of `setup` itself is last.
+pub(super) fn installed_files(root: &Path) -> Vec<PathBuf> {
+    let folder = below(root, CONFIG_DIR);
+    let units = [resolver::PATH, DROP_IN, UNIT].map(|path| below(root, path));
+    let mut paths: Vec<_> = units.into_iter().filter(|path| is_own(path)).collect();
+    paths.push(below(root, BACKUP_DIR));
+    let mut names: Vec<String> = recorded(&folder, COPIED).unwrap_or_default();
+    names.extend([SECRET_FILE, TOKEN_FILE, OWN_FILE].map(str::to_owned));
+    paths.extend(names.iter().map(|name| folder.join(name)));
+    paths.retain(|path| path.exists());
+    paths
+}
+
 /// After a boot without its disk, the agent would otherwise start with an empty directory.
 fn mount_dependency(data_dir: &Path, root: &Path) -> File {
-    let quoted = json!(data_dir.to_string_lossy())
-        .to_string()
-        .replace('%', "%%");
-    let path = below(root, "/etc/systemd/system/quorate.service.d/setup.conf");
+    let quoted = unit_word(&data_dir.to_string_lossy());
+    let path = below(root, DROP_IN);
     file(
         path,
         format!("{HEADER}\n[Unit]\nRequiresMountsFor={quoted}\n").into(),
@@ -228,7 +270,7 @@ fn mount_dependency(data_dir: &Path, root: &Path) -> File {
 
 /// Loads settings with this machine's name and addresses. If an interface is missing, a made-up one
 /// stands for it, and `preflight` reports that.
-fn load(given: &CommandLine) -> Result<Config, String> {
+pub(super) fn load(given: &CommandLine) -> Result<Config, String> {
     let anywhere = given.clone().check_anywhere(check_query);
     let (config, _warnings) = anywhere.map_err(|errors| errors.to_string())?;
     let here = Unchecked::read(given.clone()).and_then(|read| read.check(check_query));
@@ -376,7 +418,7 @@ fn service_files(root: &Path, files: &mut Vec<File>) -> Result<PathBuf, String> 
         let content = content.map_err(|error| format!("cannot read this program: {error}"))?;
         files.push(file(program.clone(), content, Kind::Program));
     }
-    let path = below(root, "/etc/systemd/system").join(super::service::NAME);
+    let path = below(root, UNIT);
     match fs::read_to_string(&path) {
         Ok(unit) if !unit.starts_with(HEADER) => {
             let has = |word: &str| {

@@ -25,7 +25,12 @@ struct Report {
 
 /// Prints failures and warnings. With `waits`, a failure outside this machine is no error, because
 /// the agent recovers from it by itself.
-pub(super) async fn run(plan: &Plan, waits: bool, world: &mut World) -> Result<(), String> {
+pub(super) async fn run(
+    plan: &Plan,
+    is_ready: bool,
+    waits: bool,
+    world: &mut World,
+) -> Result<(), String> {
     world
         .out
         .line("Trying the settings with `quorate preflight`...");
@@ -55,14 +60,15 @@ pub(super) async fn run(plan: &Plan, waits: bool, world: &mut World) -> Result<(
             .is_empty()
             .then_some(Check::Secret),
     );
-    // A single peer may be restarting, and a member has to be changeable while its peers are down.
+    // A single peer may be restarting, and a member that is cut off has to be changeable.
     let is_peer = |row: &Row| row.check == Check::Peer.as_str();
-    // But a new secret file that they all refuse would lock it out.
+    // But settings that they all refuse would take a ready agent out, and a new secret file any agent.
     let keeps_secret = plan.new_files().all(|file| file.kind != Kind::Secret);
-    let excuses_peers = keeps_secret && plan.next.data_dir.as_deref().is_some_and(is_member)
-        || rows
-            .iter()
-            .any(|row| is_peer(row) && has(row, Outcome::Passed));
+    let excuses_peers =
+        !is_ready && keeps_secret && plan.next.data_dir.as_deref().is_some_and(is_member)
+            || rows
+                .iter()
+                .any(|row| is_peer(row) && has(row, Outcome::Passed));
     let counts = |row: &&Row| has(row, Outcome::Failed) && !(is_peer(row) && excuses_peers);
     let failed = || rows.iter().filter(counts);
     if failed().any(|row| local.iter().any(|check| row.check == check.as_str())) {
@@ -121,7 +127,7 @@ fn stage(plan: &Plan, copy: &Path, user: Owner) -> io::Result<Vec<String>> {
         match file.kind {
             Kind::Secret => flags.push(format!("-secret-file={}", path.display())),
             Kind::Token => flags.push(format!("-join-token-file={}", path.display())),
-            Kind::Program | Kind::Unit | Kind::Settings => {}
+            Kind::Program | Kind::Unit | Kind::Resolver | Kind::Settings => {}
         }
     }
     if plan

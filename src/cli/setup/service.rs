@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use quorate_agent::loaded_files;
+use quorate_base::types::{Reason, short_list};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
@@ -27,6 +28,8 @@ pub(super) struct Unit {
     pub(super) invocation: String,
     /// The agent's last message to systemd.
     pub(super) status: String,
+    /// Whether systemd still has an order for it, such as a start that waits for a dependency.
+    pub(super) has_job: bool,
     pid: String,
 }
 
@@ -50,12 +53,22 @@ impl Unit {
             is_between_starts: property("SubState").starts_with("auto-restart"),
             invocation: property("InvocationID"),
             status: property("StatusText"),
+            has_job: !property("Job").is_empty(),
             pid: property("MainPID"),
         })
     }
 
     pub(super) fn is_running(&self) -> bool {
         ["active", "activating", "reloading"].contains(&self.state.as_str())
+    }
+
+    /// The code of the reason with which the agent's status begins.
+    pub(super) fn code(&self) -> &str {
+        self.status.split(':').next().unwrap_or_default()
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.is_running() && self.code() == Reason::Ready.code()
     }
 
     /// Whether the process runs a file that has been replaced since, as by an interrupted upgrade.
@@ -134,12 +147,38 @@ pub(super) async fn apply(
     }
     let mut replaced = None;
     if matches!(action, Action::Start | Action::Restart) {
-        replaced = Some(Unit::named(NAME).await?.invocation);
-        // Otherwise this would hang while the agent waits for an address.
-        systemctl(&["restart", "--no-block", NAME]).await?;
+        replaced = Some(restart().await?);
     }
     action.describe().into_iter().for_each(report);
     Ok(replaced)
+}
+
+/// Makes the agent read files that were put back. Returns the invocation that a new process replaces.
+pub(super) async fn load_again(before: &Unit) -> Result<Option<String>, String> {
+    let now = Unit::named(NAME).await?;
+    let is_same_process = now.invocation == before.invocation && now.is_running() && !now.has_job;
+    if is_same_process && systemctl(&["reload", NAME]).await.is_ok() {
+        return Ok(None);
+    }
+    restart().await.map(Some)
+}
+
+/// Returns the invocation that the new process replaces.
+async fn restart() -> Result<String, String> {
+    let replaced = Unit::named(NAME).await?.invocation;
+    // Otherwise this would hang while the agent waits for an address.
+    systemctl(&["restart", "--no-block", NAME]).await?;
+    Ok(replaced)
+}
+
+/// The names of the units in a state, such as `failed`.
+pub(super) async fn units_in(state: &str) -> String {
+    let listed = systemctl(&["list-units", "--plain", "--no-legend", "--state", state]).await;
+    let listed = listed.unwrap_or_default();
+    let names = listed
+        .lines()
+        .filter_map(|line| line.split_whitespace().next());
+    short_list(names)
 }
 
 /// Returns whether the reload has applied everything.
@@ -158,7 +197,7 @@ async fn reload(plan: &Plan) -> Result<bool, String> {
     Err("the agent has not accepted the new files, and keeps its former settings; `journalctl -u quorate` says why".to_owned())
 }
 
-async fn systemctl(words: &[&str]) -> Result<String, String> {
+pub(super) async fn systemctl(words: &[&str]) -> Result<String, String> {
     let failed = |why: &str| format!("`systemctl {}` has failed: {why}", words.join(" "));
     let output = Command::new("systemctl").args(words).output().await;
     let output = output.map_err(|error| failed(&error.to_string()))?;

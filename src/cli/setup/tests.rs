@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
+use clap::FromArgMatches as _;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Location;
 use quorate_base::tls::{ClusterSecret, Rotation};
@@ -12,9 +13,11 @@ use quorate_config::CommandLine;
 use tempfile::TempDir;
 
 use super::change::Change;
+use super::essentials::Essentials;
 use super::guards::free_ports;
-use super::plan::Plan;
+use super::plan::{Plan, installed_files};
 use super::preflight::parse_variables;
+use super::remove::entries_of;
 
 struct Machine(TempDir);
 
@@ -44,10 +47,11 @@ impl Machine {
     fn plan(&self, flags: &str) -> Result<Plan, String> {
         let stdin = fs::read(self.path("stdin")).unwrap_or_default();
         let flags = flags.replace('~', self.0.path().to_str().unwrap());
-        let words = ["setup"].into_iter().chain(flags.split_whitespace());
+        let words = shlex::split(&format!("setup {flags}")).unwrap();
         let matches = super::command().try_get_matches_from(words).unwrap();
         Plan::new(
             CommandLine::from_matches(&matches),
+            &super::Options::from_arg_matches(&matches).unwrap(),
             self.0.path(),
             &mut stdin.as_slice(),
         )
@@ -267,6 +271,180 @@ fn member_keeps_its_role_data_and_protection() {
     for (flags, words) in &slips {
         machine.refuses(flags, words);
     }
+}
+
+#[test]
+fn member_ends_a_safeguard_only_when_told_to() {
+    const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
+    let tls =
+        |name| format!("ca_file = \"/ca\"\ncert_file = \"/c\"\nkey_file = \"/k\"\n{name} = true");
+    let rule =
+        r#"secure_join { rules = [{ platform = "aws", account = "123456789012", role = "web" }] }"#;
+    let deny = "acl { enabled = true, default_policy = \"deny\" }";
+    for (base, settings, name) in [
+        ("--server", format!("encrypt = \"{KEY}\""), "encrypt"),
+        ("--server", tls("verify_outgoing"), "verify-outgoing"),
+        ("--server", tls("verify_incoming"), "verify-incoming"),
+        ("--server", deny.to_owned(), "default-deny"),
+        (
+            "",
+            "serf_lan_allowed_cidrs = [\"0.0.0.0/0\"]".to_owned(),
+            "allowed-cidrs",
+        ),
+        (
+            SERVER,
+            "backup { url = \"file:///backups\" }".to_owned(),
+            "backups",
+        ),
+        (SERVER, "audit { enabled = true }".to_owned(), "audit"),
+        (
+            SERVER,
+            rule.to_owned(),
+            "rule:aws account=123456789012 role=web",
+        ),
+    ] {
+        let machine = Machine::with_package();
+        machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+        machine.write("more.hcl", &settings);
+        machine.install(&format!("{base} --config-file=~/more.hcl"));
+        assert!(machine.plan(base).is_ok(), "{name}");
+        machine.join_a_cluster();
+        machine.refuses(&format!("{base} --drop=other"), name);
+        let refusal = machine.plan(base).err().unwrap();
+        let (_, flags) = refusal.split_once(", add -").unwrap();
+        assert!(
+            machine.plan(&format!("{base} --{flags}")).is_ok(),
+            "{refusal}"
+        );
+    }
+}
+
+#[test]
+fn secret_file_takes_over_from_a_key_and_default_deny() {
+    let machine = Machine::with_package();
+    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+    machine.write(
+        "more.hcl",
+        "encrypt = \"MDEyMzQ1Njc4OWFiY2RlZg==\"\nacl { enabled = true, default_policy = \"deny\" }",
+    );
+    machine.install("--server --config-file=~/more.hcl");
+    machine.join_a_cluster();
+    assert_eq!(machine.plan(SERVER).err(), None);
+}
+
+#[test]
+fn invalid_installed_file_switches_no_guard_off() {
+    let machine = Machine::with_package();
+    machine.write("web.hcl", "audit { enabled = true }");
+    machine.install("--server --config-file=~/web.hcl");
+    machine.join_a_cluster();
+    machine.write("etc/consul.d/web.hcl", "audit {");
+    machine.refuses("--config-file=~/web.hcl", "lacks -server");
+    machine.refuses(
+        "--server --config-file=~/web.hcl --data-dir=/new",
+        "another -data-dir",
+    );
+    machine.refuses("--server", "-drop=audit");
+    assert!(machine.plan("--server --config-file=~/web.hcl").is_ok());
+}
+
+#[test]
+fn way_back_restores_every_file_unless_the_agent_would_refuse_it() {
+    let machine = Machine::with_package();
+    let folder = machine.path("etc/consul.d");
+    let undo = |flags: &str| super::undo::changes(&machine.plan(flags).unwrap(), &folder);
+    machine.write("old.hcl", "# Old");
+    machine.write("new.hcl", "# New");
+    machine.install("--server --config-file=~/old.hcl");
+    let own = fs::read(folder.join("zz-setup.hcl")).unwrap();
+    let restored: Vec<_> = undo("--server --config-file=~/new.hcl")
+        .into_iter()
+        .map(|change| match change {
+            Change::File(file) => (file.path, Some(file.content)),
+            other => (other.file().unwrap().to_owned(), None),
+        })
+        .collect();
+    let expected = [
+        ("old.hcl", Some(b"# Old".to_vec())),
+        ("new.hcl", None),
+        ("zz-setup.hcl", Some(own)),
+    ];
+    assert_eq!(
+        restored,
+        expected.map(|(name, content)| (folder.join(name), content))
+    );
+
+    machine.write(
+        "deny.hcl",
+        "acl { enabled = true, default_policy = \"deny\" }",
+    );
+    assert!(undo("--server --config-file=~/deny.hcl").is_empty());
+    machine.install("--server --config-file=~/deny.hcl");
+    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+    assert!(undo(SERVER).is_empty());
+}
+
+#[test]
+fn only_a_new_server_needs_every_protection() {
+    let machine = Machine::with_package();
+    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+    machine.write(
+        "deny.hcl",
+        "acl { enabled = true, default_policy = \"deny\" }",
+    );
+    let passes = |flags| {
+        Essentials::of(&machine.plan(flags).unwrap().next)
+            .check_protected()
+            .is_ok()
+    };
+    let partly = "--server --config-file=~/deny.hcl --encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
+    assert_eq!(
+        [SERVER, "", "--server", partly].map(passes),
+        [true, true, false, false]
+    );
+    machine.join_a_cluster();
+    assert!(passes("--server"));
+}
+
+#[test]
+fn route_for_names_outlasts_its_flag_and_follows_the_settings() {
+    let machine = Machine::with_package();
+    assert!(
+        !machine
+            .install("--resolver")
+            .contains(&"quorate-dns.service".to_owned())
+    );
+    machine.write("run/systemd/resolve/stub-resolv.conf", "");
+    assert_eq!(machine.install(""), [""; 0]);
+    assert_eq!(machine.install("--resolver"), ["quorate-dns.service"]);
+    machine.install("--dns-port=8601 --domain=example --client=0.0.0.0");
+    let unit = fs::read_to_string(machine.path("etc/systemd/system/quorate-dns.service")).unwrap();
+    assert!(
+        unit.contains("consul0 \"~example\"\n") && unit.contains("consul0 127.0.0.1:8601\n"),
+        "{unit}"
+    );
+    machine.refuses("--dns-port=-1", "needs a fixed DNS port");
+}
+
+#[test]
+fn removal_takes_only_what_setup_and_the_agent_have_written() {
+    let machine = Machine::with_package();
+    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
+    machine.write("web.hcl", "# Copied");
+    machine.write("etc/consul.d/consul.env", "");
+    machine.write("etc/systemd/system/quorate-dns.service", "# By hand");
+    machine.install(&format!("{SERVER} --config-file=~/web.hcl"));
+    let paths = installed_files(machine.0.path());
+    let names: Vec<_> = paths.iter().map(|path| path.file_name().unwrap()).collect();
+    assert_eq!(
+        names,
+        ["setup.conf", "web.hcl", "cluster.secret", "zz-setup.hcl"]
+    );
+
+    machine.write("data/raft/log", "");
+    let (data, uid) = (machine.path("data"), nix::unistd::geteuid().as_raw());
+    assert_eq!(entries_of(uid, &data).unwrap(), [data.join("raft")]);
+    assert!(entries_of(uid + 1, &data).unwrap().is_empty());
 }
 
 #[test]

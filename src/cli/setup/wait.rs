@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use quorate_base::types::Reason;
-use quorate_config::{ApiPlace, Config, Mode};
-use quorate_http::{Access, Client, Token, WhyJson};
+use quorate_base::types::{Reason, short_list};
+use quorate_config::{Config, Mode};
+use quorate_http::WhyJson;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::service::{NAME, Unit};
-use crate::cli::{DONE, Failure, NOT_READY, World, why};
+use super::local_api;
+use super::service::{NAME, Unit, units_in};
+use crate::cli::{Failure, World, why};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a healthy agent may need. A new server gets its vote after 10 s.
@@ -27,13 +28,64 @@ const LACKS_PEERS: [Reason; 5] = [
     Reason::WaitingUnknownPeers,
 ];
 
-/// Returns the exit code. `replaced` is the invocation whose status is outdated.
+pub(super) enum Outcome {
+    Done,
+    /// The agent is ready, but the catalog lacks a service of its files.
+    Unregistered,
+    NotReady,
+}
+
+/// `replaced` is the invocation whose status is outdated.
 pub(super) async fn until_settled(
     config: &Config,
     replaced: Option<&str>,
     waits: bool,
     world: &mut World,
-) -> Result<u8, Failure> {
+) -> Result<Outcome, Failure> {
+    if let Some(replaced) = replaced
+        && !until_started(replaced, waits, world).await?
+    {
+        return Ok(Outcome::NotReady);
+    }
+    until_ready(config, waits, world).await
+}
+
+/// Returns whether systemd has started a new process in time.
+async fn until_started(replaced: &str, waits: bool, world: &mut World) -> Result<bool, Failure> {
+    let (mut began, mut polls) = (Instant::now(), 0);
+    loop {
+        world.out.flush();
+        let unit = Unit::named(NAME).await.map_err(Failure::context("Error"))?;
+        if ![replaced, ""].contains(&unit.invocation.as_str()) {
+            return Ok(true);
+        } else if unit.state == "deactivating" {
+            // systemd ends the former process in bounded time.
+            (began, polls) = (Instant::now(), 0);
+        } else if !unit.has_job {
+            return Err(Failure::new(format!(
+                "Error: systemd has not started the agent, because a unit that it needs has failed. \
+                 Failed units: {}\n`journalctl -u quorate` shows its log.",
+                units_in("failed").await
+            )));
+        }
+        polls += 1;
+        if polls == POLLS_TO_COUNT {
+            let units = units_in("activating").await;
+            world.out.line(format!(
+                "waiting  systemd starts other units first: {units}"
+            ));
+        }
+        if !waits && began.elapsed() >= PATIENCE {
+            world.out.line(
+                "The agent has not started yet. `systemctl list-jobs` shows what it waits for.",
+            );
+            return Ok(false);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn until_ready(config: &Config, waits: bool, world: &mut World) -> Result<Outcome, Failure> {
     let is_new_server = || {
         config.mode == Mode::Server
             && !config
@@ -41,28 +93,21 @@ pub(super) async fn until_settled(
                 .as_deref()
                 .is_some_and(quorate_agent::is_member)
     };
-    let mut began = Instant::now();
+    let began = Instant::now();
     let (mut last, mut polls) = (String::new(), 0);
     loop {
         world.out.flush();
         let unit = Unit::named(NAME).await.map_err(Failure::context("Error"))?;
-        if replaced == Some(&unit.invocation) {
-            // systemd ends the former process in bounded time.
-            began = Instant::now();
-            sleep(POLL_INTERVAL).await;
-            continue;
-        }
         if !unit.is_running() && unit.state != "deactivating" || unit.is_between_starts && !waits {
             return Err(Failure::new(format!(
                 "Error: the agent has ended: {}\n`journalctl -u quorate` shows its log.",
                 unit.status
             )));
         }
-        let code = unit.status.split(':').next().unwrap_or_default();
+        let code = unit.code();
         let reason = code.parse::<Reason>().ok();
         if reason == Some(Reason::Ready) {
-            explain(config, &unit, world).await;
-            return Ok(DONE);
+            return Ok(until_registered(config, &unit, world).await);
         }
         // An agent that is started again and again has no status in between.
         if !code.is_empty() && code != last {
@@ -79,12 +124,14 @@ pub(super) async fn until_settled(
             world
                 .out
                 .line("This server is set up, and waits for the other servers.");
-            return Ok(DONE);
+            return Ok(Outcome::Done);
         }
         if !waits && began.elapsed() >= PATIENCE {
             explain(config, &unit, world).await;
-            world.out.line("The agent is not ready, and keeps trying. `systemctl status quorate` shows why it waits.");
-            return Ok(NOT_READY);
+            world
+                .out
+                .line("The agent is not ready. `systemctl status quorate` shows why it waits.");
+            return Ok(Outcome::NotReady);
         }
         if counts && waits {
             explain(config, &unit, world).await;
@@ -93,6 +140,39 @@ pub(super) async fn until_settled(
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Waits until the catalog has the services of the files. The agent repeats a refused write, so a
+/// grant from a moment ago counts too.
+async fn until_registered(config: &Config, unit: &Unit, world: &mut World) -> Outcome {
+    let mut missing = Vec::new();
+    let registered = async {
+        for polls in 1.. {
+            missing = ask(config)
+                .await
+                .map_or_default(|report| report.unregistered);
+            if missing.is_empty() {
+                break;
+            } else if polls == POLLS_TO_COUNT {
+                let names = short_list(&missing);
+                world
+                    .out
+                    .line(format!("waiting  the catalog lacks {names}"));
+                world.out.flush();
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _judged_below = timeout(PATIENCE, registered).await;
+    explain(config, unit, world).await;
+    if missing.is_empty() {
+        return Outcome::Done;
+    }
+    world.out.line(format!(
+        "The servers have not accepted these services: {}. The agent keeps trying.",
+        short_list(&missing)
+    ));
+    Outcome::Unregistered
 }
 
 /// Prints the reason, and with an API that answers, also the advice and the warnings.
@@ -105,21 +185,6 @@ async fn explain(config: &Config, unit: &Unit, world: &mut World) {
 }
 
 async fn ask(config: &Config) -> Option<WhyJson> {
-    let port = config.api_ports().into_iter().find(|port| !port.is_tls)?;
-    let address = match port.place {
-        ApiPlace::Tcp(addr) if addr.ip().is_unspecified() => format!("localhost:{}", addr.port()),
-        ApiPlace::Tcp(addr) => addr.to_string(),
-        ApiPlace::Socket(path) => format!("unix://{}", path.display()),
-    };
-    let token = std::fs::read_to_string(config.data_dir.as_ref()?.join("agent-recovery-token"));
-    let access = Access {
-        address: Some(address),
-        token: token.ok().map(|token| Token::new(token.trim().to_owned())),
-        ..Access::default()
-    };
-    let answer = Client::with(access)
-        .ok()?
-        .get("/v1/agent/why", "", &[])
-        .await;
-    answer.ok()?.json().ok()
+    let client = local_api::client(config)?;
+    client.get("/v1/agent/why", "", &[]).await.ok()?.json().ok()
 }

@@ -50,6 +50,9 @@ pub struct WhyJson {
     /// What keeps strangers out of the cluster, in one line.
     #[serde(default)]
     pub protection: String,
+    /// The ids of the files' services whose present definition has not reached the catalog.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unregistered: Vec<String>,
 }
 
 /// A check that has not passed, or a warning.
@@ -261,6 +264,7 @@ impl WhyJson {
             findings,
             open_api: report.open_api,
             protection: report.protection,
+            unregistered: report.unregistered,
         }
     }
 
@@ -279,6 +283,7 @@ impl WhyJson {
         self.sources.clear();
         self.open_api.clear();
         self.protection.clear();
+        self.unregistered.clear();
         self.founding = None;
         if !self.ready {
             ADVICE.clone_into(&mut self.advice);

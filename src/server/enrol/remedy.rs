@@ -148,7 +148,7 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
             "the node is a member of another cluster, which this one does not replace",
             format!(
                 "{name} needs no new credentials for this. If it should stay in its cluster, correct its \
-                 `retry_join`. To move it here, stop it, move its data directory aside, and start it. \
+                 `retry_join`. To move it here, run `quorate setup -remove` on it, and set it up again. \
                  If these servers replace that cluster, it follows within a minute of \
                  `quorate operator raft replace-cluster`; `quorate info -why` on the leader has the id."
             ),

@@ -8,6 +8,7 @@ fn flags_of(output: &str) -> Vec<String> {
     let words = shlex::split(output.lines().nth(1).unwrap()).unwrap();
     let flag = |word: &String| match word.as_str() {
         "-join-token-file=-" => Some(format!("-join-token={}", words[1])),
+        "-resolver" => None,
         _ => word.starts_with('-').then(|| word.clone()),
     };
     words.iter().filter_map(flag).collect()

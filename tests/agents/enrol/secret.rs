@@ -57,7 +57,7 @@ impl Deployment {
                 Step::Command(line) if line.starts_with(SETUP) => {
                     deployment.start_agents(&line).await;
                 }
-                Step::Command(line) if line.starts_with("dig ") => {
+                Step::Command(line) if line.starts_with("getent ") => {
                     deployment
                         .resolves(4, line.rsplit(' ').next().unwrap(), 4)
                         .await;
