@@ -58,7 +58,7 @@ impl Mode {
 /// The cryptography for TLS.
 #[expect(
     deprecated,
-    reason = "`ring` has no post-quantum key exchange, but `deny.toml` allows no second library"
+    reason = "`ring` has no post-quantum key exchange, but the program has no second library for cryptography"
 )]
 pub(crate) fn ring() -> CryptoProvider {
     rustls::crypto::ring::default_provider()

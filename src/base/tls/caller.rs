@@ -101,7 +101,7 @@ fn system_roots() -> (RootCertStore, Vec<CertificateDer<'static>>) {
 mod tests {
     use std::time::Duration;
 
-    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, date_time_ymd};
     use rustls::client::danger::ServerCertVerifier as _;
     use rustls::pki_types::UnixTime;
 
@@ -120,7 +120,7 @@ mod tests {
             params.is_ca = is_ca;
             params.not_before = date_time_ymd(2020, 1, 1);
             params.not_after = date_time_ymd(2022, 1, 1);
-            let cert = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+            let cert = params.self_signed(&crate::tls::new_key().unwrap()).unwrap();
             std::fs::write(file.path(), cert.pem()).unwrap();
             let ring = Arc::new(crate::tls::ring());
             let verifier = caller.verifier(ring).unwrap().unwrap();

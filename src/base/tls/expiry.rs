@@ -102,7 +102,7 @@ mod tests {
         let mut params = rcgen::CertificateParams::default();
         params.not_before = OffsetDateTime::UNIX_EPOCH;
         params.not_after = OffsetDateTime::UNIX_EPOCH + time::Duration::days(days);
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = crate::tls::new_key().unwrap();
         params.self_signed(&key).unwrap().into()
     }
 
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn backdating_does_not_count_as_life() {
         let (ca, key) = crate::tls::create_ca(DAY_MS).unwrap();
-        let own = rcgen::KeyPair::generate().unwrap();
+        let own = crate::tls::new_key().unwrap();
         let certificate = crate::tls::NodeCertificate {
             name: "web",
             public_key: own.public_key_raw(),

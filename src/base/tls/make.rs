@@ -92,7 +92,7 @@ impl Ca {
                 excluded_subtrees: Vec::new(),
             });
         }
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        let key = crate::tls::new_key().map_err(|error| failed(&error))?;
         let made = params.self_signed(&key).map_err(|error| failed(&error))?;
         Ok(Made {
             certificate: made.pem(),
@@ -116,7 +116,7 @@ impl CertificateParameters {
         })?;
         let issuer = Issuer::from_ca_cert_pem(&ca, ca_key)
             .map_err(|error| files::content("CA file", ca_file, error.to_string()))?;
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        let key = crate::tls::new_key().map_err(|error| failed(&error))?;
         let params = self.params()?;
         let made = params
             .signed_by(&key, &issuer)

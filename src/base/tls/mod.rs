@@ -28,7 +28,7 @@ mod successors;
 mod verify;
 
 pub use caller::Caller;
-pub use crypto::ring;
+pub use crypto::{new_key, ring};
 pub use enrolment::{Channel, sha256};
 pub use error::TlsError;
 pub use expiry::Expiry;

@@ -157,7 +157,7 @@ type Der = Vec<u8>;
 
 /// Creates a node CA. Returns its certificate and its key.
 pub fn create_ca(now_ms: u64) -> Result<(Der, Der), rcgen::Error> {
-    let key = KeyPair::generate()?;
+    let key = crate::tls::new_key()?;
     let certificate = ca_params(&format!("{CA_NAME} {now_ms}"), now_ms).self_signed(&key)?;
     Ok((certificate.der().to_vec(), key.serialize_der()))
 }
@@ -272,7 +272,7 @@ mod tests {
     fn ca_of_version_0_7_can_vouch_for_its_successor_once_it_has_a_new_certificate() {
         let now = UnixTime::now();
         let now_ms = now.as_secs() * 1_000;
-        let (key, mut params) = (KeyPair::generate().unwrap(), ca_params("old", now_ms));
+        let (key, mut params) = (crate::tls::new_key().unwrap(), ca_params("old", now_ms));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         let (old, key) = (
             params.self_signed(&key).unwrap().der().to_vec(),
@@ -283,7 +283,7 @@ mod tests {
 
         let (next, next_key) = create_ca(now_ms).unwrap();
         let link = sign_ca((&next, &next_key), (&renewed, &key), now_ms).unwrap();
-        let node_key = KeyPair::generate().unwrap();
+        let node_key = crate::tls::new_key().unwrap();
         let node = NodeCertificate {
             name: "web",
             public_key: node_key.public_key_raw(),

@@ -215,7 +215,7 @@ impl Generation {
     /// Returns a certificate for `name` and its new key. `None` if the CA or its key is damaged.
     fn sign(&self, name: &str, now_ms: u64) -> Option<CertificateAndKey> {
         let ca_key = PrivatePkcs8KeyDer::from_pem_slice(self.ca_key.expose().as_bytes()).ok()?;
-        let (ca, key) = (self.ca_der(), KeyPair::generate().ok()?);
+        let (ca, key) = (self.ca_der(), crate::tls::new_key().ok()?);
         let certificate = NodeCertificate {
             name,
             public_key: key.public_key_raw(),

@@ -48,7 +48,7 @@ struct Stored {
 
 impl Stored {
     fn with_new_key(name: &NodeName) -> Result<Self, String> {
-        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        let key = quorate_base::tls::new_key().map_err(|error| error.to_string())?;
         Ok(Self {
             name: name.clone(),
             key: key.serialize_der(),

@@ -60,7 +60,7 @@ impl Pki {
         Arc::new(Self {
             dir,
             node_ca: create_ca(Real.now_ms()).unwrap(),
-            node_key: KeyPair::generate().unwrap(),
+            node_key: quorate_base::tls::new_key().unwrap(),
             is_current: AtomicBool::new(true),
         })
     }
@@ -307,7 +307,7 @@ async fn enrolment_connection_serves_no_rpc() {
 
 #[test]
 fn request_needs_the_signature_of_its_key_and_plain_names() {
-    let (key, challenge) = (KeyPair::generate().unwrap(), [1; 32]);
+    let (key, challenge) = (quorate_base::tls::new_key().unwrap(), [1; 32]);
     let request = |dns_name: &str| Request {
         name: "web".parse().unwrap(),
         node_id: NodeId::new(1),
@@ -330,7 +330,10 @@ fn request_needs_the_signature_of_its_key_and_plain_names() {
         assert_eq!(verdict.is_ok(), is_allowed, "{verdict:?}");
     }
     let foreign = Request {
-        public_key: KeyPair::generate().unwrap().public_key_raw().to_vec(),
+        public_key: quorate_base::tls::new_key()
+            .unwrap()
+            .public_key_raw()
+            .to_vec(),
         ..request("web.example")
     };
     for request in [

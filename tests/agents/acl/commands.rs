@@ -187,7 +187,7 @@ async fn objects_are_updated_listed_and_deleted() {
 /// Returns a public key, and a JWT for the subject that is signed with its private key.
 pub(crate) fn sign(subject: &str) -> (String, String) {
     let (key, random) = (
-        rcgen::KeyPair::generate().unwrap(),
+        quorate_base::tls::new_key().unwrap(),
         ring::rand::SystemRandom::new(),
     );
     let signer = EcdsaKeyPair::from_pkcs8(

@@ -61,7 +61,10 @@ fn signed_data(content: &str, signed: &str, certificate: &[u8]) -> String {
 
 /// Creates a CA. Returns it, and its certificate.
 fn ca(name: &str, parent: Option<&Ca>) -> (Ca, rcgen::Certificate) {
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    let (mut params, key) = (
+        CertificateParams::default(),
+        quorate_base::tls::new_key().unwrap(),
+    );
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let certificate = match parent {

@@ -164,7 +164,7 @@ struct Signer(rcgen::KeyPair);
 
 impl Signer {
     fn new() -> Self {
-        Self(rcgen::KeyPair::generate().unwrap())
+        Self(quorate_base::tls::new_key().unwrap())
     }
 
     /// Adds the times to the claims.

@@ -169,7 +169,7 @@ async fn list_of_services_keeps_its_index_when_only_a_check_changes() {
 async fn self_signed_certificate_among_the_system_roots_is_trusted_by_checks() {
     let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = quorate_base::tls::new_key().unwrap();
     let cert = params.self_signed(&key).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::Pkcs8(key.serialize_der().into());
     let ring = quorate_base::tls::ring().into();

@@ -81,7 +81,7 @@ async fn unusable_tls_files_fail_start() {
 #[tokio::test]
 async fn expired_certificate_warns_until_it_is_renewed() {
     let world = World::new();
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = quorate_base::tls::new_key().unwrap();
     let write_until = |year| {
         let mut params = rcgen::CertificateParams::default();
         params.not_after = rcgen::date_time_ymd(year, 1, 1);

@@ -14,7 +14,7 @@ struct Issuer(rcgen::KeyPair);
 
 impl Issuer {
     fn new() -> Self {
-        Self(rcgen::KeyPair::generate().unwrap())
+        Self(quorate_base::tls::new_key().unwrap())
     }
 
     fn sign(&self, header: &Value, payload: &Value) -> String {

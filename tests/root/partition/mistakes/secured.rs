@@ -131,7 +131,7 @@ fn add_ca(lane: &Lane<'_>, year: i32) {
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     params.not_after = rcgen::date_time_ymd(year, 1, 1);
     let added = params
-        .self_signed(&rcgen::KeyPair::generate().unwrap())
+        .self_signed(&quorate_base::tls::new_key().unwrap())
         .unwrap();
     let file = lane.world.path("pki/consul-agent-ca.pem");
     let both = [std::fs::read_to_string(&file).unwrap(), added.pem()].concat();
