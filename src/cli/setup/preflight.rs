@@ -69,7 +69,12 @@ pub(super) async fn run(
             || rows
                 .iter()
                 .any(|row| is_peer(row) && has(row, Outcome::Passed));
-    let counts = |row: &&Row| has(row, Outcome::Failed) && !(is_peer(row) && excuses_peers);
+    // Preflight only warns an enrolled client of servers that its token does not fit.
+    let replaces_token = is_ready && plan.new_files().any(|file| file.kind == Kind::Token);
+    let is_failure = |row: &Row| {
+        has(row, Outcome::Failed) || replaces_token && is_peer(row) && has(row, Outcome::Warning)
+    };
+    let counts = |row: &&Row| is_failure(row) && !(is_peer(row) && excuses_peers);
     let failed = || rows.iter().filter(counts);
     if failed().any(|row| local.iter().any(|check| row.check == check.as_str())) {
         return Err("a check has failed".to_owned());
