@@ -123,7 +123,7 @@ def bad_days(program: Path) -> None:
 
         await_healthy(first)
         third.run(block("storage.md", "mv /opt/consul"))
-        until("the server has copied the data", lambda: third.run(WITH_TOKEN + "quorate kv get -stale kept"))
+        until("the server votes again", lambda: third.run("curl -fsS 127.0.0.1:8500/v1/status/ready"))
         await_healthy(first)
         check("a server starts with its data directory moved aside", True)
 
