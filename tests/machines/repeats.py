@@ -107,9 +107,10 @@ def bad_days(program: Path) -> None:
         refuses(client, "another cluster's token", "cd other; " + CLIENT_SETUP, "a check has failed")
 
         own = third.read("/etc/consul.d/zz-setup.hcl")
-        result = third.attempt(SERVER_SETUP + " -hcl='serf_lan_allowed_cidrs = [\"10.0.0.3/32\"]'")
+        result = third.attempt(SERVER_SETUP + " -resolver -hcl='serf_lan_allowed_cidrs = [\"10.0.0.3/32\"]'")
         check("a change that cuts a server off is undone", result.code == 1 and "is ready again" in result.output, result)
         check("and its file is back", third.read("/etc/consul.d/zz-setup.hcl") == own)
+        check("and its names are routed as before", third.attempt("systemctl cat quorate-dns").code != 0)
 
         result = client.attempt(CLIENT_SETUP + " -hcl='services { name = \"db\" }'")
         check("a refused service fails, with the remedy", result.code == 2 and "-service=db" in result.output, result)

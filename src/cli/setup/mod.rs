@@ -151,23 +151,43 @@ async fn set_up(matches: &ArgMatches, options: &Options, world: &mut World) -> R
         apply(&plan.changes, world)?;
         return Ok(without_systemd(&plan, world));
     }
-    let undo = undo::changes(&plan, Path::new(CONFIG_DIR));
-    let outcome = install(&plan, &unit, action, options.wait, world).await;
-    let current = plan.current.as_ref();
-    match (
-        outcome,
-        current.filter(|_| unit.is_ready() && !undo.is_empty()),
-    ) {
-        (Ok(Outcome::Done), _) => Ok(DONE),
-        (Ok(Outcome::Unregistered), _) | (Ok(Outcome::NotReady), None) => Ok(NOT_READY),
-        (Err(failure), None) => Err(failure),
-        (outcome, Some(current)) => {
-            if let Err(failure) = outcome {
-                world.out.line(failure.text);
-            }
-            go_back(&undo, current, &unit, world).await
+    install_or_undo(&plan, &unit, action, options.wait, world).await
+}
+
+async fn install_or_undo(
+    plan: &Plan,
+    unit: &Unit,
+    action: Action,
+    waits: bool,
+    world: &mut World,
+) -> Result<u8, Failure> {
+    let undo = undo::changes(plan, Path::new(CONFIG_DIR));
+    let outcome = install(plan, unit, action, waits, world).await;
+    let has_failed = matches!(outcome, Ok(Outcome::NotReady) | Err(_));
+    let goes_back = has_failed && unit.is_ready() && !undo.is_empty();
+    if let Some(current) = plan.current.as_ref().filter(|_| goes_back) {
+        if let Err(failure) = outcome {
+            world.out.line(failure.text);
         }
+        return go_back(&undo, current, unit, world).await;
     }
+    let outcome = outcome?;
+    // The route comes last, so that it still leads to the agent after a change that was undone.
+    if let Some(route) = &plan.route {
+        apply(plan.changes.iter().filter(|change| is_route(change)), world)?;
+        let now = Unit::named(service::NAME).await;
+        route
+            .start(plan, now.is_ok_and(|now| now.is_ready()), world)
+            .await;
+    }
+    Ok(match outcome {
+        Outcome::Done => DONE,
+        Outcome::Unregistered | Outcome::NotReady => NOT_READY,
+    })
+}
+
+fn is_route(change: &Change) -> bool {
+    change.file() == Some(Path::new(resolver::PATH))
 }
 
 fn apply<'a>(
@@ -189,20 +209,16 @@ async fn install(
     waits: bool,
     world: &mut World,
 ) -> Result<Outcome, Failure> {
-    apply(&plan.changes, world)?;
+    apply(
+        plan.changes.iter().filter(|change| !is_route(change)),
+        world,
+    )?;
     let replaced = service::apply(plan, unit, action, world).await;
     let replaced = replaced.map_err(Failure::context("Error"))?;
     if plan.changes.is_empty() && action == Action::Keep && unit.is_enabled {
         world.out.line("Nothing changed.");
     }
-    let outcome = wait::until_settled(&plan.next, replaced.as_deref(), waits, world).await?;
-    if let Some(route) = &plan.route {
-        let now = Unit::named(service::NAME).await;
-        route
-            .start(plan, now.is_ok_and(|now| now.is_ready()), world)
-            .await;
-    }
-    Ok(outcome)
+    wait::until_settled(&plan.next, replaced.as_deref(), waits, world).await
 }
 
 /// Runs the agent with its previous files again. `before` is the unit as it was with them.
