@@ -25,7 +25,9 @@ read -ra default <<<"$(setting Cmd | xargs)"
 # Only the program of a release is static. That of a debug build borrows this machine's C library.
 mounts=()
 for library in $(ldd "$(buildah mount "$container")${entrypoint[0]}" 2>/dev/null | grep -oE '/[^ ]+' || true); do
-    mounts+=(--volume "$library:$library:ro")
+    # The program names its loader's path. That loader lacks this machine's list of library folders.
+    if [[ $library == */ld-* ]]; then inside=$library; else inside=/usr/lib/${library##*/}; fi
+    mounts+=(--volume "$library:$inside:ro")
 done
 run() { buildah run "${mounts[@]}" "$container" -- "${entrypoint[@]}" "$@" </dev/null; }
 
