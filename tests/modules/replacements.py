@@ -174,7 +174,8 @@ def check_cloud(name: str, planner: Planner) -> None:
     released = planner.install(cloud.inputs)
     planner.upgrade()
     state, outcome = planner.apply(Call(released, {}))
-    check(f"{name}: the upgrade from the last release ends nothing", not outcome.ended, outcome)
+    # The boot script has changed, so Google's module gets new templates, which start a rolling update.
+    check(f"{name}: the upgrade from the last release ends nothing but templates", outcome.ended <= TEMPLATES, outcome)
 
     # A plan that fails does not list its changes.
     for fails in (False, True):
