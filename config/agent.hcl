@@ -376,13 +376,16 @@ acl {
 
 secure_join {
   # On servers: the file from `quorate secure-join init`. It turns on mutual TLS, gossip
-  # encryption, default deny and join tokens. It is read at the start. Flag: -secret-file.
+  # encryption, default deny and join tokens. A running server notices a rotated file. Flag:
+  # -secret-file.
   #secret_file = "s"
 
-  # Instead of secret_file: a program, with its arguments, that prints the secret file.
+  # Instead of secret_file: a program, with its arguments, that prints the secret file. A
+  # running server runs it again at a reload, every 15 minutes, and when another server has a
+  # newer file.
   #secret_command = ["s"]
 
-  # Instead of secret_file: the text of that file.
+  # Instead of secret_file: the text of that file. Reloadable.
   #secret = "..."
 
   # On a client: enrol with this machine's cloud identity, and get a certificate, the gossip

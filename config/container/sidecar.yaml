@@ -54,7 +54,7 @@ spec:
                 command:
                   - sh
                   - -c
-                  - echo {} >/consul/config/local.json && quorate reload -token-file=/consul/data/agent-recovery-token
+                  - echo {} >/consul/config/local.json && quorate reload
           startupProbe:
             exec: {command: [curl, -fs, "http://127.0.0.1:8500/v1/status/ready"]}
             periodSeconds: 2

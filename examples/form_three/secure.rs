@@ -15,7 +15,7 @@ use hickory_proto::rr::{Name, RecordType};
 use tokio::net::UdpSocket;
 use tokio::process::{Child, Command};
 
-use super::manual::{SETUP, Shell, Step, steps};
+use super::manual::{SETUP, SUDO_SOCKET, Shell, Step, steps};
 use super::{FORMATION_TIMEOUT, Failure, log};
 
 /// Makes this example act as the program `quorate`.
@@ -32,7 +32,7 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
         dir: dir.to_owned(),
         env: vec![
             (AS_PROGRAM.to_owned(), "1".to_owned()),
-            ("QUORATE_HTTP_ADDR".to_owned(), format!("{}:8500", ip(1))),
+            (SUDO_SOCKET.to_owned(), "node-1/admin.sock".to_owned()),
         ],
         replacements: vec![
             ("/etc/consul.d", ".".to_owned()),
@@ -44,18 +44,28 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
     for step in steps(PAGE) {
         match step {
             Step::File(text) => return Err(format!("the page has a new file: {text}").into()),
-            Step::Command(line) if line.starts_with(SETUP) => {
+            Step::Command(line) if line.contains(SETUP) => {
                 let flags = shell.agent_flags(&line).await?;
                 for n in if agents.is_empty() { 1..=3 } else { 4..=4 } {
                     log(started, &format!("starting node-{n} at {}", ip(n)));
                     agents.push(start(&shell, n, ip(n), &flags)?);
                 }
-                until(async || shell.run("quorate info -why").await.map_err(Failure::from)).await?;
+                until(async || {
+                    shell
+                        .run("sudo quorate info -why")
+                        .await
+                        .map_err(Failure::from)
+                })
+                .await?;
             }
             Step::Command(line) if line.starts_with("getent ") => {
                 let name = line.rsplit(' ').next().unwrap_or_default();
                 let address = until(async || look_up((ip(4), 8600).into(), name).await).await?;
                 log(started, &format!("the client resolves {name} to {address}"));
+            }
+            Step::Command(line) if line.contains(" admit ") => {
+                log(started, &line);
+                until(async || Ok(shell.admit(&line).await.map(|()| String::new())?)).await?;
             }
             Step::Command(line) => {
                 log(started, &line);
@@ -63,7 +73,7 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
             }
         }
     }
-    let nodes = shell.run("quorate secure-join list").await?;
+    let nodes = shell.run("sudo quorate secure-join list").await?;
     log(started, &format!("quorate secure-join list\n{nodes}"));
     for agent in &mut agents {
         agent.kill().await?;

@@ -94,6 +94,11 @@ pub trait AccessControl: Send + Sync {
     /// Whether another server enforces ACLs, if this agent knows that.
     fn is_enforced_at(&self, server: quorate_base::types::NodeId) -> Option<bool>;
 
+    /// The management token that works now; `None` unless this is a server with a secret file.
+    fn management_token(&self) -> Option<Secret> {
+        None
+    }
+
     /// Gives a caller without a token the agent's token for it.
     fn identify(&self, caller: &ApiCaller) -> ApiCaller;
 

@@ -67,6 +67,21 @@ pub struct Report {
     pub destinations: Vec<Destination>,
 }
 
+/// A backup as `snapshot list` shows it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StoredBackup {
+    #[serde(rename = "URL")]
+    pub url: String,
+    pub cluster: String,
+    /// Whether that cluster has a successor.
+    pub replaced: bool,
+    pub index: u64,
+    pub bytes: u64,
+    /// In RFC 3339.
+    pub stored: String,
+}
+
 /// One place for backups.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -62,6 +62,10 @@ pub enum Operation {
     /// Creates or changes the group with this name. The change is in JSON, and may hold a token.
     Admit(String, quorate_base::acl::Secret),
     DeleteGroup(String),
+    /// Like `Status`, with only the servers and their stages, which are public.
+    Stages,
+    /// Lets a rotation give the new gossip key to all present members.
+    ConfirmReview,
 }
 
 impl Operation {

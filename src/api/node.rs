@@ -24,7 +24,7 @@ use quorate_state::{Answer, Applied, Command, Query, SessionEntry};
 use serde::{Deserialize, Serialize};
 
 use super::audit::AgentChange;
-use super::backups::{self, Replaced, Replacement};
+use super::backups::{self, Replaced, Replacement, StoredBackup};
 use super::fleet::FleetOverview;
 use super::wan::Wan;
 use super::{AccessControl, ApiCaller, Outcome, Reading, Select, Workers, enrolment, limits};
@@ -360,6 +360,15 @@ pub trait Node: Send + Sync + 'static {
 
     /// Reports the leader's scheduled backups.
     fn backups(&self) -> Pending<'_, backups::Report>;
+
+    /// Lists the backups in this server's store.
+    fn stored_backups(&self) -> Pending<'_, Vec<StoredBackup>>;
+
+    /// Decrypts one of them.
+    fn read_backup(&self, url: String) -> Pending<'_, Chunks>;
+
+    /// Adds one, and returns its URL.
+    fn save_backup(&self) -> Pending<'_, String>;
 
     /// Lets a server that waits to restore a backup go on. Returns `None`, and does nothing, on any
     /// other agent.

@@ -5,8 +5,8 @@ use quorate_http::Seen;
 
 use super::{Failure, Out};
 
-const GET_TOKEN: &str = "Pass a token with -token-file or QUORATE_HTTP_TOKEN. On a server with a \
-    secret file, `quorate secure-join show management-token FILE` prints the management token.";
+const GET_TOKEN: &str = "Pass a token with -token-file or QUORATE_HTTP_TOKEN. Or give neither a \
+    token nor an address, and run the command with sudo on a server that has a secret file.";
 
 const UNKNOWN: &str = "the servers do not know this token. Check that it is a SecretID and not an \
     AccessorID, and that it has not expired or been deleted. An agent's recovery token works only \

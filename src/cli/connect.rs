@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{StringValueParser, TypedValueParser as _};
@@ -14,6 +15,9 @@ use quorate_config::parse_switch;
 use quorate_http::{Access, Client, Token};
 
 use super::Failure;
+
+/// Where an agent has its administrator's socket: under systemd, after `setup`, and in the image.
+const SOCKET_FOLDERS: [&str; 3] = ["/run/quorate", "/opt/consul", "/consul/data"];
 
 /// Maximum size of a token file in bytes; far more than a UUID or a JWT needs.
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
@@ -37,7 +41,7 @@ pub(super) struct AgentOptions {
         long,
         value_name = "ADDRESS",
         help = "Address of the agent, as host:port, https://host:port or unix:///path [default: \
-                127.0.0.1:8500] [env: QUORATE_HTTP_ADDR, CONSUL_HTTP_ADDR]"
+                127.0.0.1:8500, or for root without a token the agent's socket] [env: QUORATE_HTTP_ADDR, CONSUL_HTTP_ADDR]"
     )]
     http_addr: Option<String>,
 
@@ -154,13 +158,19 @@ impl AgentOptions {
         refuse_unsupported(env).map_err(fail)?;
         let address = self.http_addr.clone();
         let login = variable(env, "HTTP_AUTH");
-        let access = Access {
+        let mut access = Access {
             address: address.or_else(|| variable(env, "HTTP_ADDR").map(str::to_owned)),
             wants_tls: switch(env, "HTTP_SSL", false).map_err(fail)?,
             tls: self.tls(env).map_err(fail)?,
             token: self.token(env).map_err(fail)?,
             login: login.map(|login| Token::new(login.to_owned())),
         };
+        if access.address.is_none() && access.token.is_none() && !access.wants_tls {
+            access.address = SOCKET_FOLDERS
+                .into_iter()
+                .map(Path::new)
+                .find_map(admin_socket);
+        }
         Client::with(access).map_err(|error| fail(error.to_string()))
     }
 
@@ -196,6 +206,13 @@ impl AgentOptions {
         }
         Ok(variable(env, "HTTP_TOKEN").map(|token| Token::new(token.to_owned())))
     }
+}
+
+/// The address of the administrator's socket in a folder, if this user can connect to it.
+pub(super) fn admin_socket(folder: &Path) -> Option<String> {
+    let path = folder.join(quorate_agent::ADMIN_SOCKET);
+    UnixStream::connect(&path).ok()?;
+    Some(format!("unix://{}", path.display()))
 }
 
 fn only_default(name: &str) -> Result<String, &'static str> {

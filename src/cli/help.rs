@@ -11,7 +11,7 @@ pub(super) const GROUPS: [(&str, &str); 6] = [
     ),
     (
         "See how the cluster is doing",
-        "status info members monitor rtt debug",
+        "status ui info members monitor rtt debug",
     ),
     (
         "Use the cluster",

@@ -54,6 +54,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod ui;
 mod validate;
 mod version;
 mod watch;
@@ -181,6 +182,7 @@ enum Command {
     ForceLeave(leave::ForceLeave),
     Info(info::Info),
     Status(status::Status),
+    Ui(ui::Ui),
     Reload(reload::Reload),
     /// Read, write and delete keys
     #[command(subcommand, arg_required_else_help = true)]
@@ -344,6 +346,7 @@ impl Command {
             Self::Login(login) => login.run(world).await,
             Self::Logout(logout) => logout.run(world).await,
             Self::SecureJoin(command) => command.run(world).await,
+            Self::Ui(ui) => ui.run(world).await,
             Self::Rtt(rtt) => rtt.run(world).await,
             Self::Tls(tls) => tls.run(world),
             Self::Validate(validate) => validate.run(world),

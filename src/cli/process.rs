@@ -1,5 +1,8 @@
 //! Helpers for starting child processes and handling signals in long-running commands.
 
+use std::ffi::OsStr;
+use std::os::unix::process::CommandExt as _;
+
 use tokio::process::Command;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -8,15 +11,13 @@ use super::Failure;
 /// The search path of a systemd service.
 pub(super) const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Begins a command that root runs as a service of that user would run: with all the user's groups,
-/// in the root folder, and without the caller's variables. The next argument is the program, which
-/// may lie where only root can reach it.
-pub(super) fn command_as(uid: u32, gid: u32) -> std::process::Command {
-    let mut command = std::process::Command::new("setpriv");
+/// Begins a command that root runs as a service of that user would run: in the root folder, and without
+/// the caller's groups and variables.
+pub(super) fn command_as(program: impl AsRef<OsStr>, uid: u32, gid: u32) -> std::process::Command {
+    let mut command = std::process::Command::new(program);
     command
-        .args([format!("--reuid={uid}"), format!("--regid={gid}")])
-        .arg("--init-groups");
-    command
+        .uid(uid)
+        .gid(gid)
         .current_dir("/")
         .env_clear()
         .env("PATH", SYSTEM_PATH);

@@ -1,15 +1,13 @@
-//! `secure-join status`, and the check before a step of `secure-join rotate`. Both ask all
-//! datacenters, because those may share the secret file.
+//! `secure-join status`. It asks all datacenters, because those may share the secret file.
 
 use std::error::Error;
 
-use quorate_base::tls::Stage;
+use quorate_base::tls::Step;
 use quorate_base::types::short_list;
 use quorate_http::{Client, ClientError};
-use quorate_server::enrol::Status;
+use quorate_server::enrol::{Chore, Status};
 
-use super::connect::AgentOptions;
-use super::{Failure, World, table};
+use super::{World, table};
 
 const STATUS: &str = "/v1/secure-join/status";
 /// How much of a digest is shown: `sha256:` and 12 digits.
@@ -44,38 +42,52 @@ async fn ask(client: &Client) -> Result<(Vec<Status>, Vec<String>), ClientError>
     Ok((all, silent))
 }
 
-/// Prints the status. Fails unless all servers that share the file answer and are at one step.
+/// Prints the status. Fails unless all servers that share the file answer, and have finished with it.
 pub(super) async fn show(client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
     let (all, mut problems) = ask(client).await?;
     world.out.lines(lines(&all));
-    let servers = || all.iter().flat_map(|it| &it.servers);
-    if let Some(first) = servers().find(|it| it.error.is_none()) {
-        let sharing = all.iter().enumerate();
-        let sharing = sharing.filter(|(at, it)| *at == 0 || !it.has_other_file(&first.stage));
-        for server in sharing.flat_map(|(_, it)| &it.servers) {
-            let name = &server.name;
-            if let Some(error) = &server.error {
-                problems.push(format!("{name} does not answer: {error}"));
-            } else if server.stage != first.stage {
-                let has_same_cas = server.stage.cas == first.stage.cas;
-                let what = if has_same_cas {
-                    "a token or the gossip key"
-                } else {
-                    "the step or a CA"
-                };
-                problems.push(format!(
-                    "{name} runs with another file than {}: {what} differs",
-                    first.name
-                ));
-            }
+    let own_servers = all.iter().take(1).flat_map(|status| &status.servers);
+    let answers = own_servers.filter(|server| server.error.is_none());
+    // A server in the middle of a rotation has the newest file.
+    let newest = answers
+        .map(|server| &server.stage)
+        .min_by_key(|stage| stage.step.next().is_none());
+    let mut goal = newest.ok_or("no server answers")?.clone();
+    if goal.step.next().is_some() {
+        goal.step = Step::Done;
+    }
+    for (at, status) in all.iter().enumerate() {
+        if at == 0 || !status.has_other_file(&goal) {
+            problems.extend(status.awaited(&goal));
+            problems.extend(
+                status
+                    .next
+                    .map(|chore| format!("{} {}", status.datacenter, describe(chore))),
+            );
         }
-    } else {
-        problems.push("no server answers".to_owned());
     }
-    if problems.is_empty() {
-        return Ok(());
+    if !problems.is_empty() {
+        return Err(problems.join("; ").into());
     }
-    Err(problems.join("; ").into())
+    if goal.step == Step::Done {
+        world
+            .out
+            .line("All servers use the same secret file, and no rotation is under way.");
+    }
+    Ok(())
+}
+
+const fn describe(chore: Chore) -> &'static str {
+    match chore {
+        Chore::ReplaceTokens => "is replacing the tokens of its groups",
+        Chore::AwaitReview => {
+            "keeps its gossip key until you have reviewed its members, and run `quorate secure-join confirm-review` there"
+        }
+        Chore::AwaitNodes => "waits for the nodes that lag",
+        Chore::ReplaceKeys => {
+            "is replacing its gossip key and node CA; `quorate status` names any obstacle"
+        }
+    }
 }
 
 fn lines(all: &[Status]) -> Vec<String> {
@@ -84,10 +96,13 @@ fn lines(all: &[Status]) -> Vec<String> {
     for status in all {
         let datacenter = &status.datacenter;
         for server in &status.servers {
-            let step = match server.stage.step.as_str() {
+            let step = match server.stage.step {
                 _ if server.error.is_some() => "unknown",
-                "" => "no file",
-                step => step,
+                Step::NoFile => "no file",
+                Step::Added => "add",
+                Step::Received => "received",
+                Step::Switched => "switch",
+                Step::Done => "none",
             };
             let mut row = vec![server.name.clone(), datacenter.clone(), step.to_owned()];
             let cas = server.stage.cas.iter();
@@ -105,41 +120,4 @@ fn lines(all: &[Status]) -> Vec<String> {
         }
     }
     [table::columns(&rows), vec![String::new()], lists].concat()
-}
-
-/// Refuses a step from `before` to `next` if a server that starts with the new file would not work
-/// with one that runs. Without an agent that may be asked it only warns, because the file may be
-/// kept on a machine outside the cluster.
-pub(super) async fn check(
-    agent: &AgentOptions,
-    [before, next]: [&Stage; 2],
-    world: &mut World,
-) -> Result<(), Failure> {
-    let obstacles = match ask(&agent.client(&world.env)?).await {
-        Ok((mut all, mut obstacles)) => {
-            all.retain(|it| !it.has_other_file(before));
-            obstacles.extend(all.iter().flat_map(|it| it.obstacles(next)));
-            if all.is_empty() {
-                return Err(Failure::new(
-                    "Error: no server runs with this file. It may be another cluster's, or a copy \
-                     from before a rotation. -force skips this check.",
-                ));
-            }
-            obstacles
-        }
-        Err(error @ ClientError::Status { status: 500.., .. }) => vec![error.to_string()],
-        Err(error) => {
-            let warning = format!("Warning: not checked whether the servers are ready: {error}");
-            world.out.problem(warning);
-            Vec::new()
-        }
-    };
-    if obstacles.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::new(format!(
-        "Error: this step could lock servers out: {}. All servers have to answer, and to run with \
-         the file as it is now; `quorate secure-join status` shows them. -force skips this check.",
-        obstacles.join("; ")
-    )))
 }

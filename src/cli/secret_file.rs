@@ -6,10 +6,14 @@ use std::io::{self};
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::{create_file, replace_file};
-use quorate_base::tls::{ClusterSecret, Rotation};
+use quorate_base::tls::ClusterSecret;
 
-use super::connect::AgentOptions;
-use super::{Failure, World, rotation};
+use super::{Failure, World};
+
+const AFTER_ROTATE: &str = "Wrote new credentials. Keep a copy of this file, because new backups need it, \
+    and put it wherever the servers read it. `quorate secure-join status` on a server shows when they have finished.";
+const AFTER_THEFT: &str = "The servers will wait for your review of the members. The clients' digests and \
+    tokens will stop working, so their images and boot scripts need replacing.";
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum SecretFile {
@@ -28,22 +32,17 @@ pub(super) enum SecretFile {
         #[command(flatten)]
         place: Place,
     },
-    /// Replace the credentials in the secret file, in three steps
+    /// Replace the credentials in the secret file
     ///
-    /// Restart all servers with the file after each step. Prints the `secure_join.ca_digest` for new
-    /// clients. If an agent can be asked, a step for which the servers are not ready is refused.
-    #[command(after_help = "Example:\n  quorate secure-join rotate add cluster.secret")]
+    /// Put the changed file wherever the servers read it. They do the rest without a restart, and
+    /// `quorate secure-join status` shows how far they have come. Prints the new CA's digest.
+    #[command(after_help = "Example:\n  quorate secure-join rotate cluster.secret")]
     Rotate {
-        /// The step to take
-        #[arg(value_name = "STEP")]
-        step: Step,
+        /// Also end the clients' old digests and tokens, and wait for your review of the members
+        #[arg(long)]
+        stolen: bool,
         #[command(flatten)]
         place: Place,
-        /// Do not ask whether the servers are ready for the step
-        #[arg(long)]
-        force: bool,
-        #[command(flatten)]
-        agent: Box<AgentOptions>,
     },
 }
 
@@ -60,26 +59,14 @@ pub(super) enum Part {
     ManagementToken,
     /// The `secure_join.ca_digest` of clients
     CaDigest,
-    /// The certificate of the CA that signs the servers, in PEM; both during a rotation
+    /// The certificate of the CA that signs the servers, in PEM; after a rotation, also the previous one
     Ca,
     /// The gossip key that a new cluster starts with
     GossipKey,
 }
 
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-pub(super) enum Step {
-    /// Create new credentials, which servers and clients begin to trust
-    Add,
-    /// Let the servers use them
-    Switch,
-    /// Drop the old ones
-    Finish,
-    /// Take back `switch`, or else `add`
-    Undo,
-}
-
 impl SecretFile {
-    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+    pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::Init(place) if !place.is_stream() && place.file.exists() => {
                 let digest = place.read(world)?.ca_digest();
@@ -105,25 +92,15 @@ impl SecretFile {
                 world.out.lines(text.lines().map(str::to_owned).collect());
                 Ok(())
             }
-            Self::Rotate {
-                step,
-                place,
-                force,
-                agent,
-            } => {
+            Self::Rotate { stolen, place } => {
                 let mut secret = place.read(world)?;
-                let before = secret.stage();
-                let rotated = secret.rotate(match step {
-                    Step::Add => Rotation::Add,
-                    Step::Switch => Rotation::Switch,
-                    Step::Finish => Rotation::Finish,
-                    Step::Undo => Rotation::Undo,
-                });
-                rotated.map_err(|why| Failure::new(format!("Error: {why}")))?;
-                if !force {
-                    rotation::check(&agent, [&before, &secret.stage()], world).await?;
+                secret.rotate(stolen).map_err(Failure::context("Error"))?;
+                place.write(&secret, true, world)?;
+                world.out.problem(AFTER_ROTATE);
+                if stolen {
+                    world.out.problem(AFTER_THEFT);
                 }
-                place.write(&secret, true, world)
+                Ok(())
             }
         }
     }

@@ -56,9 +56,12 @@ pub(super) enum Cluster {
     List(List),
     /// Show each server's step in a rotation of the secret file, and the nodes that lag
     ///
-    /// Fails unless all servers answer and run with the same file.
+    /// Fails unless all servers answer, use the same file, and have finished their rotation.
     #[command(after_help = "Example:\n  quorate secure-join status")]
     Status(AgentOptions),
+    /// Let a waiting rotation give the new gossip key to all present members
+    #[command(after_help = "Example:\n  quorate secure-join confirm-review")]
+    ConfirmReview(AgentOptions),
     /// Shut a node out: servers refuse its certificate; its token and services are deleted
     ///
     /// The node still knows the gossip key. Cut the machine off, then rotate that key. If the
@@ -188,7 +191,7 @@ pub(super) struct Grants {
 impl SecureJoin {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
-            Self::File(command) => command.run(world).await,
+            Self::File(command) => command.run(world),
             Self::Admit(command) => command.run(world).await,
             Self::Groups(command) => command.run(world).await,
             Self::LastingToken(command) => command.run(world),
@@ -201,6 +204,7 @@ impl Cluster {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let (Self::List(List { agent, .. })
         | Self::RotateCa(agent)
+        | Self::ConfirmReview(agent)
         | Self::Revoke {
             node: Node { agent, .. },
             ..
@@ -270,6 +274,17 @@ impl Cluster {
             }) => {
                 client.delete("/v1/secure-join/node/", name, &[]).await?;
                 format!("Forgot the enrolled node {name}")
+            }
+            Self::ConfirmReview(_) => {
+                let confirmed = client
+                    .put("/v1/secure-join/confirm-review", "", &[], Bytes::new())
+                    .await?;
+                if confirmed.json()? {
+                    "The rotation goes on; `quorate secure-join status` shows when it is complete"
+                        .to_owned()
+                } else {
+                    "No rotation waits for a review".to_owned()
+                }
             }
             Self::RotateCa(_) => {
                 client

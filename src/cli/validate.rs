@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use nix::unistd::{User, geteuid};
+use nix::unistd::{Group, User, geteuid};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{Host as _, Real, open_regular};
 use quorate_base::tls::{ClusterSecret, Expiry, Settings};
@@ -125,9 +125,9 @@ fn unreadable_files(paths: &[PathBuf], config: &Config) -> Vec<String> {
     files.extend(config.watched_paths());
     files.extend(tokens.chain(&config.secret.file).cloned());
     let is_refused = |path: &PathBuf| {
-        let mut test = command_as(user.uid.as_raw(), user.gid.as_raw());
-        let status = test.args(["test", "-r"]).arg(path).status();
-        status.is_ok_and(|status| status.code() == Some(1))
+        let mut test = command_as("test", user.uid.as_raw(), user.gid.as_raw());
+        let status = test.arg("-r").arg(path).status();
+        status.is_ok_and(|status| status.code() == Some(1)) && !is_readable_by_group(path, &user)
     };
     let existing = files.iter().filter_map(|path| path.canonicalize().ok());
     let name = &user.name;
@@ -138,6 +138,16 @@ fn unreadable_files(paths: &[PathBuf], config: &Config) -> Vec<String> {
         )
     };
     existing.filter(is_refused).map(warning).collect()
+}
+
+/// Whether the file's group may read it, and lists the user as a member.
+fn is_readable_by_group(path: &Path, user: &User) -> bool {
+    let found = path
+        .metadata()
+        .ok()
+        .filter(|found| found.mode() & 0o040 != 0);
+    let group = found.and_then(|found| Group::from_gid(found.gid().into()).ok()?);
+    group.is_some_and(|group| group.mem.contains(&user.name))
 }
 
 /// The owner of the data directory, or of the folder in which it will be created.

@@ -64,7 +64,7 @@ pub(super) fn headline(why: &WhyJson) -> String {
     let line = match why.line.as_str() {
         "" => {
             "no details, because the token is missing, lacks agent:read, or could not be checked in \
-             time; the token in the file agent-recovery-token shows this agent's details"
+             time; with sudo and without a token, the command shows this agent's details"
         }
         line => line,
     };

@@ -25,13 +25,6 @@ pub struct AclConfig {
     /// `acl.enable_token_replication`.
     pub replicates_tokens: bool,
     pub initial_management: Option<Secret>,
-    /// Whether `initial_management` comes from a secret file. Only its digest is stored then, so that
-    /// neither another management token nor a restored copy gives away the key of the backups.
-    pub hides_initial_management: bool,
-    /// From the secret file: the tokens that servers accept from each other, this server's first.
-    pub server_tokens: Vec<Secret>,
-    /// From the secret file: former management tokens, which the leader deletes.
-    pub retired_tokens: Vec<Secret>,
     pub tokens: AgentTokens,
 }
 
@@ -50,9 +43,6 @@ impl Default for AclConfig {
             primary: None,
             replicates_tokens: false,
             initial_management: None,
-            hides_initial_management: false,
-            server_tokens: Vec::new(),
-            retired_tokens: Vec::new(),
             tokens: AgentTokens::default(),
         }
     }

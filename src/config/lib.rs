@@ -296,9 +296,8 @@ impl Unchecked {
 
     pub fn check(self, check_query: QueryCheck) -> Result<Loaded, ConfigErrors> {
         let lacks_interface = self.missing_interface().is_some_and(|it| it.is_optional);
-        let mut files = self.files.clone();
+        let files = self.files.clone();
         let (mut loaded, _merged) = self.check_on(&Machine::here(), check_query)?;
-        files.add(loaded.config.secret.file.as_slice());
         loaded.config.files = files;
         loaded.config.lacks_interface = lacks_interface;
         Ok(loaded)

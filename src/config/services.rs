@@ -16,6 +16,35 @@ pub struct Definitions {
     pub watches: Vec<Value>,
 }
 
+impl Definitions {
+    /// The programs that checks and watches run.
+    pub fn programs(&self) -> impl Iterator<Item = &String> {
+        fn collect<'a>(value: &'a Value, programs: &mut Vec<&'a String>) {
+            for (name, field) in value.as_object().into_iter().flatten() {
+                match field.get(0) {
+                    Some(Value::String(program)) if name.eq_ignore_ascii_case("args") => {
+                        programs.push(program)
+                    }
+                    _ => collect(field, programs),
+                }
+            }
+            for item in value.as_array().into_iter().flatten() {
+                collect(item, programs);
+            }
+        }
+        let mut programs = Vec::new();
+        for definition in self
+            .services
+            .iter()
+            .chain(&self.checks)
+            .chain(&self.watches)
+        {
+            collect(definition, &mut programs);
+        }
+        programs.into_iter()
+    }
+}
+
 /// Which checks may run programs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ScriptChecks {

@@ -144,9 +144,13 @@ impl Drop for Draft {
 
 fn describe(endpoint: &Endpoint, request: &ApiRequest) -> Option<AgentChange> {
     let name = match (endpoint.path, &request.method) {
+        ("/v1/operator/backups/stored", &Method::GET) if request.params.has("url") => {
+            "snapshot.read"
+        }
         (_, &Method::GET) => return None,
         // The agent checks the right and the archive before a server sees either.
         ("/v1/snapshot", _) => "snapshot.restore",
+        ("/v1/operator/backups/stored", _) => "snapshot.store",
         ("/v1/operator/keyring", &Method::POST) => "keyring.install",
         ("/v1/operator/keyring", &Method::PUT) => "keyring.use",
         ("/v1/operator/keyring", _) => "keyring.remove",

@@ -123,9 +123,27 @@ impl FileChange {
     }
 }
 
+/// The field that names the agent's token for what its administrator has stored without one.
+const SETTING: &str = "TokenSetting";
+
+/// Removes that field from a stored file, and returns its value.
+pub(super) fn take_setting(content: &mut Value) -> TokenSetting {
+    let name = content
+        .as_object_mut()
+        .and_then(|fields| fields.remove(SETTING));
+    name.and_then(|name| TokenSetting::parse(name.as_str()?))
+        .unwrap_or_default()
+}
+
 fn with_token(mut content: Value, caller: &ApiCaller) -> Value {
     if let Some(token) = content.get_mut("Token") {
         *token = caller.secret().into();
+    }
+    if let Some(fields) = content
+        .as_object_mut()
+        .filter(|_| caller.setting != TokenSetting::Default)
+    {
+        fields.insert(SETTING.to_owned(), caller.setting.name().into());
     }
     content
 }

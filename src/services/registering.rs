@@ -192,8 +192,20 @@ impl Services {
         }
         info!(target: "agent", service, is_on, "changing maintenance mode");
         if is_on {
-            let files = vec![FileChange::check(&check, None, &self.1)];
-            let add = |table: &mut Table, at| table.set_check(check, None, self.origin(), at);
+            let caller = match service {
+                _ if self.1.setting == TokenSetting::Default => self.1.clone(),
+                // The administrator has shown no token, so the check uses that of what it drains.
+                Some(id) => self.read(|table| {
+                    table
+                        .services
+                        .get(id)
+                        .map_or_default(|row| row.caller.clone())
+                }),
+                None => ApiCaller::of(TokenSetting::Agent),
+            };
+            let files = vec![FileChange::check(&check, None, &caller)];
+            let add =
+                |table: &mut Table, at| table.set_check(check, None, (Origin::Api, caller), at);
             return self.store_and_apply(files, add).await;
         }
         self.change(|table, _| table.remove_check(&id));

@@ -280,8 +280,9 @@ impl Services {
         let mut all = Vec::new();
         for (file, bytes) in files.into_iter().filter(|(name, _)| is_own(name)) {
             let value = serde_json::from_slice(&bytes).map_err(|error| error.to_string());
-            let found = value.and_then(|value| {
-                let caller = files::caller_of(&value, TokenSetting::Default);
+            let found = value.and_then(|mut value| {
+                let setting = files::take_setting(&mut value);
+                let caller = files::caller_of(&value, setting);
                 Ok((read(value).map_err(|error| error.to_string())?, caller))
             });
             match found {

@@ -405,6 +405,13 @@ fn groups(log: &mut Log) {
         ));
     }
     assert_eq!(log.state.server_chain(), [[3], [2], [1]]);
+    let reached = enrolment::Milestone::Completed;
+    log.enrol(Change::NoteRotation(enrolment::RotationNote {
+        ca: "a".to_owned(),
+        is_after_theft: false,
+        reached,
+    }));
+    assert_eq!(log.state.rotation_to("a"), Some(reached));
 
     let owner = admission("a", 1);
     let meeting = enrolment::Meeting {

@@ -69,6 +69,7 @@ pub fn command_since(command: &Command) -> Version {
             | enrolment::Change::LinkCa { .. } => V0_8,
             enrolment::Change::SetGroup(..)
             | enrolment::Change::ExtendServerChain(_)
+            | enrolment::Change::NoteRotation(_)
             | enrolment::Change::NoteMeeting(..) => V0_9,
         },
         Command::Prepared(write) => match write.0 {

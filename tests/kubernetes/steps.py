@@ -54,7 +54,7 @@ def install(site: Installation) -> None:
     site.await_voters()
     report_start(site)
     site.await_client()
-    assert "ready: in cluster" in site.follow("Install", "agent-recovery-token")
+    assert "ready: in cluster" in site.follow("Install", "kubectl exec")
     assert "3, of which 3 vote" in site.follow("Connect", "quorate status")
     assert site.run(f"curl -s -o /dev/null -w '%{{http_code}}' -X PUT {site.address}:8500/v1/kv/anonymous") == "403"
     site.run(f"""
@@ -157,14 +157,11 @@ def rotate(site: Installation) -> None:
     old_key = site.secret("gossip-key")
     old_token = site.token
     with site.writing(), site.writing(service="quorate-client"):
-        for step in ("add", "switch", "finish"):
-            site.run(f"quorate secure-join rotate {step} secrets/cluster.secret")
-            site.follow("Change and upgrade", "kubectl replace")
-            site.follow("Change and upgrade", "rollout restart")
-            site.connect()
-        key = site.secret("gossip-key")
-        site.run(f"quorate keyring -install {key}; quorate keyring -use {key}; quorate keyring -remove {old_key}")
-        site.run("quorate secure-join rotate-ca")
+        digest = site.run("quorate secure-join rotate secrets/cluster.secret")
+        site.follow("Change and upgrade", "kubectl replace")
+        site.run(f"until kubectl exec quorate-0 -- quorate secure-join status >status && grep {digest[:19]} status; do sleep 1; done")
+        site.connect()
+        assert old_key not in site.run("quorate keyring -list")
         site.enable_clients()
         site.apply()
         site.await_client()

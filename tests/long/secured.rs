@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::agents::enrol::secret::{Deployment, FILE, page};
-use crate::support::manual::{Step, steps};
+use crate::support::manual::{SUDO_SOCKET, Step, steps};
 use crate::support::{Agent, eventually};
 
 /// The page's cluster, with client 5 from a platform, and a key.
@@ -121,18 +121,16 @@ async fn secret_file_and_node_ca_are_rotated() {
     let _turn = super::turn().await;
     let mut deployment = cluster().await;
     let (old_token, old_key) = (deployment.token().to_owned(), deployment.gossip_key().await);
-    deployment
-        .shell
-        .replacements
-        .push(("OLD_KEY", old_key.clone()));
     let old_file = std::fs::read_to_string(deployment.world.path("cluster.secret")).unwrap();
-    for line in commands("secure-join.md", "Rotating the secret file") {
-        if line.starts_with("sudo systemctl restart") {
-            deployment.restart_servers().await;
-        } else {
-            deployment.run(&line).await;
-        }
-    }
+    deployment
+        .run(&commands("secure-join.md", "Rotating the secret file")[0])
+        .await;
+    deployment.take_management_token().await;
+    eventually("the rotation is complete", || async {
+        let completed = |server: &Agent| server.log_text().contains("completed the rotation");
+        deployment.servers.iter().any(completed).then_some(())
+    })
+    .await;
     assert!(
         !deployment
             .run("quorate keyring -list")
@@ -144,6 +142,7 @@ async fn secret_file_and_node_ca_are_rotated() {
     deployment.add_platform_client(6).await;
     deployment.restart_servers().await;
 
+    // The running servers refuse it too.
     deployment.world.write("cluster.secret", &old_file);
     let with_old_file = deployment.server(7);
     with_old_file.logged("outgoing TLS failed").await;
@@ -163,27 +162,15 @@ async fn servers_are_replaced_after_a_new_gossip_key_with_and_without_a_leader()
     deployment.servers[1].restart();
     deployment.serves().await;
 
-    // The management token is lost, and even deleted.
-    let other = "quorate acl token create -policy-name=global-management -format=json";
-    let other: Value = serde_json::from_str(&deployment.run(other).await).unwrap();
-    let own = deployment
-        .ask(&deployment.servers[0], "/v1/acl/token/self")
-        .await
-        .unwrap();
-    let [id, other] = [&own["AccessorID"], &other["SecretID"]].map(Value::to_string);
-    deployment
-        .run(&format!("quorate acl token delete -id={id} -token={other}"))
-        .await;
-    deployment.shell.env.truncate(1);
-    let lost = commands("recovery.md", "The management token is lost");
-    deployment.run(&lost[0]).await;
-    deployment.restart_servers().await;
-
     for n in 6..=8 {
         deployment.servers.push(deployment.server(n));
     }
     deployment.serves().await;
     for n in 1..=3 {
+        deployment
+            .shell
+            .env
+            .push((SUDO_SOCKET.to_owned(), format!("data-{n}/admin.sock")));
         let addr = format!("{}:8500", deployment.world.addr(n));
         deployment
             .shell

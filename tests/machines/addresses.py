@@ -9,7 +9,6 @@ from fleet import (
     CLIENT_SETUP,
     NAMES,
     SERVER_SETUP,
-    WITH_TOKEN,
     Fleet,
     await_healthy,
     await_output,
@@ -51,7 +50,7 @@ def choose(program: Path, boot: Boot, has_provider: bool) -> None:
             deploy(hosts, by_provider(SERVER_SETUP), by_provider(CLIENT_SETUP))
         else:
             deploy(hosts)
-        members = WITH_TOKEN + "quorate members -status=alive | awk 'NR > 1 { print $1, $2 }' | sort"
+        members = "quorate members -status=alive | awk 'NR > 1 { print $1, $2 }' | sort"
         wanted = "\n".join(f"{host.name} {host.address}:8301" for host in hosts)
         await_output(hosts[0], members, wanted)
         check("each agent has chosen the address of the cluster's network", True)

@@ -10,12 +10,16 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from hosts import Card, Failed, Host, Network, outside, until
-from pages import ROOT, block, check, console, inline
+from pages import ROOT, block, check, inline
 
 NAMES = ("server-1", "server-2", "server-3", "web-1")
-WITH_TOKEN = block("deploy.md", "export QUORATE_HTTP_TOKEN")
 SERVER_SETUP = block("deploy.md", "setup -server").strip()
-CLIENT_SETUP = block("deploy.md", "-join-token-file").strip()
+ADMIT = block("deploy.md", "secure-join admit").strip()
+CLIENT_SETUP = block("deploy.md", "-join-token-file").strip().replace("echo TOKEN", "cat web.token")
+# What the guide of the last release needs: the management token, and a rule in a file.
+WITH_TOKEN = "export QUORATE_HTTP_TOKEN=$(quorate secure-join show management-token /etc/consul.d/cluster.secret)\n"
+WRITE_RULE = "quorate secure-join lasting-token -group=web -network=10.0.0.0/24 -service=web -dns cluster.secret >web.hcl"
+WITH_RULE = " -config-file=web.hcl"
 # It lasts as long as the process, so that all scenarios share what is built.
 BUILT = TemporaryDirectory(prefix="quorate-packages-")
 
@@ -79,8 +83,8 @@ def new_fleet(program: Path, packaged: bool = True, packages: Sequence[str] = ()
 
 
 def hand_out_secrets(servers: Sequence[Host], clients: Sequence[Host]) -> None:
-    """Step 1 of deploy.md."""
-    servers[0].run(block("deploy.md", "secure-join init"))
+    """Prepares a cluster whose rule is in a file."""
+    servers[0].run(block("deploy.md", "secure-join init") + WRITE_RULE)
     for server in servers[1:]:
         servers[0].copy_to(server, "cluster.secret", "web.hcl")
     for client in clients:
@@ -90,22 +94,24 @@ def hand_out_secrets(servers: Sequence[Host], clients: Sequence[Host]) -> None:
 def deploy(hosts: Sequence[Host], server_setup: str = SERVER_SETUP, client_setup: str = CLIENT_SETUP) -> None:
     """Follows deploy.md. Each command has to succeed at its first try."""
     servers, client = hosts[:3], hosts[3]
-    hand_out_secrets(servers, [client])
+    servers[0].run(block("deploy.md", "secure-join init"))
     for server in servers:
+        servers[0].copy_to(server, "cluster.secret")
         server.run(server_setup)
+    client.write("web.token", next(word for word in servers[0].run(ADMIT).split() if word.startswith("quorate-join-")))
     await_healthy(servers[0])
     client.run(client_setup)
     await_service(client)
 
 
-def await_healthy(server: Host) -> None:
+def await_healthy(server: Host, status: str = block("deploy.md", "quorate status")) -> None:
     """Waits until `status` shows what the guides show, apart from the cluster's id and the leader."""
-    commands, shown = console("deploy.md", "$ quorate status")
+    shown = [line for line in block("deploy.md", "of which 3 vote").splitlines() if line != "..."]
     # An agent of the last release has no line on security.
     wanted = {line for line in shown if not line.startswith(("Agent ", "Leader ", "Security "))}
 
     def is_healthy() -> bool:
-        printed = server.run(WITH_TOKEN + commands)
+        printed = server.run(status)
         if not wanted <= set(printed.splitlines()):
             raise Failed(printed)
         return True

@@ -4,9 +4,11 @@ import shutil
 from pathlib import Path
 
 from fleet import (
+    ADMIT,
     CLIENT_SETUP,
     SERVER_SETUP,
-    WITH_TOKEN,
+    WITH_RULE,
+    WRITE_RULE,
     await_healthy,
     await_output,
     await_service,
@@ -56,9 +58,9 @@ def changes(program: Path) -> None:
         server, client = hosts[0], hosts[3]
         deploy(hosts)
 
-        files = server.run("cat cluster.secret web.hcl web.token")
+        files = server.run("cat cluster.secret\n" + ADMIT)
         server.run(block("deploy.md", "secure-join init"))
-        check("step 1 can be repeated", server.run("cat cluster.secret web.hcl web.token") == files)
+        check("`init` and `admit` can be repeated", server.run("cat cluster.secret\n" + ADMIT).split("echo")[1:] == files.split("echo")[1:])
         for host, command in (server, SERVER_SETUP), (client, CLIENT_SETUP):
             before = state_of(host)
             printed = host.run(command)
@@ -85,10 +87,10 @@ def changes(program: Path) -> None:
         await_service(client)
 
         refuses(server, "a misspelt setting", SERVER_SETUP + " -hcl='log_levle = \"debug\"'", "log_levle")
-        server.run("mkdir other; cd other; quorate secure-join init cluster.secret; cp ../web.hcl .")
+        server.run("mkdir other; cd other; quorate secure-join init cluster.secret")
         refuses(server, "another cluster's secret", "cd other; " + SERVER_SETUP, "secret")
         await_healthy(server)
-        check("the old token still works", server.run(WITH_TOKEN + "quorate kv put a 1"))
+        check("the old file still works", server.run("quorate kv put a 1"))
 
 
 def bad_days(program: Path) -> None:
@@ -98,10 +100,12 @@ def bad_days(program: Path) -> None:
         first, second, third = servers
         refuses(first, "an open server", "sudo quorate setup -server -bootstrap-expect=1", "-insecure")
         deploy(hosts)
-        first.run(WITH_TOKEN + "quorate kv put kept yes")
-        refuses(first, "to forget a rule", SERVER_SETUP.replace(" -config-file=web.hcl", ""), "-drop=rule:web")
+        first.run("quorate kv put kept yes")
+        first.run(WRITE_RULE.replace("-group=web", "-group=db") + "\n" + SERVER_SETUP + WITH_RULE)
+        refuses(first, "to forget a rule", SERVER_SETUP, "-drop=rule:db")
+        first.run(SERVER_SETUP + " -drop=rule:db")
 
-        first.run("mkdir other; cd other\n" + block("deploy.md", "secure-join init"))
+        first.run("mkdir other; cd other\n" + block("deploy.md", "secure-join init") + WRITE_RULE)
         client.run("mkdir other")
         first.copy_to(client, "other/web.token")
         refuses(client, "another cluster's token", "cd other; " + CLIENT_SETUP, "a check has failed")
@@ -135,7 +139,7 @@ def bad_days(program: Path) -> None:
         await_healthy(first)
         for host in client, third, second:
             host.run(remove)
-        check("the last server has the data", first.run(WITH_TOKEN + "quorate kv get kept") == "yes")
+        check("the last server has the data", first.run("quorate kv get kept") == "yes")
         refuses(first, "to remove the last copy", remove, "-drop=data")
         first.run(remove + " -drop=data")
         for host in hosts:
@@ -147,7 +151,6 @@ def bad_days(program: Path) -> None:
 def bad_input(program: Path) -> None:
     with new_fleet(program, packaged=False) as fleet:
         host = fleet.boot("server-1", "10.0.0.1")
-        host.write("web.hcl", "")
         refuses(host, "a secret file that is missing", SERVER_SETUP, "cluster.secret")
         check("and creates none", host.attempt("test -e cluster.secret").code == 1)
         host.write("cluster.secret", "no secret")
@@ -161,7 +164,7 @@ def bad_input(program: Path) -> None:
         until("another program listens", lambda: host.run("ss -Hltn sport = 8300"))
         refuses(host, "a port that is in use", SERVER_SETUP, "8300")
         host.run("systemctl stop other; cp web.hcl good.hcl; echo 'services {' >>web.hcl")
-        refuses(host, "a broken file", SERVER_SETUP, "web.hcl")
+        refuses(host, "a broken file", SERVER_SETUP + WITH_RULE, "web.hcl")
         host.run("mv good.hcl web.hcl")
         printed = host.run(SERVER_SETUP)
         check("with good input, the server waits for its peers", "waits for the other servers" in printed, printed)

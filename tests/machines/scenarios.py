@@ -14,6 +14,7 @@ import units
 
 SCENARIOS: dict[str, Callable[[Path], None]] = {
     "getting-started": guides.getting_started,
+    "first-year": guides.first_year,
     "deploy": partial(guides.fixed_addresses, packaged=True),
     "deploy-bare": partial(guides.fixed_addresses, packaged=False),
     "by-tag": partial(guides.by_tag, packaged=True),
@@ -23,13 +24,14 @@ SCENARIOS: dict[str, Callable[[Path], None]] = {
     "bad-input": repeats.bad_input,
     "running-consul": repeats.running_consul,
     "upgrade": units.upgrade,
+    "other-systems": units.other_systems,
     "sandboxed": units.sandboxed,
     "docker-list": partial(addresses.choose, boot=addresses.with_docker, has_provider=False),
     "docker-provider": partial(addresses.choose, boot=addresses.with_docker, has_provider=True),
     "cards-list": partial(addresses.choose, boot=addresses.with_two_cards, has_provider=False),
     "cards-provider": partial(addresses.choose, boot=addresses.with_two_cards, has_provider=True),
 }
-QUICK = ["deploy", "by-tag-bare", "changes", "bad-days", "cards-provider"]
+QUICK = ["first-year", "other-systems", "by-tag-bare", "changes", "bad-days", "cards-provider"]
 
 
 def main() -> int:

@@ -9,6 +9,7 @@ from fleet import (
     CLIENT_SETUP,
     NAMES,
     SERVER_SETUP,
+    WITH_RULE,
     WITH_TOKEN,
     await_healthy,
     await_output,
@@ -56,7 +57,7 @@ def upgrade(program: Path) -> None:
             files = "web.token" if host is client else "cluster.secret web.hcl"
             host.run(f"install -o consul -g consul -m 600 {files} /etc/consul.d/; systemctl enable --now quorate")
         await_service(client)
-        await_healthy(servers[0])
+        await_healthy(servers[0], WITH_TOKEN + "quorate status")
         servers[0].run(WITH_TOKEN + "quorate kv put kept yes")
 
         for host in hosts:
@@ -73,9 +74,9 @@ def upgrade(program: Path) -> None:
             host.run("cmp /usr/bin/quorate /proc/$(systemctl show --property=MainPID --value quorate)/exe")
             await_healthy(servers[0] if host is client else host)
         await_service(client)
-        check("the data is kept", servers[0].run(WITH_TOKEN + "quorate kv get kept") == "yes")
+        check("the data is kept", servers[0].run("quorate kv get kept") == "yes")
 
-        for host, command in (servers[0], SERVER_SETUP), (client, CLIENT_SETUP):
+        for host, command in (servers[0], SERVER_SETUP + WITH_RULE), (client, CLIENT_SETUP):
             host.run("echo >/etc/consul.d/consul.hcl\n" + command)
         await_healthy(servers[0])
         await_service(client)
@@ -83,6 +84,30 @@ def upgrade(program: Path) -> None:
 
         client.run("apt-get --yes purge quorate")
         check("a purge stops the agent and keeps its data", client.attempt("pgrep quorate").code == 1 and client.run("ls /opt/consul"))
+
+
+def other_systems(program: Path) -> None:
+    """`setup` on a read-only /usr, with what only systemd knows of the service, and before the package."""
+    with new_fleet(program, packaged=False) as fleet:
+        host = fleet.network.boot("server-1", "10.0.0.1")
+        host.run(f"install -m700 {fleet.shared(fleet.program)} quorate; ./quorate secure-join init cluster.secret")
+        host.run("mount --bind /usr /usr; mount -o remount,bind,ro /usr")
+        setup = "./quorate setup -server -bootstrap-expect=1 -data-dir=/srv/data "
+        host.run(setup + "-secret-file=cluster.secret")
+        check("the program lies outside /usr", host.run("/opt/bin/quorate kv put kept yes"))
+
+        host.write("/etc/consul.d/consul.env", '# caf\xe9\nLOGIN="CORP\\\\svc\ntwo"\nexport LOST=1\n'.encode("latin-1"), 0o640)
+        host.write("/etc/systemd/system/quorate.service.d/own.conf", '[Service]\nSupplementaryGroups=adm\nEnvironment="FILE=/srv/the secret"\n')
+        host.write("/srv/fetch", """#!/bin/sh\n[ "$LOGIN" = 'CORP\\svc\ntwo' ] && cat "$FILE"\n""", 0o755)
+        host.run("install -m640 -g adm cluster.secret '/srv/the secret'; systemctl daemon-reload")
+        printed = host.run(setup + """-hcl='secure_join { secret_command = ["/srv/fetch"] }'""")
+        check("preflight has the unit's variables and groups", "FAILED" not in printed and "ignores line 4" in printed, printed)
+
+        host.run("mount -o remount,bind,rw /usr; echo force-confold >/etc/dpkg/dpkg.cfg.d/keep-own-files")
+        fleet.install_package(host, package_of(fleet.program))
+        check("the package takes over", host.run("readlink /proc/$(pgrep quorate)/exe; ls /opt/bin") == "/usr/bin/quorate")
+        host.reboot()
+        await_output(host, "quorate kv get kept", "yes")
 
 
 def sandboxed(program: Path) -> None:
@@ -115,7 +140,6 @@ def sandboxed(program: Path) -> None:
             await_output(host, await_ready, "ready")
             check("systemd restarts a killed agent, and shows that it is ready", True)
         await_service(client)
-        token = servers[0].run("quorate secure-join show management-token cluster.secret")
-        until("the client leaves", lambda: client.run(f"quorate leave -token={token}"))
+        until("the client leaves", lambda: client.run("quorate leave"))
         await_output(client, "systemctl show --property=SubState --value quorate", "dead")
         check("systemd does not restart an agent that has left", True)

@@ -11,6 +11,7 @@ mod join;
 mod machines;
 mod peers;
 mod restore;
+mod rotation;
 
 // `enrolment` includes files of the product, which find its stand-ins under these names.
 extern crate self as quorate_config;

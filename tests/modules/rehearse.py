@@ -116,8 +116,7 @@ class Rehearsal:
         other = client.host.attempt("resolvectl query example.com").output
         check("other names do not go to the agent", "No appropriate name servers" in other, other)
 
-        commands = shlex.quote(block("opentofu.md", "quorate-secret") + "quorate status")
-        printed = servers[0].host.run(f"cd /; runuser -u nobody -- sh -ec {commands}")
+        printed = servers[0].host.run(block("opentofu.md", "acl token create") + "sudo quorate status")
         check("an operator on a server creates a token", "SecretID" in printed, printed)
         refused = client.host.attempt("quorate kv put key value")
         check("the cluster refuses a write without a token", "Permission denied" in refused.output, refused)

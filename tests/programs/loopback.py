@@ -61,7 +61,8 @@ class Loopback(Machine):
 
     def set_up(self, setup: str) -> None:
         """Starts a plain agent with the flags of a `setup` command, whose secret file is already in /etc/consul.d."""
-        flags = setup.removeprefix("sudo quorate setup").removeprefix(" -resolver").replace("-secret-file=", "-secret-file=/etc/consul.d/")
+        flags = setup.split("sudo quorate setup")[1].removeprefix(" -resolver").replace("-secret-file=", "-secret-file=/etc/consul.d/")
+        flags = flags.replace("-join-token-file=- ", "-join-token-file=web.token ")
         self.agent = "quorate agent -config-dir=/etc/consul.d" + flags
         self.start_agent()
 
@@ -93,8 +94,6 @@ def secured_servers() -> list[Loopback]:
     """Starts the servers of deploy.md. The first has the clients' `web.token`."""
     servers = [Loopback(f"server-{number}", number) for number in (1, 2, 3)]
     servers[0].run(block("deploy.md", "secure-join init"))
-    for server in servers[1:]:
-        servers[0].copy("web.hcl", server, ".")
     for server in servers:
         servers[0].copy("cluster.secret", server, "etc/consul.d")
         server.set_up(block("deploy.md", "setup -server"))
@@ -102,6 +101,8 @@ def secured_servers() -> list[Loopback]:
     for server in servers:
         server.await_ready()
     until("the management token works", lambda: servers[0].api("acl/token/self"))
+    printed = until("the group is admitted", lambda: servers[0].run(block("deploy.md", "secure-join admit")))
+    (servers[0].root / "web.token").write_text(next(word for word in printed.split() if word.startswith("quorate-join-")))
     return servers
 
 

@@ -106,11 +106,9 @@ class Machine(abc.ABC):
                 raise Failed(f"{self.name} has no address for {name}")
         return True
 
-    def token_for(self, program: str, agent: str = "quorate") -> str:
-        """Creates a token with the policy that the manual gives the program."""
-        self.write(f"{program}-policy.hcl", block("programs.md", f"# {program}-policy.hcl"))
-        commands = block("programs.md", "acl policy create").replace("vault", program).replace("quorate", agent)
-        return self.run(commands).split("SecretID:")[1].split()[0]
+    def token_for(self, program: str) -> str:
+        """Creates the token that the manual gives the program."""
+        return self.run(block("programs.md", f"-description={program} ")).split("SecretID:")[1].split()[0]
 
 
 def settings(text: str, token: str) -> str:

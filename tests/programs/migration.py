@@ -16,6 +16,7 @@ from pathlib import Path
 
 from fleet import (
     SERVER_SETUP,
+    WITH_RULE,
     WITH_TOKEN,
     Fleet,
     await_healthy,
@@ -27,6 +28,9 @@ from machines import WEB_SERVICE, Machine, Probe, Vault, leader_of
 from pages import block, check
 from repeats import CONSUL_UNIT
 
+VAULT_TOKEN = """consul acl policy create -name=vault -rules='key_prefix "vault/" { policy = "write" }
+service "vault" { policy = "write" } session_prefix "" { policy = "write" } agent_prefix "" { policy = "read" }'
+consul acl token create -policy-name=vault"""
 ROOT = str(uuid.uuid4())
 # In seconds.
 PAUSE_MAX = 10
@@ -126,7 +130,7 @@ def start_quorate(fleet: Fleet, clients: list[Booted]) -> list[Booted]:
     hosts = [fleet.boot(f"server-{number}", f"10.0.0.{number}") for number in (1, 2, 3)]
     hand_out_secrets(hosts, [client.host for client in clients])
     for host in hosts:
-        host.run(SERVER_SETUP + " -client=0.0.0.0")
+        host.run(SERVER_SETUP + WITH_RULE + " -client=0.0.0.0")
     await_healthy(hosts[0])
     servers = [Booted(host) for host in hosts]
     for server in servers:
@@ -153,7 +157,7 @@ class Operator:
 
     def attempt(self, script: str, clients: list[Booted], variables: str = "") -> Result:
         self.server.write("clients.txt", "".join(f"{client.address}\n" for client in clients))
-        return self.server.host.attempt(f"{WITH_TOKEN}export CONSUL_HTTP_TOKEN={ROOT} {variables}\n{step('migration/' + script)}", 600)
+        return self.server.host.attempt(f"export CONSUL_HTTP_TOKEN={ROOT} {variables}\n{step('migration/' + script)}", 600)
 
     def run(self, script: str, clients: list[Booted]) -> None:
         result = self.attempt(script, clients)
@@ -292,7 +296,7 @@ def migrate(fleet: Fleet, client_count: int, delay: int) -> None:
     elect_during_freeze(operator, old, clients)
     check_keys(leader_of(old), writers)
 
-    vault = Vault(clients[:2], old[0].token_for("vault", "consul"))
+    vault = Vault(clients[:2], old[0].run(VAULT_TOKEN).split("SecretID:")[1].split()[0])
     compete_for_lock(clients[-1], clients[1])
     move(operator, old, clients, delay)
     vault.check_active()

@@ -196,17 +196,11 @@ def kill_leader(servers: list[Loopback]) -> None:
 
 def rotate(servers: list[Loopback]) -> None:
     first = servers[0]
-    old_key = first.run("quorate secure-join show gossip-key /etc/consul.d/cluster.secret")
-    for step in ("add", "switch", "finish"):
-        # The command refuses until it sees every server at the previous step.
-        command = f"quorate secure-join rotate {step} /etc/consul.d/cluster.secret && echo done"
-        until(f"the step {step} is allowed", partial(first.run, command))
-        for server in servers[1:]:
-            first.copy("etc/consul.d/cluster.secret", server, "etc/consul.d")
-        restart(servers)
-        read_management_token(servers)
-    until("all members answer", lambda: first.run("quorate keyring -list"))
-    first.run(block("secure-join.md", "keyring -install").replace("OLD_KEY", old_key))
+    first.run(block("secure-join.md", "secure-join rotate"))
+    for server in servers:
+        first.copy("cluster.secret", server, "etc/consul.d")
+    read_management_token(servers)
+    until("the rotation is complete", lambda: first.run("quorate secure-join status"))
 
 
 def main() -> None:

@@ -8,6 +8,8 @@ use tokio::process::Command;
 
 /// How a page starts an agent on a machine.
 pub(crate) const SETUP: &str = "sudo quorate setup ";
+/// Names the socket that `sudo quorate` would find on a real machine.
+pub(crate) const SUDO_SOCKET: &str = "SUDO_SOCKET";
 
 /// A command of an `sh` block, or a whole `hcl` block.
 #[derive(Debug)]
@@ -52,7 +54,11 @@ impl Shell {
     /// The flags of a page's `setup` command, for an agent that runs without systemd and in any
     /// folder.
     pub(crate) async fn agent_flags(&mut self, line: &str) -> Result<Vec<String>, String> {
-        let flags = line.strip_prefix(SETUP).ok_or("this is no `setup`")?;
+        let (input, flags) = line.split_once(SETUP).ok_or("this is no `setup`")?;
+        if let Some(command) = input.strip_suffix("| ") {
+            self.run(&format!("{command} >standard-input")).await?;
+        }
+        let flags = flags.replace("-file=- ", "-file=standard-input ");
         let words = self.run(&format!("printf '%s\\n' {flags}")).await?;
         let absolute = format!("-file={}/", self.dir.display());
         let flags = words.lines().filter(|word| *word != "-resolver");
@@ -60,13 +66,29 @@ impl Shell {
         Ok(flags.collect())
     }
 
+    /// Runs `secure-join admit`, and lets `TOKEN` stand for the token that it prints.
+    pub(crate) async fn admit(&mut self, line: &str) -> Result<(), String> {
+        let printed = self.run(line).await?;
+        let token = printed
+            .split_whitespace()
+            .find(|word| word.starts_with("quorate-join-"));
+        self.replacements.push((
+            "echo TOKEN",
+            format!("echo {}", token.ok_or(printed.as_str())?),
+        ));
+        Ok(())
+    }
+
     /// Runs a line, and returns its output; as the error if it fails. `export` lasts.
     pub(crate) async fn run(&mut self, line: &str) -> Result<String, String> {
         let exported = line.strip_prefix("export ");
         let exported = exported.and_then(|rest| Some(rest.split_once('=')?.0));
         let echo = exported.map(|name| format!("echo \"${name}\""));
+        let sudo = format!(
+            "if [ \"${SUDO_SOCKET}\" ]; then unset QUORATE_HTTP_TOKEN; export QUORATE_HTTP_ADDR=unix://${SUDO_SOCKET}; fi"
+        );
         let script = format!(
-            "set -e\nquorate() {{ \"$0\" \"$@\"; }}\nsudo() {{ \"$@\"; }}\n{}\n{}",
+            "set -e\nquorate() {{ \"$0\" \"$@\"; }}\nsudo() ({sudo}; \"$@\")\n{}\n{}",
             self.localise(line),
             echo.unwrap_or_default()
         );

@@ -94,7 +94,7 @@ impl Tokens {
             layers: Mutex::new(Layers {
                 configured,
                 overrides,
-                issued: config.server_tokens.first().cloned(),
+                issued: None,
                 inherited,
                 are_rights_known: false,
                 generated_recovery: None,

@@ -35,7 +35,7 @@ use crate::server::bootstrap::{
     BootstrapDriver, BootstrapSettings, Dependencies, Gate, LedgerStore, expectation,
 };
 use crate::server::identity::Starting;
-use crate::server::{recover, rejoin_age, removed, secret_history};
+use crate::server::{recover, rejoin_age, removed};
 
 /// Raft's directory in the data directory.
 const RAFT_DIR: &str = "raft";
@@ -129,7 +129,7 @@ impl Server {
         let bootstrap =
             BootstrapDriver::new(self.bootstrap_settings, dependencies, self.ledger_store);
         let queries: Vec<_> = sources.queries().cloned().collect();
-        let stores = Stores::new(config, &base.io, &queries);
+        let stores = Stores::new(config, &base.tls, &base.io, &queries);
         let server = ServerComponents {
             raft,
             bootstrap: Arc::new(bootstrap),
@@ -161,9 +161,7 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
     let listener = Listener::bind(&*base.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
     let (acl, starting) = (config.acl.clone(), Starting::new(config, base.node_id));
-    let secret = config.secret.content.clone();
     let prepared = base.dir.work(move |dir| {
-        secret.map_or(Ok(()), |secret| secret_history::check(dir, &secret))?;
         check_default_policy(dir, &acl)?;
         prepare(dir, starting)
     });

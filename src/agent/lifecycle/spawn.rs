@@ -163,6 +163,12 @@ pub(super) fn server(
     tasks.spawn("enrolled-nodes", async move {
         reviewer.issuer().run(&reviewer).await;
     });
+    if components.config.secret.is_set() {
+        tasks.spawn(
+            "rotation",
+            super::secret::rotation::run(Arc::clone(components), local.clone()),
+        );
+    }
     tasks.spawn("quota", limits::watch(local.clone(), warnings.clone()));
     tasks.spawn("removed", removal::run(Arc::clone(components)));
     let clock = Arc::clone(&components.clock);

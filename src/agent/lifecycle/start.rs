@@ -20,7 +20,8 @@ use quorate_gossip::Gossip;
 use quorate_providers::Io;
 use quorate_raft::view::RaftView;
 use quorate_server::enrol::{
-    Client, Joiner, Rules, StoredCredentials, former_name, has_same_sources, unused_enrolment,
+    AgentToken as _, Client, Joiner, Rules, StoredCredentials, former_name, has_same_sources,
+    unused_enrolment,
 };
 use quorate_server::protocol::generations::Generations;
 use quorate_server::rpc::{Identity, Limits, Pool};
@@ -102,7 +103,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, Age
     let mut config = Box::pin(secret::load(config)).await?;
     let (tls, https) = secret::load_tls(&config, host.now_ms())?;
     let rules = Rules::new(&config).map_err(AgentError::Enrolment)?;
-    let api = http::open(&config, &https).await?;
+    let mut api = http::open(&config, &https).await?;
     let dns = dns::open(&config).await?;
     check_addresses(&*host, &config)?;
     let dir = open_dir(&*host, &config).await?;
@@ -111,6 +112,13 @@ async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, Age
     let host = leaving_from(host, config.bind_addr);
     let base = open_base(host, io, dir, &config, tls).await?;
     remember_settings(&config, &base.dir).await?;
+    Box::pin(secret::resume(
+        &base.dir,
+        &base.tls,
+        &https,
+        base.host.now_ms(),
+    ))
+    .await?;
     let opened = match config.mode {
         Mode::Server => Some(server::open(&config, &base).await?),
         Mode::Client => None,
@@ -256,6 +264,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, Age
         Arc::clone(&components),
         quorate_api::ApiCaller::default(),
     )));
+    api.extend(http::open_admin_socket(&components.dir));
     let (api, http_addr) = http::serve(api, &components, reader.clone(), &tasks);
     let dns_addr = dns::serve(dns, &components, &reader, &tasks);
     match components.server.as_ref().zip(resources) {
@@ -340,6 +349,9 @@ async fn tokens(
     services: &Services,
 ) -> Result<Tokens, AgentError> {
     let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await?;
+    if let Some(file) = base.tls.secret() {
+        tokens.set_issued(Some(file.in_use().server_token.clone()));
+    }
     if inherited.is_some()
         && let Some(rights) = inherit::load_rights(&base.dir).await
     {

@@ -67,7 +67,10 @@ pub(crate) fn backend(components: &Components, reader: &Reader) -> Backend {
             least: dns.prefer_zone_min,
         }),
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
-        remote_reader: (!components.config.acl.server_tokens.is_empty())
+        remote_reader: components
+            .config
+            .secret
+            .is_set()
             .then(|| reader.for_caller(ApiCaller::of(TokenSetting::RemoteDns))),
         warnings: components.why.warnings.clone(),
         node: components.config.node_name.to_string(),

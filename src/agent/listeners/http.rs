@@ -10,6 +10,7 @@ use std::{fs, io};
 use nix::unistd::{Group, User};
 use quorate_api::warnings::Warnings;
 use quorate_api::{ApiCaller, Reader};
+use quorate_base::datadir::DataDir;
 use quorate_base::host::{ipv6_loopback_for, why_not_bound};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
@@ -22,8 +23,12 @@ use tokio::sync::watch;
 use crate::components::Components;
 use crate::error::AgentError;
 use crate::node::AgentNode;
+use crate::settings::outcome::RUNTIME_DIRECTORY;
 use crate::tasks::{Tasks, runtime};
 use crate::{statsd, watches};
+
+/// The name of the socket in the data directory on which root needs no token.
+pub const ADMIN_SOCKET: &str = "admin.sock";
 
 /// A bound listener of the HTTP API.
 pub(crate) struct ApiListener {
@@ -101,6 +106,32 @@ pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>,
         }
     }
     Ok(opened)
+}
+
+/// Opens the administrator's socket. The agent works without it, so a failure is only logged.
+pub(crate) fn open_admin_socket(dir: &DataDir) -> Option<ApiListener> {
+    let path = std::path::absolute(dir.path()?.join(ADMIN_SOCKET)).ok()?;
+    // This process has locked the data directory, so a socket in it is stale.
+    drop(fs::remove_file(&path));
+    let bound = UnixListener::bind(&path).and_then(|listener| {
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).map(|()| listener)
+    });
+    let listener = bound.inspect_err(|error| {
+        warn!(target: "agent", path = %path.display(), %error, "cannot open the administrator's socket, so commands need a token");
+    });
+    // Commands find the socket of a systemd service there, wherever its data directory is.
+    if let Some(runtime) = std::env::var_os(RUNTIME_DIRECTORY) {
+        let link = Path::new(&runtime).join(ADMIN_SOCKET);
+        drop(fs::remove_file(&link));
+        drop(std::os::unix::fs::symlink(&path, link));
+    }
+    Some(ApiListener {
+        listener: Listener::for_administrators(listener.ok()?),
+        shown: path.display().to_string(),
+        is_tls: false,
+        plain: None,
+        socket: Some(SocketFile(path)),
+    })
 }
 
 /// Listens on a unix socket at `path`, replacing a stale socket file from an earlier run. Fails if

@@ -4,6 +4,7 @@ pub(crate) mod coordinate;
 pub(crate) mod embedded;
 mod snapshot;
 mod stats;
+mod store;
 mod wan;
 
 use std::collections::BTreeSet;
@@ -277,6 +278,18 @@ impl Node for AgentNode {
 
     fn backups(&self) -> Pending<'_, backups::Report> {
         self.ask(call::backups()).boxed()
+    }
+
+    fn stored_backups(&self) -> Pending<'_, Vec<backups::StoredBackup>> {
+        store::list(&self.components).boxed()
+    }
+
+    fn read_backup(&self, url: String) -> Pending<'_, Chunks> {
+        store::read(&self.components, url).boxed()
+    }
+
+    fn save_backup(&self) -> Pending<'_, String> {
+        store::save(Arc::clone(&self.components), self.caller()).boxed()
     }
 
     fn replace_from_backup(

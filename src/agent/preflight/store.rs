@@ -12,14 +12,15 @@ pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<C
     if !subject.is_server() {
         return Vec::new();
     }
-    let stores =
-        secrets.and_then(|secrets| Stores::new(&secrets.config, &subject.io, &subject.queries));
-    let keys = stores.as_ref().map(|stores| &stores.keys);
+    let stores = secrets.and_then(|secrets| {
+        Stores::new(&secrets.config, &secrets.tls, &subject.io, &subject.queries)
+    });
+    let keys = stores.as_ref().map(Stores::keys);
     let trials: Vec<_> = subject
         .config
         .backup
         .locations()
-        .map(|location| try_place(subject, location, keys))
+        .map(|location| try_place(subject, location, keys.as_ref()))
         .collect();
     if trials.is_empty() {
         return vec![Check::Store.skipped("backup.url is not set")];

@@ -249,7 +249,7 @@ impl Successor<'_> {
             }
         };
         let (packed, _) = bucket
-            .fetch(&name, &self.stores.keys, Vec::new(), progress)
+            .fetch(&name, &self.stores.keys(), Vec::new(), progress)
             .await?;
         let decoding = spawn_blocking(move || {
             let mut state = quorate_http::archive::load(packed.as_slice())?.state.0;
@@ -290,7 +290,7 @@ impl Successor<'_> {
 
     /// Only with a secret file. With `encrypt`, the operator's setting decides.
     async fn restore_gossip_key(&self, header: &Header) {
-        if let Some(key) = self.stores.keys.gossip_key(header)
+        if let Some(key) = self.stores.keys().gossip_key(header)
             && self.components.config.secret.content.is_some()
             && let Err(error) = gossip_keys::restore(&self.components.gossip, key).await
         {

@@ -116,7 +116,7 @@ impl Command<'_> {
         self.check_restore(&manifest)?;
         let name = wanted.unwrap_or(newest);
         if let Ok(Err(error)) =
-            timeout(VERIFY_TIMEOUT, bucket.verify(name, &self.stores.keys)).await
+            timeout(VERIFY_TIMEOUT, bucket.verify(name, &self.stores.keys())).await
         {
             return refuse(unusable(&error, old));
         }

@@ -273,7 +273,7 @@ impl<'a> Watcher<'a> {
 
     async fn upload(&self, bucket: &Bucket, manifest: &Manifest) -> Result<(), BucketError> {
         let state = last_state(self.components, self.raft).await;
-        let keys = &self.observer.stores.keys;
+        let keys = self.observer.stores.keys();
         let upload = Upload::new(
             state,
             self.raft,
@@ -297,7 +297,7 @@ impl<'a> Watcher<'a> {
         let (Some(best), Some(member)) = (manifest.backup, &observed.member) else {
             return Ok(Outcome::Wait);
         };
-        match bucket.verify(best.name, &self.observer.stores.keys).await {
+        match bucket.verify(best.name, &self.observer.stores.keys()).await {
             Err(BucketError::Damaged(_)) if !member.position.lacks(best.position) => {
                 self.upload(bucket, manifest).await.map(|()| Outcome::Wait)
             }

@@ -171,7 +171,7 @@ impl<'a> Observer<'a> {
         let opened = match manifest.source(newest) {
             Some(source) => {
                 bucket
-                    .check_start(&source.name.to_string(), &self.stores.keys)
+                    .check_start(&source.name.to_string(), &self.stores.keys())
                     .await
             }
             None => Ok(()),

@@ -154,7 +154,7 @@ impl<'a> UninitialisedServer<'a> {
         let known = known.filter(|it| it.0 == backup && it.2.elapsed() < VERDICT_TTL);
         let (verdict, at) = match known {
             Some((_, Err(BucketError::Store(_)), _)) | None => (
-                bucket.verify(backup, &self.stores.keys).await,
+                bucket.verify(backup, &self.stores.keys()).await,
                 Instant::now(),
             ),
             Some((_, verdict, at)) => (verdict, at),

@@ -8,4 +8,3 @@ pub(crate) mod identity;
 pub mod recover;
 pub(crate) mod rejoin_age;
 pub(crate) mod removed;
-pub(crate) mod secret_history;

@@ -7,11 +7,11 @@ pub(crate) mod auto_reload;
 pub(crate) mod changed_files;
 pub(crate) mod moving;
 pub(crate) mod outcome;
+pub(crate) mod secret_history;
 
 use std::sync::Arc;
 
 use quorate_api::warnings::Warnings;
-use quorate_base::host::open_regular;
 use quorate_base::log::{error, info, warn};
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::{Warning, WarningCode};
@@ -173,9 +173,10 @@ impl Settings {
         self.tls.take(&rpc);
         self.https.take(&https);
         let mut need_restart: Vec<&str> = need_restart.iter().map(|it| it.key).collect();
-        if self.has_other_secret(&next) {
-            need_restart.push("the content of the secret file");
+        if before.secret.content.is_some() != next.secret.content.is_some() {
+            need_restart.push("secure_join.secret");
         }
+        self.check_secret_file(&next);
         if next.files.environment() != self.environment {
             need_restart.push("the variables of consul.env");
         }
@@ -202,33 +203,17 @@ impl Settings {
         Ok(())
     }
 
-    /// Whether the secret file differs from the one that this server has started with. An unusable
-    /// one only raises a warning, because the running server does not need it.
-    fn has_other_secret(&self, next: &Config) -> bool {
-        let Some((path, used)) = next.secret.file.as_ref().zip(self.tls.secret()) else {
-            return false;
+    /// The server also checks that by itself, but too late for the result of this reload.
+    fn check_secret_file(&self, next: &Config) {
+        let Some((path, data_dir)) = next.secret.file.as_ref().zip(next.data_dir.as_ref()) else {
+            return;
         };
-        let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
-        let read = file.and_then(ClusterSecret::read).and_then(|read| {
-            let is_related = read
-                .backup_secrets()
-                .any(|it| used.backup_secrets().any(|own| own == it));
-            is_related
-                .then_some(read)
-                .ok_or_else(|| "belongs to another cluster".to_owned())
+        let file = secret_history::read_file(path).and_then(|bytes| ClusterSecret::parse(&bytes));
+        let why = file.map_or_else(Some, |file| {
+            secret_history::refusal_of_secret(data_dir, &file).map(str::to_owned)
         });
-        let warning = read.as_ref().err().map(|why| {
-            Warning::new(
-                format!(
-                    "a restart would fail: the secret file {} {why}",
-                    path.display()
-                ),
-                "Put a copy of the cluster's file there, and run `quorate reload`. To keep the file off the \
-                 disk, use `secure_join.secret_command`.",
-            )
-        });
+        let warning = why.map(|why| secret_history::unusable(next, &why));
         self.warnings.set(WarningCode::SecretFileUnusable, warning);
-        read.is_ok_and(|it| it != *used)
     }
 
     /// Reads and validates everything, without applying it.
@@ -301,6 +286,9 @@ fn reloaded(before: &Config, next: Config, has_new_keys: bool) -> Config {
         },
         ..before.clone()
     };
+    if config.secret.content.is_some() && next.secret.content.is_some() {
+        config.secret.content = next.secret.content;
+    }
     if has_new_keys {
         (config.encrypt, config.encrypt_accept) = (next.encrypt, next.encrypt_accept);
     }

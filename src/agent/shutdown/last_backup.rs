@@ -125,7 +125,7 @@ impl Stopped<'_> {
             raft,
             &components.gossip,
             components.clock.now_ms(),
-            &stores.keys,
+            stores.keys(),
         )
         .await?;
         let mut committed = position(&raft.shared_state(), raft);
@@ -154,7 +154,7 @@ impl Stopped<'_> {
 
     async fn keep_trying(
         &self,
-        upload: &Upload<'_>,
+        upload: &Upload,
         location: &Location,
         has_manifest: bool,
     ) -> Result<(), BucketError> {

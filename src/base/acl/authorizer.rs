@@ -15,6 +15,9 @@ use serde::{Deserialize, Serialize};
 use super::{ANONYMOUS_ID, DENIED, Level, Resource, Rule};
 use crate::types::{Loose, Service};
 
+/// What stands for the accessor of the servers' token in the secret file.
+pub const SERVER_ACCESSOR: &str = "server";
+
 /// `acl.default_policy`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DefaultPolicy {
@@ -77,7 +80,7 @@ impl Grant {
         let (origin, rules) = ("the secret file".to_owned(), rules.into());
         Self {
             sources: vec![Source { origin, rules }],
-            ..Self::new(Holder::Token("server".into()), Some(default))
+            ..Self::new(Holder::Token(SERVER_ACCESSOR.into()), Some(default))
         }
     }
 

@@ -92,10 +92,13 @@ pub struct ApiCaller {
     /// that server's API. It travels after `sync_epoch`.
     #[serde(skip)]
     pub forces_deny: bool,
+    /// Whether the administrator's socket lets the caller pass this agent's own checks. It never travels.
+    #[serde(skip)]
+    pub is_administrator: bool,
 }
 
 /// What has made an agent send a request, according to that agent.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Initiator {
     /// The agent's own work, or a client of a unix socket.
     #[default]
@@ -104,6 +107,8 @@ pub enum Initiator {
     Client(IpAddr),
     /// The agent copies its services to the catalog. It uses stored tokens, whoever made the change.
     CatalogSync,
+    /// This user of the machine, through the administrator's socket.
+    User(ecow::EcoString),
 }
 
 impl ApiCaller {
@@ -274,6 +279,7 @@ impl AgentTokens {
             token: self.token_of(caller).cloned(),
             datacenter: caller.datacenter.clone(),
             origin: caller.origin.clone(),
+            initiator: caller.initiator.clone(),
             ..*caller
         }
     }

@@ -20,7 +20,7 @@ pub mod template;
 #[cfg(test)]
 mod tests;
 
-pub use authorizer::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Source};
+pub use authorizer::{Authorizer, DefaultPolicy, Denial, Grant, Holder, SERVER_ACCESSOR, Source};
 pub use caller::{AgentTokens, ApiCaller, Initiator, Secret, TokenSetting};
 pub use node_rights::NodeRights;
 pub use object::{

@@ -23,11 +23,11 @@ pub struct Realm {
 }
 
 impl Realm {
-    pub fn new(primary: &str, server_tokens: &[Secret]) -> Self {
+    pub fn new<'a>(primary: &str, server_tokens: impl IntoIterator<Item = &'a Secret>) -> Self {
         let hash = |it: &Secret| digest(&SHA256, it.expose().as_bytes()).as_ref().to_vec();
         Self {
             primary: primary.to_owned(),
-            files: server_tokens.iter().map(hash).collect(),
+            files: server_tokens.into_iter().map(hash).collect(),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! A template builds rules as data. So a name can hold any character, and never adds a rule.
 
 use super::Level::{Read, Write};
-use super::Resource::{Acl, Agent, Key, Mesh, Node, Query, Service};
+use super::Resource::{Acl, Agent, Key, Mesh, Node, Operator, Query, Service, Session};
 use super::{Level, Resource, Rule};
 
 /// The template of a service identity.
@@ -22,6 +22,8 @@ pub struct Template {
     common: &'static [(Resource, Level)],
     /// Write access to the given name, followed by each of these suffixes.
     named: &'static [(Resource, &'static str)],
+    /// Access to the keys below a folder, in which `NAME` stands for the given name.
+    folder: Option<(&'static str, Level)>,
 }
 
 pub const ALL: &[Template] = &[
@@ -31,6 +33,7 @@ pub const ALL: &[Template] = &[
         description: "Register a service, and discover all services and nodes",
         common: &[(Service, Read), (Node, Read)],
         named: &[(Service, ""), (Service, "-sidecar-proxy")],
+        folder: None,
     },
     Template {
         name: NODE,
@@ -38,6 +41,7 @@ pub const ALL: &[Template] = &[
         description: "Register a node and keep it in sync, as its agent does",
         common: &[(Service, Read)],
         named: &[(Node, "")],
+        folder: None,
     },
     Template {
         name: "builtin/dns",
@@ -45,6 +49,7 @@ pub const ALL: &[Template] = &[
         description: "Answer DNS queries for all services, nodes and prepared queries",
         common: &[(Node, Read), (Service, Read), (Query, Read)],
         named: &[],
+        folder: None,
     },
     Template {
         name: "builtin/nomad-server",
@@ -52,6 +57,7 @@ pub const ALL: &[Template] = &[
         description: "Run a Nomad server",
         common: &[(Acl, Write), (Agent, Read), (Node, Read), (Service, Write)],
         named: &[],
+        folder: None,
     },
     Template {
         name: "builtin/api-gateway",
@@ -59,6 +65,7 @@ pub const ALL: &[Template] = &[
         description: "Register an API gateway, and discover all services and nodes",
         common: &[(Mesh, Read), (Node, Read), (Service, Read)],
         named: &[(Service, "")],
+        folder: None,
     },
     Template {
         name: "builtin/nomad-client",
@@ -66,6 +73,69 @@ pub const ALL: &[Template] = &[
         description: "Run a Nomad client",
         common: &[(Agent, Read), (Node, Read), (Service, Write), (Key, Read)],
         named: &[],
+        folder: None,
+    },
+    // Consul lacks these. Their numbers leave room for its future ones.
+    Template {
+        name: "builtin/vault",
+        number: 101,
+        description: "Run Vault, whose path and service have the given name",
+        common: &[(Session, Write), (Agent, Read)],
+        named: &[(Service, "")],
+        folder: Some(("NAME/", Write)),
+    },
+    Template {
+        name: "builtin/nomad",
+        number: 102,
+        description: "Run a Nomad server or client whose jobs log in by themselves",
+        common: &[(Agent, Read), (Node, Write), (Service, Write)],
+        named: &[],
+        folder: None,
+    },
+    Template {
+        name: "builtin/patroni",
+        number: 103,
+        description: "Run Patroni, whose scope has the given name",
+        common: &[(Session, Write)],
+        named: &[(Service, "")],
+        folder: Some(("service/NAME/", Write)),
+    },
+    Template {
+        name: "builtin/consul-template",
+        number: 104,
+        description: "Read the keys in the folder with the given name, and discover all services and nodes",
+        common: &[(Service, Read), (Node, Read)],
+        named: &[],
+        folder: Some(("NAME/", Read)),
+    },
+    Template {
+        name: "builtin/traefik",
+        number: 105,
+        description: "Discover all services and nodes",
+        common: &[(Service, Read), (Node, Read)],
+        named: &[],
+        folder: None,
+    },
+    Template {
+        name: "builtin/prometheus",
+        number: 106,
+        description: "Discover all services and nodes, and read the agents' metrics",
+        common: &[(Service, Read), (Node, Read), (Agent, Read)],
+        named: &[],
+        folder: None,
+    },
+    Template {
+        name: "builtin/viewer",
+        number: 107,
+        description: "See the cluster's health, nodes, services and logs, but no keys",
+        common: &[
+            (Operator, Read),
+            (Agent, Read),
+            (Node, Read),
+            (Service, Read),
+        ],
+        named: &[],
+        folder: None,
     },
 ];
 
@@ -80,7 +150,7 @@ impl Template {
 
     /// Whether it needs the variable `Name`.
     pub const fn takes_name(&self) -> bool {
-        !self.named.is_empty()
+        !self.named.is_empty() || self.folder.is_some()
     }
 
     /// A service's name may end with `*`, which grants a prefix. Only enrolment writes such a name, because
@@ -96,7 +166,11 @@ impl Template {
         });
         let common = self.common.iter();
         let common = common.map(|(resource, level)| Rule::new(*resource, "", *level));
-        named.chain(common).collect()
+        let folder = self.folder.map(|(folder, level)| Rule {
+            is_prefix: true,
+            ..Rule::new(Key, &folder.replace("NAME", name), level)
+        });
+        named.chain(folder).chain(common).collect()
     }
 
     /// Checks the variable `Name`. Unlike in Consul, a node may have any name.

@@ -17,7 +17,7 @@ use rustls::{
 use super::files::{self, content};
 use super::node::{OperatorOrNode, Registry};
 use super::verify::{Verifier, verify_chain};
-use super::{ClusterSecret, Expiry, MinVersion, Settings, TlsError};
+use super::{ClusterSecret, Expiry, MinVersion, Settings, Step, TlsError, sha256};
 
 const SINCE_12: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS12];
 const SINCE_13: &[&SupportedProtocolVersion] = &[&version::TLS13];
@@ -54,11 +54,12 @@ pub(super) struct Inputs {
     pub(super) issued: Option<Issued>,
     /// What a server has made from the secret file. Its CAs count beside those of the settings.
     pub(super) signed: Option<Issued>,
+    pub(super) signed_ms: u64,
     /// That file.
     pub(super) secret: Option<Arc<ClusterSecret>>,
     /// The CAs that an enrolled client has learnt from its servers. They count beside `ca_file`.
     pub(super) learnt_cas: Vec<Vec<u8>>,
-    /// The certificates by which earlier node CAs vouch for the one that has signed `issued`.
+    /// The certificates by which earlier CAs vouch for the one that has signed `issued` or `signed`.
     pub(super) ca_links: Vec<Vec<u8>>,
     /// The same for the CAs of the secret file, as far back as the cluster has recorded them.
     pub(super) server_chain: Vec<Vec<u8>>,
@@ -89,6 +90,9 @@ pub(super) struct Material {
     /// The operator's CAs for a joiner, starting with the one that signed this server.
     pub(super) server_cas: Vec<CertificateDer<'static>>,
     pub(super) registry: Option<Arc<dyn Registry>>,
+    pub(super) secret: Option<Arc<ClusterSecret>>,
+    /// The digest of the CA that has replaced a stolen one.
+    pub(super) theft_ended_by: Option<[u8; 32]>,
     pub(super) expiry: Option<Expiry>,
     pub(super) ca_expiry: Option<Expiry>,
 }
@@ -135,7 +139,6 @@ impl Inputs {
     fn shown(&self) -> Option<Identity> {
         let (mut chain, key) = self.own()?;
         if self.files.own.is_none() {
-            chain.extend(self.secret.iter().flat_map(|it| it.chain()).map(Into::into));
             chain.extend(self.ca_links.iter().cloned().map(Into::into));
         }
         Some((chain, key))
@@ -220,7 +223,12 @@ impl Material {
             Expiry::of_cas(&inputs.files.cas, &settings),
             inputs.signed.as_ref().and_then(Expiry::of_secret_file),
         ];
+        let secret = inputs.secret.as_ref();
+        let after_theft =
+            secret.filter(|file| file.previous_was_stolen && file.step() == Step::Done);
         Ok(Self {
+            secret: secret.cloned(),
+            theft_ended_by: after_theft.map(|file| sha256(file.active.digest().as_bytes())),
             expiry: inputs.own().and_then(expiry),
             ca_expiry: ca_expiries.into_iter().flatten().min(),
             server: server.map(Arc::new),

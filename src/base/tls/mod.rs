@@ -21,6 +21,7 @@ mod files;
 pub mod make;
 mod material;
 mod node;
+mod rotation;
 mod secret;
 mod settings;
 mod stream;
@@ -38,7 +39,8 @@ pub use material::Issued;
 pub use node::{
     CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca, may_sign_cas, sign_ca,
 };
-pub use secret::{ClusterSecret, Rotation, SECRET_BYTES_MAX, Stage};
+pub use rotation::{Stage, Step};
+pub use secret::{ClusterSecret, SECRET_BYTES_MAX};
 pub use settings::{MinVersion, Settings, server_name};
 pub use stream::{Accepted, Incoming, TLS_FIRST_BYTE, alert, is_alert, linger};
 
@@ -103,17 +105,32 @@ impl Tls {
         lock(&self.inputs).signed.clone()
     }
 
-    pub fn set_signed(&self, signed: Issued) -> Result<(), TlsError> {
-        self.update(|inputs| inputs.signed = Some(signed))
-    }
-
-    /// The secret file with which this server has started.
+    /// The secret file that this server uses.
     pub fn secret(&self) -> Option<Arc<ClusterSecret>> {
-        lock(&self.inputs).secret.clone()
+        self.material.load().secret.clone()
     }
 
-    pub fn set_secret(&self, secret: Option<ClusterSecret>) -> Result<(), TlsError> {
-        self.update(|inputs| inputs.secret = secret.map(Arc::new))
+    /// Uses a secret file, and a certificate that was signed with it.
+    pub fn set_secret(
+        &self,
+        secret: ClusterSecret,
+        signed: Issued,
+        now_ms: u64,
+    ) -> Result<(), TlsError> {
+        self.update(|inputs| {
+            inputs.secret = Some(Arc::new(secret));
+            (inputs.signed, inputs.signed_ms) = (Some(signed), now_ms);
+        })
+    }
+
+    /// When that certificate was signed.
+    pub fn signed_ms(&self) -> u64 {
+        lock(&self.inputs).signed_ms
+    }
+
+    /// Changes when this server stops trusting a stolen CA, whose connections then have to end.
+    pub fn theft_ended_by(&self) -> Option<[u8; 32]> {
+        self.material.load().theft_ended_by
     }
 
     /// Changes the inputs, unless the result is invalid.
@@ -131,8 +148,11 @@ impl Tls {
         self.update(|inputs| inputs.issued = Some(issued))
     }
 
-    /// Shows these certificates after the issued one.
+    /// Shows these certificates after the own one.
     pub fn set_ca_links(&self, links: Vec<Vec<u8>>) -> Result<(), TlsError> {
+        if lock(&self.inputs).ca_links == links {
+            return Ok(());
+        }
         self.update(|inputs| inputs.ca_links = links)
     }
 

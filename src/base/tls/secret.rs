@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::verify::verify_chain;
-use super::{Issued, NodeCertificate, TlsError, make, sha256};
+use super::{Issued, NodeCertificate, Stage, Step, TlsError, make, sha256};
 use crate::acl::Secret;
 use crate::types::NodeId;
 
@@ -49,15 +49,20 @@ const VERSION: u8 = 1;
 pub struct ClusterSecret {
     version: u8,
     pub active: Generation,
-    /// Trusted, and about to become active.
+    /// Trusted, and active after the next rotation. Only `rotate add` of version 0.8 has written it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     next: Option<Generation>,
-    /// Still trusted, and about to be dropped.
+    /// What the last rotation has replaced. A server trusts it until its own [`Step`] is `Done`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     previous: Option<Generation>,
-    /// Former management tokens. The leader deletes them, also after a restore has revived one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub previous_was_stolen: bool,
+    /// The management tokens from before `previous`, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub retired_tokens: Vec<Secret>,
+    retired_tokens: Vec<Secret>,
+    /// How far this server has come. A file that was merely read counts as `Switched`.
+    #[serde(skip)]
+    reached: Option<Step>,
 }
 
 /// One set of credentials. A rotation replaces all of them.
@@ -72,43 +77,11 @@ pub struct Generation {
     pub gossip_key: Secret,
     pub management_token: Secret,
     /// The token with which servers register themselves and answer DNS queries.
-    server_token: Secret,
+    pub server_token: Secret,
 }
 
 /// Both in DER.
 type CertificateAndKey = (Vec<u8>, Vec<u8>);
-
-/// A step of a rotation. All servers must have one step before any gets the next.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rotation {
-    Add,
-    Switch,
-    Finish,
-    /// Takes back `Switch`, or else `Add`.
-    Undo,
-}
-
-/// Where a file stands in a rotation. It is public.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stage {
-    /// The last step: `add`, `switch`, or `none` outside a rotation.
-    #[serde(rename = "Step")]
-    pub step: String,
-    /// The digests of the trusted CAs, starting with the one that signs.
-    #[serde(rename = "CAs")]
-    pub cas: Vec<String>,
-    /// Tells apart files that have the same CAs, but another token or gossip key.
-    #[serde(rename = "Checksum")]
-    pub(crate) checksum: String,
-}
-
-impl Stage {
-    /// Whether servers at these two stages accept each other's credentials.
-    pub fn works_with(&self, other: &Self) -> bool {
-        let trusts = |a: &Self, b: &Self| b.cas.first().is_some_and(|it| a.cas.contains(it));
-        trusts(self, other) && trusts(other, self)
-    }
-}
 
 impl Generation {
     fn new() -> Result<Self, TlsError> {
@@ -157,7 +130,7 @@ impl Generation {
         self.ca.split(CHAIN).next().unwrap_or_default()
     }
 
-    fn digest(&self) -> String {
+    pub fn digest(&self) -> String {
         format!("sha256:{}", HEXLOWER.encode(&sha256(&self.ca_der())))
     }
 
@@ -170,7 +143,7 @@ impl Generation {
 
     /// Cross-signs the CA of `next`. Whoever trusts this CA then accepts the servers of that one, but
     /// not the other way round.
-    fn vouch_for(&self, next: &mut Self) -> Option<()> {
+    fn vouch_for(&self, next: &mut Self, earlier: impl Iterator<Item = Vec<u8>>) -> Option<()> {
         let key = |it: &Self| KeyPair::from_pem(it.ca_key.expose()).ok();
         let der = next.ca_der();
         let (_, parsed) = X509Certificate::from_der(&der).ok()?;
@@ -180,10 +153,12 @@ impl Generation {
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        // Strict verifiers, such as Python's, demand it.
+        params.use_authority_key_identifier_extension = true;
         let issuer = Issuer::from_ca_cert_pem(self.ca_pem(), key(self)?).ok()?;
         let cross = params.signed_by(&key(next)?, &issuer).ok()?;
         let chain = [cross.der().to_vec(), self.ca_der()].into_iter();
-        let chain = chain.chain(self.chain()).take(VOUCHING_MAX * 2);
+        let chain = chain.chain(earlier).take(VOUCHING_MAX * 2);
         let lines: Vec<_> = chain
             .map(|it| [CHAIN, &BASE64.encode(&it)].concat())
             .collect();
@@ -256,7 +231,9 @@ impl ClusterSecret {
             active: Generation::new()?,
             next: None,
             previous: None,
+            previous_was_stolen: false,
             retired_tokens: Vec::new(),
+            reached: None,
         })
     }
 
@@ -297,27 +274,69 @@ impl ClusterSecret {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
+    pub fn step(&self) -> Step {
+        match (&self.next, &self.previous) {
+            (_, Some(_)) => self.reached.unwrap_or(Step::Switched),
+            (Some(_), None) => Step::Added,
+            (None, None) => Step::Done,
+        }
+    }
+
+    /// The same file on a server that has reached `step`.
+    #[must_use]
+    pub fn at(&self, step: Step) -> Self {
+        Self {
+            reached: self.is_rotated().then_some(step),
+            ..self.clone()
+        }
+    }
+
+    /// Whether the servers still have to replace the keys that are not in the file, or have done so.
+    pub const fn is_rotated(&self) -> bool {
+        self.previous.is_some()
+    }
+
     /// The trusted generations, the active one first.
     fn generations(&self) -> impl Iterator<Item = &Generation> {
-        let others = self.next.iter().chain(&self.previous);
-        std::iter::once(&self.active).chain(others)
+        let previous = self.previous.iter().filter(|_| self.step() != Step::Done);
+        std::iter::once(&self.active)
+            .chain(&self.next)
+            .chain(previous)
     }
 
-    /// The tokens that servers accept from each other, their own first.
-    pub fn server_tokens(&self) -> Vec<Secret> {
-        let tokens = self.generations().map(|it| it.server_token.clone());
-        tokens.collect()
+    /// The generation whose tokens this server sends.
+    pub fn in_use(&self) -> &Generation {
+        let previous = self.previous.as_ref();
+        let previous = previous.filter(|_| self.step() == Step::Received);
+        previous.unwrap_or(&self.active)
     }
 
-    /// What the keys of backups are derived from, the newest first. The file remembers former
+    /// The tokens that servers accept from each other.
+    pub fn server_tokens(&self) -> impl Iterator<Item = &Secret> {
+        self.generations().map(|trusted| &trusted.server_token)
+    }
+
+    /// The management tokens that may be valid, the active one first.
+    pub fn management_tokens(&self) -> impl Iterator<Item = &Secret> {
+        self.generations().map(|trusted| &trusted.management_token)
+    }
+
+    /// Former management tokens. The leader deletes them, also after a restore has revived one.
+    pub fn retired_tokens(&self) -> impl Iterator<Item = &Secret> {
+        let previous = self.previous.iter().filter(|_| self.step() == Step::Done);
+        let previous = previous.map(|previous| &previous.management_token);
+        previous.chain(&self.retired_tokens)
+    }
+
+    /// What the keys of backups are derived from; the first one encrypts. The file remembers former
     /// management tokens anyway, and whoever has one could have taken a snapshot.
     ///
-    /// During a rotation the newest is the next one. A server that has not switched yet may have that
-    /// token in its state, which the old file must not open.
+    /// Until all servers have the new file, the old one has to open the backups too.
     pub fn backup_secrets(&self) -> impl Iterator<Item = &Secret> {
-        let all = self.next.iter().chain([&self.active]).chain(&self.previous);
-        all.map(|it| &it.management_token)
-            .chain(&self.retired_tokens)
+        let first = self.next.as_ref().unwrap_or_else(|| self.in_use());
+        let first = &first.management_token;
+        let others = self.management_tokens().chain(self.retired_tokens());
+        std::iter::once(first).chain(others.filter(move |other| *other != first))
     }
 
     /// The value of `secure_join.ca_digest` for new clients. It is public.
@@ -327,8 +346,11 @@ impl ClusterSecret {
         digests.join(",")
     }
 
-    /// The certificates of all CAs that servers may use at this step of a rotation.
+    /// The certificates of the CAs that servers may use, apart from a stolen one.
     pub fn cas_pem(&self) -> String {
+        if self.previous_was_stolen {
+            return self.active.ca_pem().to_owned();
+        }
         self.generations().map(Generation::ca_pem).collect()
     }
 
@@ -340,15 +362,9 @@ impl ClusterSecret {
     }
 
     pub fn stage(&self) -> Stage {
-        let step = match (&self.next, &self.previous) {
-            (_, Some(_)) => "switch",
-            (Some(_), None) => "add",
-            (None, None) => "none",
-        };
-        let checksums: String = self.checksums().into_values().collect();
         Stage {
-            step: step.to_owned(),
-            checksum: HEXLOWER.encode(&sha256(checksums.as_bytes())),
+            step: self.step(),
+            checksum: HEXLOWER.encode(&sha256(self.active.checksum().as_bytes())),
             cas: self.generations().map(Generation::digest).collect(),
         }
     }
@@ -377,49 +393,25 @@ impl ClusterSecret {
         })
     }
 
-    /// Takes a step of a rotation, if it is the one that is due.
-    pub fn rotate(&mut self, step: Rotation) -> Result<(), String> {
-        let (due, word) = match (&self.next, &self.previous) {
-            (_, Some(_)) => (Rotation::Finish, "finish"),
-            (Some(_), None) => (Rotation::Switch, "switch"),
-            (None, None) => (Rotation::Add, "add"),
-        };
-        if step == Rotation::Undo {
-            return self.undo();
-        } else if step != due {
-            return Err(format!("the next step for this file is `rotate {word}`"));
-        }
-        if let Some(previous) = self.previous.take() {
-            self.retire(previous);
-            return Ok(());
-        }
-        let next = self.next.take().map_or_else(Generation::new, Ok);
+    /// Replaces the credentials. The file keeps the present ones as `previous`, because the servers
+    /// need them until all have the new ones.
+    pub fn rotate(&mut self, is_stolen: bool) -> Result<(), String> {
+        // A thief has the added credentials too.
+        let added = self.next.clone().filter(|_| !is_stolen);
+        let next = added.map_or_else(Generation::new, Ok);
         let mut next = next.map_err(|error| error.to_string())?;
-        // Also at `switch`, because version 0.4 may have done `add`.
-        let vouched = self.active.vouch_for(&mut next);
+        let ends_earlier_cas = is_stolen || self.previous_was_stolen;
+        let earlier = self.chain().filter(|_| !ends_earlier_cas);
+        let vouched = self.active.vouch_for(&mut next, earlier);
         vouched.ok_or("the CA cannot sign the new one")?;
-        if step == Rotation::Add {
-            self.next = Some(next);
-        } else {
-            self.previous = Some(std::mem::replace(&mut self.active, next));
+        let unused = self.next.take().filter(|_| is_stolen);
+        let replaced = std::mem::replace(&mut self.active, next);
+        for retired in self.previous.replace(replaced).into_iter().chain(unused) {
+            self.retired_tokens.insert(0, retired.management_token);
         }
-        Ok(())
-    }
-
-    fn undo(&mut self) -> Result<(), String> {
-        if let Some(previous) = self.previous.take() {
-            self.next = Some(std::mem::replace(&mut self.active, previous));
-        } else {
-            let next = self.next.take();
-            // After a `switch` that was undone, the cluster has its management token.
-            self.retire(next.ok_or("no rotation is under way, and `finish` cannot be undone")?);
-        }
-        Ok(())
-    }
-
-    fn retire(&mut self, generation: Generation) {
-        self.retired_tokens.insert(0, generation.management_token);
         self.retired_tokens.truncate(RETIRED_MAX);
+        (self.previous_was_stolen, self.reached) = (is_stolen, None);
+        Ok(())
     }
 }
 
@@ -455,46 +447,72 @@ mod tests {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(issue(verifier).server_cas.into_iter().map(Into::into));
         let at = UnixTime::since_unix_epoch(Duration::from_millis(at_ms));
-        verify_chain(&issue(signer).certificate.into(), &[], &roots, at).is_ok()
+        let chain: Vec<_> = signer.chain().map(Into::into).collect();
+        verify_chain(&issue(signer).certificate.into(), &chain, &roots, at).is_ok()
             && verifier
                 .server_tokens()
-                .contains(&signer.server_tokens()[0])
+                .any(|token| *token == signer.in_use().server_token)
     }
 
-    #[test]
-    fn servers_one_step_of_a_rotation_apart_accept_each_other() {
-        let mut files = vec![ClusterSecret::new().unwrap()];
-        let steps = [Rotation::Add, Rotation::Switch, Rotation::Finish];
-        for step in steps {
-            let (before, mut after) = (files.last().unwrap(), files.last().unwrap().clone());
-            for other in steps.into_iter().filter(|it| *it != step) {
-                after.rotate(other).unwrap_err();
-            }
-            after.rotate(step).unwrap();
-            assert!(accepts(before, &after, NOW_MS) && accepts(&after, before, NOW_MS));
-            files.push(ClusterSecret::parse(after.reveal().as_bytes()).unwrap());
-        }
-        assert!(!accepts(&files[3], &files[0], NOW_MS));
-        assert_eq!(files[3].retired_tokens[0], files[0].active.management_token);
-        let both = format!("{},{}", files[0].ca_digest(), files[3].ca_digest());
-        assert_eq!(files[1].ca_digest(), both);
-    }
-
-    /// The file after these steps, as a server reads it.
-    fn after(file: &ClusterSecret, steps: &[Rotation]) -> ClusterSecret {
+    /// The next file, as a server reads it.
+    fn rotated(file: &ClusterSecret, is_stolen: bool) -> ClusterSecret {
         let mut file = file.clone();
-        for step in steps {
-            file.rotate(*step).unwrap();
-        }
+        file.rotate(is_stolen).unwrap();
         ClusterSecret::parse(file.reveal().as_bytes()).unwrap()
     }
 
-    const ALL: [Rotation; 3] = [Rotation::Add, Rotation::Switch, Rotation::Finish];
+    /// `tests/model/rotation.rs` relies on this.
+    #[test]
+    fn servers_accept_each_other_exactly_if_they_are_at_most_one_step_apart() {
+        let old = ClusterSecret::new().unwrap();
+        let new = rotated(&old, false);
+        let steps = [Step::Received, Step::Switched, Step::Done].map(|step| new.at(step));
+        let servers: Vec<_> = [&old].into_iter().chain(&steps).enumerate().collect();
+        for (one, other) in servers
+            .iter()
+            .flat_map(|a| servers.iter().map(move |b| (a, b)))
+        {
+            let work_together = accepts(one.1, other.1, NOW_MS) && accepts(other.1, one.1, NOW_MS);
+            assert_eq!(work_together, one.0.abs_diff(other.0) <= 1);
+        }
+        let retired = steps.each_ref().map(|file| file.retired_tokens().count());
+        assert_eq!(retired, [0, 0, 1]);
+    }
+
+    #[test]
+    fn file_that_version_0_8_has_left_after_its_first_step_is_continued() {
+        let mut added = ClusterSecret::new().unwrap();
+        added.next = Some(Generation::new().unwrap());
+        let added = ClusterSecret::parse(added.reveal().as_bytes()).unwrap();
+        let token = &added.next.as_ref().unwrap().management_token;
+        assert_eq!(
+            (added.step(), added.backup_secrets().next()),
+            (Step::Added, Some(token))
+        );
+        let next = rotated(&added, false);
+        assert_eq!(next.active.management_token, *token);
+        assert!(accepts(&added, &next, NOW_MS) && accepts(&next, &added, NOW_MS));
+        assert!(rotated(&added, true).retired_tokens().eq([token]));
+    }
+
+    #[test]
+    fn chain_leads_back_to_no_ca_before_a_theft() {
+        let second = rotated(&ClusterSecret::new().unwrap(), false);
+        let after_theft = rotated(&second, true);
+        assert_eq!(after_theft.cas_pem(), after_theft.active.ca_pem());
+        let files = [
+            &rotated(&second, false),
+            &after_theft,
+            &rotated(&after_theft, false),
+        ];
+        assert_eq!(files.map(|file| file.chain().count()), [4, 2, 2]);
+    }
 
     #[test]
     fn ca_vouches_for_the_next_four_and_for_no_earlier_one() {
         let first = ClusterSecret::new().unwrap();
-        let files = std::iter::successors(Some(first), |it| Some(after(it, &ALL)));
+        let files =
+            std::iter::successors(Some(first), |it| Some(rotated(it, false).at(Step::Done)));
         let files: Vec<_> = files.take(7).collect();
         for (signer, file) in files.iter().enumerate() {
             let signed = file.sign_server("server.dc1.consul", NOW_MS).unwrap();
@@ -509,48 +527,27 @@ mod tests {
             }
             assert!(file.active.ca_pem().ends_with("END CERTIFICATE-----\n"));
         }
-        let largest = after(&files[6], &ALL[..1]).reveal().len();
+        let largest = files[6].reveal().len();
         assert!(largest < 16 << 10, "{largest}");
-    }
-
-    #[test]
-    fn stages_work_together_exactly_if_their_servers_accept_each_other() {
-        let first = ClusterSecret::new().unwrap();
-        let mut files = vec![after(&first, &ALL[..1]), first];
-        for step in ALL {
-            files.push(after(files.last().unwrap(), &[step]));
-        }
-        for (a, b) in files.iter().flat_map(|a| files.iter().map(move |b| (a, b))) {
-            let wanted = accepts(a, b, NOW_MS) && accepts(b, a, NOW_MS);
-            assert_eq!(a.stage().works_with(&b.stage()), wanted);
-        }
-    }
-
-    #[test]
-    fn undo_goes_back_step_by_step_and_retires_the_new_management_token() {
-        let first = ClusterSecret::new().unwrap();
-        let added = after(&first, &[Rotation::Add]);
-        let switched = after(&added, &[Rotation::Switch]);
-        assert_eq!(after(&switched, &[Rotation::Undo]).stage(), added.stage());
-        let undone = after(&switched, &[Rotation::Undo; 2]);
-        assert!(undone.active == first.active && undone.stage() == first.stage());
-        assert_eq!(undone.retired_tokens[0], switched.active.management_token);
-        let mut finished = after(&switched, &[Rotation::Finish]);
-        finished.rotate(Rotation::Undo).unwrap_err();
     }
 
     #[test]
     fn keys_of_join_tokens_are_pinned_and_end_with_their_ca() {
         let (first, digest) = (ClusterSecret::new().unwrap(), [7; 32]);
         assert_eq!(first.token_keys(digest), [digest]);
-        let switched = after(&first, &ALL[..2]);
+        let switched = rotated(&first, false);
         let key = switched.token_keys(digest)[0];
         let ca = sha256(&switched.active.ca_der());
         assert_eq!(key.as_slice(), [&digest[..24], &ca[24..]].concat());
         assert_eq!(switched.token_keys(digest), [key, digest]);
-        let finished = after(&switched, &[Rotation::Finish]);
+        let finished = switched.at(Step::Done);
         assert_eq!(finished.token_keys(digest), [key]);
-        assert!(!after(&finished, &ALL).token_keys(digest).contains(&key));
+        assert!(
+            !rotated(&finished, false)
+                .at(Step::Done)
+                .token_keys(digest)
+                .contains(&key)
+        );
     }
 
     #[test]
@@ -588,7 +585,7 @@ mod tests {
         let [first, other] = [(); 2].map(|()| ClusterSecret::new().unwrap());
         let other = serde_json::to_value(other.active).unwrap();
         let parse = |file: &serde_json::Value| ClusterSecret::parse(file.to_string().as_bytes());
-        for it in [after(&first, &ALL), first] {
+        for it in [rotated(&first, false), first] {
             for field in ["gossip_key", "management_token", "server_token"] {
                 let mut file = serde_json::to_value(&it).unwrap();
                 file["active"][field] = other[field].clone();

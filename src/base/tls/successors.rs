@@ -46,7 +46,7 @@ mod tests {
     use rustls::pki_types::UnixTime;
 
     use crate::tls::verify::Verifier;
-    use crate::tls::{ClusterSecret, Rotation, sha256};
+    use crate::tls::{ClusterSecret, sha256};
 
     const NAME: &str = "server.dc1.consul";
 
@@ -78,11 +78,9 @@ mod tests {
         let mut chain = Vec::new();
         for _ in 0..64 {
             let mut file = files.last().unwrap().clone();
-            for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
-                file.rotate(step).unwrap();
-            }
+            file.rotate(false).unwrap();
             chain.splice(..0, file.chain().take(2));
-            files.push(file);
+            files.push(file.at(crate::tls::Step::Done));
         }
         let bytes: usize = chain.iter().map(|der| der.len() + 5).sum();
         assert!(

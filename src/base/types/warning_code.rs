@@ -140,7 +140,8 @@ codes! {
         CaExpiring, "ca-expiring", While, "A CA in `ca_file` or the secret file has expired, or will soon. [Replace it](tls.md#replace-the-ca).";
         NotEnrolled, "not-enrolled", For(75), "This client's last [enrolment](secure-join.md) or renewal failed.";
         EnrolmentRefused, "enrolment-refused", For(75), "The leader has refused the named clients.";
-        SecretFileUnusable, "secret-file-unusable", While, "A reload could not read the secret file, so a restart would fail. Put it back, and reload.";
+        SecretFileUnusable, "secret-file-unusable", While, "The secret file is missing, damaged or outdated, so a restart would fail. Put the current one back.";
+        RotationWaiting, "rotation-waiting", After(5), "A [rotation](secure-join.md#rotating-the-secret-file) waits for the named servers, or for your review of the members.";
         OtherSecretFile, "other-secret-file", While, "The cluster's data was used with an unrelated secret file, whose management token still works. Put that file back on all servers, or else delete the named token.";
         NodesLackCa, "nodes-lack-ca", While, "Some enrolled nodes do not trust the new CA yet. Do not use it until they do.";
         ManyEnrolled, "many-enrolled-nodes", While, "At least 40,000 of 50,000 possible nodes are enrolled. Run `quorate secure-join forget -gone`.";

@@ -35,10 +35,12 @@ impl Entry {
         if !entry.has("key") {
             return Err("missing field `key`".into());
         }
-        let flags = entry.take("flags").map(serde_json::from_value);
+        let key = entry.text("key")?;
+        let flags = entry.take("flags").map(serde_json::from_value).transpose();
+        let flags = flags.map_err(|error| format!("the flags of {key:?}: {error}"))?;
         Ok(Self {
-            key: entry.text("key")?,
-            flags: flags.transpose()?.unwrap_or_default(),
+            key,
+            flags: flags.unwrap_or_default(),
             value: entry.text("value")?,
         })
     }

@@ -46,6 +46,11 @@ pub(super) struct Owner {
 
 impl Owner {
     const ROOT: Self = Self { uid: 0, gid: 0 };
+    /// By number, because some systems keep that name where a static program does not look.
+    pub(super) const NOBODY: Self = Self {
+        uid: 65_534,
+        gid: 65_534,
+    };
 
     pub(super) fn named(name: &str) -> io::Result<Self> {
         let user = User::from_name(name)?;

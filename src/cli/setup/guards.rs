@@ -5,12 +5,14 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use quorate_agent::refusal_of_secret;
 use quorate_base::host::why_not_bound;
-use quorate_base::tls::{ClusterSecret, Stage};
-use quorate_config::{ApiPlace, Config, Mode};
+use quorate_base::tls::ClusterSecret;
+use quorate_config::{ApiPlace, CommandLine, Config, Mode};
 
+use super::CONFIG_DIR;
 use super::change::{File, Kind};
-use super::plan::read_secret;
+use super::plan::{SECRET_FILE, read_secret};
 use super::service::Unit;
 
 /// In the package, `consul.service` is only another name of Quorate's unit.
@@ -98,15 +100,9 @@ fn listeners(config: &Config) -> Vec<SocketAddr> {
     addrs
 }
 
-/// Only the next step of a rotation may replace a secret file. An earlier one would bring back
-/// credentials that were dropped, perhaps because they were stolen.
-pub(super) fn same_secret(
-    current: Option<&Config>,
-    next: &Config,
-    files: &[File],
-) -> Result<(), String> {
-    let given = files.iter().find(|file| file.kind == Kind::Secret);
-    let new = match given {
+/// Refuses a secret file with which this member would not start again.
+pub(super) fn same_secret(next: &Config, files: &[File]) -> Result<(), String> {
+    let new = match files.iter().find(|file| file.kind == Kind::Secret) {
         Some(file) => ClusterSecret::parse(&file.content).ok(),
         None => next
             .secret
@@ -114,30 +110,56 @@ pub(super) fn same_secret(
             .as_deref()
             .and_then(|path| read_secret(path).ok()),
     };
-    let Some(new) = new.map(|secret| secret.stage()) else {
+    let both = next.data_dir.as_deref().zip(new);
+    let Some(why) = both.and_then(|(data_dir, new)| refusal_of_secret(data_dir, &new)) else {
         return Ok(());
     };
-    let in_use = current.and_then(|current| current.secret.file.as_deref());
-    for path in in_use
-        .into_iter()
-        .chain(given.map(|file| file.path.as_path()))
-    {
-        if read_secret(path).is_ok_and(|old| old.stage() != new && !follows(&old.stage(), &new)) {
-            return Err(format!(
-                "the given secret file is neither the same as {0} nor the next step of its rotation. \
-                 If your copy is outdated, use -secret-file={0}. If that file belongs to another \
-                 cluster, first run `quorate setup -remove`, which deletes it and the data",
-                path.display()
-            ));
-        }
-    }
-    Ok(())
+    Err(format!(
+        "the given secret file {why}. If your copy is outdated, use -secret-file={CONFIG_DIR}/{SECRET_FILE}. \
+         To move this server to another cluster, first run `quorate setup -remove`, which deletes its data"
+    ))
 }
 
-fn follows(old: &Stage, new: &Stage) -> bool {
-    let steps = (old.step.as_str(), new.step.as_str());
-    matches!(
-        steps,
-        ("none", "add") | ("add", "switch") | ("switch", "none")
-    ) && old.works_with(new)
+/// The service runs in the root folder, so a path that works in the caller's would fail there.
+pub(super) fn absolute_paths(next: &Config) -> Result<(), String> {
+    let mut paths = next.watched_paths();
+    paths.retain(|path| !next.config_paths.contains(path));
+    paths.extend(next.data_dir.iter().chain(&next.secret.file).cloned());
+    // A bare name is looked up in PATH.
+    let programs = next
+        .definitions
+        .programs()
+        .chain(next.secret.command.0.first());
+    paths.extend(
+        programs
+            .filter(|program| program.contains('/'))
+            .map(PathBuf::from),
+    );
+    let relative = paths.iter().find(|path| path.is_relative());
+    relative.map_or(Ok(()), |path| {
+        Err(format!(
+            "{} has to be an absolute path, because the service does not run in this folder",
+            path.display()
+        ))
+    })
+}
+
+/// Refuses what the agent would accept, but the installed files would not hold.
+pub(super) fn nothing_left_behind(given: &CommandLine, folder: &Path) -> Result<(), String> {
+    if given.to_hcl().lines().any(|line| line.starts_with("{\"")) {
+        return Err(
+            "setup writes -hcl into an HCL file, so give JSON with -config-file".to_owned(),
+        );
+    }
+    let installed = folder.join("consul.env");
+    let mut others = given.paths.iter().map(|path| path.join("consul.env"));
+    let other =
+        others.find(|path| fs::read(path).is_ok_and(|own| Some(own) != fs::read(&installed).ok()));
+    other.map_or(Ok(()), |path| {
+        Err(format!(
+            "the service would not read {}; move it to {}",
+            path.display(),
+            installed.display()
+        ))
+    })
 }

@@ -1,21 +1,11 @@
-//! Reaches this machine's agent with its recovery token, which works even without servers.
+//! Reaches this machine's agent through its administrator's socket, which works even without servers.
 
-use quorate_config::{ApiPlace, Config};
-use quorate_http::{Access, Client, Token};
+use quorate_config::Config;
+use quorate_http::Client;
 
-/// `None` if the agent has no HTTP port.
+use crate::cli::connect::admin_socket;
+
+/// `None` if the agent does not listen there.
 pub(super) fn client(config: &Config) -> Option<Client> {
-    let port = config.api_ports().into_iter().find(|port| !port.is_tls)?;
-    let address = match port.place {
-        ApiPlace::Tcp(addr) if addr.ip().is_unspecified() => format!("localhost:{}", addr.port()),
-        ApiPlace::Tcp(addr) => addr.to_string(),
-        ApiPlace::Socket(path) => format!("unix://{}", path.display()),
-    };
-    let token = std::fs::read_to_string(config.data_dir.as_ref()?.join("agent-recovery-token"));
-    let access = Access {
-        address: Some(address),
-        token: token.ok().map(|token| Token::new(token.trim().to_owned())),
-        ..Access::default()
-    };
-    Client::with(access).ok()
+    Client::new(Some(&admin_socket(config.data_dir.as_ref()?)?), None).ok()
 }

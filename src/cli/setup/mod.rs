@@ -22,7 +22,8 @@ mod wait;
 use std::path::Path;
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
-use quorate_config::{CommandLine, Config};
+use quorate_config::{CommandLine, Config, Mode};
+use quorate_http::AutopilotStateJson;
 
 use super::process::Interrupt;
 use super::{DONE, FAILED, Failure, NOT_READY, World};
@@ -37,6 +38,9 @@ pub(super) const NAME: &str = "setup";
 /// The user and the paths are those of the Debian package, and of HashiCorp's.
 const USER: &str = "consul";
 const CONFIG_DIR: &str = "/etc/consul.d";
+const VARIABLES: &str = "/etc/consul.d/consul.env";
+/// The agent's flags that `-h` shows. `--help` has all.
+const USUAL_FLAGS: &str = "server bootstrap-expect retry-join secret-file join-token-file ca-digest datacenter node bind ui config-file hcl";
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Options")]
@@ -69,7 +73,13 @@ struct Options {
 
 /// Builds the command, which accepts all flags of `agent`.
 pub(super) fn command() -> Command {
-    Options::augment_args(quorate_config::command())
+    let agent = quorate_config::command().mut_args(|flag| {
+        let is_usual = USUAL_FLAGS
+            .split(' ')
+            .any(|name| flag.get_long() == Some(name));
+        flag.hide_short_help(!is_usual)
+    });
+    Options::augment_args(agent)
         .name(NAME)
         .about("Install an agent with these flags as a service, and start it")
         .long_about(
@@ -213,12 +223,26 @@ async fn install(
         plan.changes.iter().filter(|change| !is_route(change)),
         world,
     )?;
+    if action == Action::Restart && unit.is_ready() && is_needed_for_quorum(&plan.next).await {
+        world
+            .out
+            .line("warning  no server may fail, so the cluster has no leader during this restart");
+    }
     let replaced = service::apply(plan, unit, action, world).await;
     let replaced = replaced.map_err(Failure::context("Error"))?;
     if plan.changes.is_empty() && action == Action::Keep && unit.is_enabled {
         world.out.line("Nothing changed.");
     }
     wait::until_settled(&plan.next, replaced.as_deref(), waits, world).await
+}
+
+async fn is_needed_for_quorum(config: &Config) -> bool {
+    let Some(client) = local_api::client(config).filter(|_| config.mode == Mode::Server) else {
+        return false;
+    };
+    let state = client.get("/v1/operator/autopilot/state", "", &[]).await;
+    let state = state.and_then(|got| got.json::<AutopilotStateJson>());
+    state.is_ok_and(|state| state.failure_tolerance == 0)
 }
 
 /// Runs the agent with its previous files again. `before` is the unit as it was with them.

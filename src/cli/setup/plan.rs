@@ -11,6 +11,8 @@ use quorate_base::host::open_regular;
 use quorate_base::tls::ClusterSecret;
 use quorate_config::{CommandLine, Config, Mode, Setting, Unchecked};
 use quorate_server::enrol::Rules;
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -69,6 +71,7 @@ impl Plan {
             );
         }
         let folder = below(root, CONFIG_DIR);
+        guards::nothing_left_behind(&given, &folder)?;
         let mut files = credentials(&mut given, &folder, stdin)?;
         let named = by_name(&given)?;
         let installed =
@@ -82,7 +85,7 @@ impl Plan {
         let next = settings(&mut given, &kept, &named)?;
 
         let current = load(&installed).ok();
-        guards::same_secret(current.as_ref(), &next, &files)?;
+        guards::same_secret(&next, &files)?;
         let essentials = Essentials::of(&next);
         let before = current.as_ref().map(Essentials::of);
         if let Some(before) = before.or_else(|| recorded(&folder, ESSENTIALS)) {
@@ -387,32 +390,30 @@ fn settings(given: &mut CommandLine, kept: &[Named], named: &[Named]) -> Result<
             setting.key
         ));
     }
-    if next
-        .data_dir
-        .as_ref()
-        .is_some_and(|path| path.is_relative())
-    {
-        return Err(
-            "data_dir has to be an absolute path, because the service does not run in this folder"
-                .to_owned(),
-        );
-    }
+    guards::absolute_paths(&next)?;
     Rules::validate(&next.enrolment)?;
     Ok(next)
+}
+
+/// Systems with a read-only `/usr`, such as Flatcar, keep their own programs in `/opt/bin`.
+fn place_for_program(root: &Path) -> PathBuf {
+    let usual = below(root, "/usr/local/bin/quorate");
+    let folder = usual.ancestors().find(|folder| folder.is_dir());
+    if folder.is_some_and(|folder| access(folder, Access::WRITE_OK) == Err(Errno::ROFS)) {
+        return below(root, "/opt/bin/quorate");
+    }
+    usual
 }
 
 /// Adds the program and the unit unless a package has them, and returns the program's path.
 fn service_files(root: &Path, files: &mut Vec<File>) -> Result<PathBuf, String> {
     let mut folders = ["/usr/lib/systemd/system", "/lib/systemd/system"].into_iter();
     let has_package = folders.any(|folder| below(root, folder).join(super::service::NAME).exists());
-    let program = below(
-        root,
-        if has_package {
-            PACKAGE_PROGRAM
-        } else {
-            "/usr/local/bin/quorate"
-        },
-    );
+    let program = if has_package {
+        below(root, PACKAGE_PROGRAM)
+    } else {
+        place_for_program(root)
+    };
     if !has_package {
         let content = std::env::current_exe().and_then(fs::read);
         let content = content.map_err(|error| format!("cannot read this program: {error}"))?;

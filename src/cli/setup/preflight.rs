@@ -1,18 +1,20 @@
 //! Runs `preflight` on a temporary copy of the planned folder, with the service's user and variables.
 
 use std::fs::{self, Permissions};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
 use std::path::Path;
-use std::process::Stdio;
+use std::process::Output;
 
 use quorate_agent::is_member;
 use quorate_agent::preflight::{Check, Outcome};
 use serde::Deserialize;
+use tempfile::{NamedTempFile, TempPath};
+use tokio::process::Command;
 
 use super::change::{Change, Kind, Owner};
 use super::plan::Plan;
-use super::{CONFIG_DIR, USER};
+use super::{CONFIG_DIR, USER, VARIABLES, service};
 use crate::cli::World;
 use crate::cli::preflight::Row;
 use crate::cli::process::command_as;
@@ -34,6 +36,9 @@ pub(super) async fn run(
     world
         .out
         .line("Trying the settings with `quorate preflight`...");
+    world
+        .out
+        .lines(ignored_lines(&fs::read(VARIABLES).unwrap_or_default()));
     world.out.flush();
     let rows = check(plan)
         .await
@@ -89,26 +94,97 @@ pub(super) async fn run(
 
 async fn check(plan: &Plan) -> io::Result<Vec<Row>> {
     // Until the agent's user exists, any user without rights stands for it.
-    let user = Owner::named(USER).or_else(|_| Owner::named("nobody"))?;
+    let user = Owner::named(USER).unwrap_or(Owner::NOBODY);
     let copy = tempfile::Builder::new()
         .prefix("quorate-setup")
         .tempdir_in("/tmp")?;
-    let flags = stage(plan, copy.path(), user)?;
-    let variables =
-        fs::read_to_string(Path::new(CONFIG_DIR).join("consul.env")).unwrap_or_default();
-    let mut command = tokio::process::Command::from(command_as(user.uid, user.gid));
-    command
-        .arg(std::env::current_exe()?)
-        .args(["preflight", "-format=json"])
-        .args(flags);
-    command.envs(parse_variables(&variables));
-    let child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-    let output = child.wait_with_output().await?;
+    let mut words = vec!["preflight".to_owned(), "-format=json".to_owned()];
+    words.extend(stage(plan, copy.path(), user)?);
+    let staged = stage_program(plan)?;
+    let program = staged.as_deref().unwrap_or(&plan.program);
+    let output = if service::has_systemd() {
+        run_as_service(program, &words, user).await?
+    } else {
+        let mut command = Command::from(command_as(program, user.uid, user.gid));
+        command.args(words).kill_on_drop(true).output().await?
+    };
     let text = String::from_utf8_lossy(&output.stdout);
     let text = text.replace(&copy.path().display().to_string(), CONFIG_DIR);
-    let report: Report = serde_json::from_str(&text)
-        .map_err(|_no_report| io::Error::other(format!("it ended with {}", output.status)))?;
+    let report: Report = serde_json::from_str(&text).map_err(|_no_report| {
+        let errors = String::from_utf8_lossy(&output.stderr);
+        io::Error::other(format!(
+            "it ended with {}: {}",
+            output.status,
+            errors.trim()
+        ))
+    })?;
     Ok(report.checks)
+}
+
+/// Copies a new program next to its place, because the agent's user may not reach it where it is now.
+fn stage_program(plan: &Plan) -> io::Result<Option<TempPath>> {
+    let Some(program) = plan.files().find(|file| file.kind == Kind::Program) else {
+        return Ok(None);
+    };
+    let folder = program.path.ancestors().find(|folder| folder.is_dir());
+    let mut staged = NamedTempFile::with_prefix_in(".quorate", folder.unwrap_or(&program.path))?;
+    staged.write_all(&program.content)?;
+    staged
+        .as_file()
+        .set_permissions(Permissions::from_mode(0o755))?;
+    Ok(Some(staged.into_temp_path()))
+}
+
+/// Lets systemd run the program with the variables and groups of the agent's unit and its drop-ins.
+async fn run_as_service(program: &Path, words: &[String], user: Owner) -> io::Result<Output> {
+    // `--pipe` would need D-Bus, which a small system may lack.
+    let [stdout, stderr] = [
+        NamedTempFile::new_in("/run")?,
+        NamedTempFile::new_in("/run")?,
+    ];
+    let mut properties = vec![
+        "Type=oneshot".to_owned(),
+        "DefaultDependencies=no".to_owned(),
+        "AmbientCapabilities=CAP_NET_BIND_SERVICE".to_owned(),
+        "SuccessExitStatus=1".to_owned(),
+        format!("User={}", user.uid),
+        format!("Group={}", user.gid),
+        format!("StandardOutput=file:{}", stdout.path().display()),
+        format!("StandardError=file:{}", stderr.path().display()),
+    ];
+    properties.extend(service::environment().await.map_err(io::Error::other)?);
+    let mut command = Command::new("systemd-run");
+    command.args(["--quiet", "--collect"]);
+    command.args(
+        properties
+            .iter()
+            .map(|property| format!("--property={property}")),
+    );
+    let mut output = command
+        .arg(program)
+        .args(words)
+        .kill_on_drop(true)
+        .output()
+        .await?;
+    output.stdout = fs::read(stdout.path())?;
+    output.stderr.extend(fs::read(stderr.path())?);
+    Ok(output)
+}
+
+/// systemd skips these lines of an environment file without a word.
+pub(super) fn ignored_lines(variables: &[u8]) -> Vec<String> {
+    let lines = variables.split(|byte| *byte == b'\n').zip(1..);
+    let warning = |(line, number): (&[u8], usize)| {
+        let what = match line.trim_ascii_start() {
+            line if line.starts_with(b"export ") => "`export`",
+            line if line.starts_with("\u{feff}".as_bytes()) => "a byte order mark",
+            _ => return None,
+        };
+        Some(format!(
+            "warning  systemd ignores line {number} of {VARIABLES}, because it begins with {what}"
+        ))
+    };
+    lines.filter_map(warning).collect()
 }
 
 /// Fills `copy`, and returns the flags with which the agent reads it. The files that stay are links,
@@ -117,7 +193,7 @@ fn stage(plan: &Plan, copy: &Path, user: Owner) -> io::Result<Vec<String>> {
     chown(copy, None, Some(user.gid))?;
     fs::set_permissions(copy, Permissions::from_mode(0o750))?;
     for entry in fs::read_dir(CONFIG_DIR).into_iter().flatten().flatten() {
-        // This process passes on the variables of consul.env.
+        // systemd reads consul.env, and the agent's user need not.
         if !plan.touches(&entry.path()) && entry.file_name() != "consul.env" {
             symlink(entry.path(), copy.join(entry.file_name()))?;
         }
@@ -146,20 +222,4 @@ fn stage(plan: &Plan, copy: &Path, user: Owner) -> io::Result<Vec<String>> {
         flags.push(format!("-data-dir={}", data_dir.display()));
     }
     Ok(flags)
-}
-
-/// Parses the lines `NAME=value` of a systemd environment file, where the value may be in quotes.
-pub(super) fn parse_variables(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    text.lines().filter_map(|line| {
-        let (name, value) = line.split_once('=')?;
-        let (name, value) = (name.trim(), value.trim());
-        let unquoted = ['"', '\'']
-            .into_iter()
-            .find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-        let is_name = !name.is_empty()
-            && name
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        is_name.then_some((name, unquoted.unwrap_or(value)))
-    })
 }

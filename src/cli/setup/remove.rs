@@ -103,7 +103,7 @@ async fn leave(config: &Config, guards_data: bool, world: &mut World) -> Result<
             left.map(|got| got.text())
                 .map_err(|error| error.to_string())
         }
-        None => Err("it has no HTTP port".to_owned()),
+        None => Err("it does not answer on its socket".to_owned()),
     };
     match steps {
         Err(why) if config.mode == Mode::Server => Err(Failure::new(format!(

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use quorate_agent::loaded_files;
+use quorate_agent::{is_member, loaded_files};
 use quorate_base::types::{Reason, short_list};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
+use super::VARIABLES;
 use super::change::Kind;
 use super::plan::Plan;
 use super::wait::{PATIENCE, POLL_INTERVAL};
@@ -98,9 +99,11 @@ impl Action {
         let Some(loaded) = plan.next.data_dir.as_deref().and_then(loaded_files) else {
             return Self::Restart;
         };
-        if [Kind::Program, Kind::Unit, Kind::Secret]
-            .into_iter()
-            .any(changes)
+        // A member takes a rotated file while it runs.
+        let is_member = plan.next.data_dir.as_deref().is_some_and(is_member);
+        if changes(Kind::Program)
+            || changes(Kind::Unit)
+            || changes(Kind::Secret) && !is_member
             || plan
                 .differences()
                 .iter()
@@ -109,7 +112,7 @@ impl Action {
             || unit.has_old_program()
         {
             Self::Restart
-        } else if changes(Kind::Settings) || !loaded.changed().is_empty() {
+        } else if changes(Kind::Settings) || changes(Kind::Secret) || !loaded.changed().is_empty() {
             Self::Reload
         } else {
             Self::Keep
@@ -169,6 +172,28 @@ async fn restart() -> Result<String, String> {
     // Otherwise this would hang while the agent waits for an address.
     systemctl(&["restart", "--no-block", NAME]).await?;
     Ok(replaced)
+}
+
+/// The properties with which another unit gets the variables and groups of the agent's.
+pub(super) async fn environment() -> Result<Vec<String>, String> {
+    let wanted = "--property=Environment,EnvironmentFiles,SupplementaryGroups";
+    let shown = systemctl(&["show", wanted, NAME]).await?;
+    let mut properties = Vec::new();
+    // A unit that is not installed yet will read this one.
+    if !shown.contains("EnvironmentFiles=/") {
+        properties.push(format!("EnvironmentFile=-{VARIABLES}"));
+    }
+    for line in shown.lines().filter(|line| !line.ends_with('=')) {
+        let file = line
+            .strip_prefix("EnvironmentFiles=")
+            .and_then(|file| file.rsplit_once(" (ignore_errors="));
+        properties.push(match file {
+            Some((path, "no)")) => format!("EnvironmentFile={path}"),
+            Some((path, _)) => format!("EnvironmentFile=-{path}"),
+            None => line.to_owned(),
+        });
+    }
+    Ok(properties)
 }
 
 /// The names of the units in a state, such as `failed`.

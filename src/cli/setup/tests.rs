@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::FromArgMatches as _;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Location;
-use quorate_base::tls::{ClusterSecret, Rotation};
+use quorate_base::tls::ClusterSecret;
 use quorate_base::types::{ClusterId, JoinTokenText};
 use quorate_config::CommandLine;
 use tempfile::TempDir;
@@ -16,7 +16,7 @@ use super::change::Change;
 use super::essentials::Essentials;
 use super::guards::free_ports;
 use super::plan::{Plan, installed_files};
-use super::preflight::parse_variables;
+use super::preflight::ignored_lines;
 use super::remove::entries_of;
 
 struct Machine(TempDir);
@@ -235,20 +235,25 @@ fn bad_input_is_refused_with_its_own_name() {
 }
 
 #[test]
-fn secret_is_replaced_only_by_the_next_step_of_its_rotation() {
+fn what_the_service_would_not_find_is_refused_with_the_cause() {
     let machine = Machine::with_package();
-    let mut secret = ClusterSecret::new().unwrap();
-    machine.write("given.secret", &secret.reveal());
-    machine.install(SERVER);
-    machine.write("given.secret", &ClusterSecret::new().unwrap().reveal());
-    machine.refuses(SERVER, "belongs to another cluster");
-    for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
-        let before = secret.reveal();
-        secret.rotate(step).unwrap();
-        machine.write("given.secret", &secret.reveal());
-        assert_eq!(machine.install(SERVER), ["cluster.secret"]);
-        machine.write("given.secret", &before);
-        machine.refuses(SERVER, "your copy is outdated");
+    machine.write("conf/consul.env", "A=b");
+    for (flags, words) in [
+        (
+            r#"--hcl='tls { defaults { ca_file = "ca.pem" } }'"#,
+            "ca.pem has to be an absolute path",
+        ),
+        (
+            r#"--enable-local-script-checks --hcl='services { name = "a", checks = [{ args = ["./check"], interval = "1s" }] }'"#,
+            "./check has to be an absolute path",
+        ),
+        (
+            r#"--hcl='{"log_level":"debug"}'"#,
+            "give JSON with -config-file",
+        ),
+        ("--config-dir=~/conf", "would not read"),
+    ] {
+        machine.refuses(flags, words);
     }
 }
 
@@ -491,8 +496,13 @@ fn data_directory_with_content_keeps_its_owner() {
 }
 
 #[test]
-fn variables_lose_their_quotes_and_comments_are_skipped() {
-    let text = "# A=comment\nA=b=c\n B = 'two words' \r\nC=\"$x\"\nexport D=1\n\n";
-    let parsed: Vec<_> = parse_variables(text).collect();
-    assert_eq!(parsed, [("A", "b=c"), ("B", "two words"), ("C", "$x")]);
+fn lines_that_systemd_ignores_are_named() {
+    let warnings = ignored_lines(b"\xef\xbb\xbfA=b\n# caf\xe9\nB=c\n export C=d\n");
+    let [first, second] = warnings.as_slice() else {
+        panic!("{warnings:?}")
+    };
+    assert!(
+        first.contains("line 1") && second.contains("line 4"),
+        "{warnings:?}"
+    );
 }

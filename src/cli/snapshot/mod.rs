@@ -1,6 +1,7 @@
 //! `snapshot`: saves the state of a cluster to a file or a store, restores it, and shows what a
 //! snapshot holds.
 
+mod drill;
 mod inspect;
 mod save;
 mod stored;
@@ -23,6 +24,7 @@ pub(super) enum Snapshot {
     Restore(Restore),
     Inspect(inspect::Inspect),
     List(stored::List),
+    Drill(drill::Drill),
 }
 
 impl Snapshot {
@@ -31,6 +33,7 @@ impl Snapshot {
             Self::Save(save) => save.run(world).await,
             Self::Restore(restore) => restore.run(world).await,
             Self::Inspect(inspect) => inspect.run(world).await,
+            Self::Drill(drill) => drill.run(world).await,
             Self::List(list) => list.run(world).await,
         }
     }

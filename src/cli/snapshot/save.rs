@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Seek as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use quorate_api::archive::Archive;
 use quorate_autojoin::backup::Location;
@@ -12,13 +13,14 @@ use serde_json::Value;
 
 use super::stored;
 use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::progress::reporting;
 use crate::cli::{Failure, World};
 
 /// Save keys, nodes, services, checks and sessions to a file, or as a backup at a URL
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate snapshot save backup.snap")]
 pub(in crate::cli) struct Save {
-    /// A file, or a `backup.url` at which the snapshot is stored encrypted
+    /// A file, or a `backup.url` at which the snapshot is stored encrypted [default: the server's store]
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
 
@@ -38,6 +40,9 @@ pub(in crate::cli) struct Save {
 
 impl Save {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        if self.files.is_empty() && self.read.params().is_empty() && !self.keys.are_given() {
+            return self.save_at_server(world).await;
+        }
         let given = super::only(&self.files)?;
         let is_known = |fact: &String| ["version", "dc", "node", "status"].contains(&fact.as_str());
         if !self.append_filename.iter().all(is_known) {
@@ -66,6 +71,28 @@ impl Save {
         })?;
         let line = format!("Saved and verified snapshot to index {index}");
         world.out.line(line);
+        Ok(())
+    }
+
+    async fn save_at_server(&self, world: &mut World) -> Result<(), Failure> {
+        let client = self.agent.client(&world.env)?;
+        // Unlike an ordinary request, an upload has no time limit.
+        let saving = async {
+            let nothing = Some(io::BufReader::new(File::open("/dev/null")?));
+            let answer = client.stream(stored::AT_SERVER, &[], nothing).await;
+            let (mut answer, mut body) = (answer.map_err(io::Error::other)?, Vec::new());
+            while let Some(chunk) = answer.next().await.map_err(io::Error::other)? {
+                body.extend(chunk);
+            }
+            io::Result::Ok(serde_json::from_slice::<Value>(&body)?)
+        };
+        let progress = |time: Duration| format!("Saving for {} s", time.as_secs());
+        let saved = reporting(&mut world.out, saving, progress).await;
+        let saved = saved.map_err(Failure::context("Error saving snapshot"))?;
+        let url = saved.get("URL").and_then(Value::as_str).unwrap_or_default();
+        world
+            .out
+            .line(format!("Saved and verified snapshot as {url}"));
         Ok(())
     }
 

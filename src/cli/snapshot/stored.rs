@@ -1,27 +1,31 @@
 //! Backups in a store, by URL: `snapshot list`, and the part of the other commands that differs from
-//! a file. They reach the store with this machine's credentials, so only `save` and `restore` need an
-//! agent.
+//! a file. They reach the store with this machine's credentials. Without a URL, a server does that.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
-use quorate_autojoin::backup::{Location, Manifest, Name, Position};
+use quorate_api::backups::StoredBackup;
+use quorate_autojoin::backup::{Location, Position};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::tls::ClusterSecret;
 use quorate_base::types::{ClusterId, bytes, short_list};
 use quorate_config::GossipKey;
+use quorate_http::Client;
 use quorate_providers::Io;
-use quorate_server::bucket::{Bucket, BucketError, Keys, Label};
+use quorate_server::bucket::{Bucket, BucketError, Keys, Label, split};
 use quorate_state::{Answer, Query};
-use serde_json::json;
 use tokio::time::Instant;
 
 use super::PROGRESS_INTERVAL;
+use crate::cli::connect::AgentOptions;
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
 use crate::cli::{Failure, Out, World};
+
+/// The endpoint at which a server lends its store.
+pub(super) const AT_SERVER: &str = "/v1/operator/backups/stored";
 
 /// A key in base64 is far shorter.
 const KEY_FILE_BYTES_MAX: u64 = 1_024;
@@ -42,6 +46,10 @@ pub(super) struct KeyOptions {
 }
 
 impl KeyOptions {
+    pub(super) const fn are_given(&self) -> bool {
+        self.secret_file.is_some() || self.key_file.is_some()
+    }
+
     pub(super) fn read(&self, world: &mut World) -> Result<Keys, Failure> {
         let wrong =
             |path: &Path, why: String| Failure::new(format!("Error: {} {why}", path.display()));
@@ -115,48 +123,25 @@ fn progress(out: &mut Out) -> impl FnMut(u64, Option<u64>) + Send {
 pub(super) async fn upload(
     (location, keys): (&Location, &Keys),
     (datacenter, cluster): (&str, ClusterId),
-    (mut snapshot, index): (File, u64),
+    (snapshot, index): (File, u64),
     out: &mut Out,
 ) -> Result<Location, Failure> {
     let bucket = Bucket::open(location, &Io::real()).await.map_err(failed)?;
-    let bucket = bucket.below(datacenter);
-    let backups = bucket.backups(cluster).await.map_err(failed)?;
-    // The new backup becomes the newest, so the servers have to be able to open it.
-    if let Some(newest) = backups.last()
-        && let Err(error @ BucketError::OtherKey(_)) =
-            bucket.check_start(&newest.to_string(), keys).await
-    {
-        return Err(Failure::new(format!(
-            "Error: {error}. Give the servers' current key, or save to another URL"
-        )));
-    }
-    // New servers must not overlook that the store now has data of two clusters.
-    let add_rival = |manifest: &mut Manifest| {
-        if manifest.number > 0 && manifest.cluster != cluster {
-            manifest.rivals.insert(cluster);
-        }
-    };
-    bucket
-        .change_manifest(cluster, add_rival)
-        .await
-        .map_err(failed)?;
-    let name = Name::after(
-        bucket.describe_last(&backups).await,
-        cluster,
-        index,
-        rand::random(),
-    );
     let label = Label {
         taken_ms: quorate_base::host::Host::now_ms(&quorate_base::host::Real),
         position: Position::at(index),
         ..Label::default()
     };
-    let fill = move |to: &mut dyn io::Write| io::copy(&mut snapshot, to).map(drop);
-    bucket
-        .store(name, label, keys, fill, &mut progress(out))
+    let (bucket, progress) = (bucket.below(datacenter), &mut progress(out));
+    match bucket
+        .add_snapshot(cluster, snapshot, label, keys, progress)
         .await
-        .map_err(failed)?;
-    Ok(bucket.location.below(&name.to_string()))
+    {
+        Err(error @ BucketError::OtherKey(_)) => Err(Failure::new(format!(
+            "Error: {error}. Give the servers' current key, or save to another URL"
+        ))),
+        stored => stored.map_err(failed),
+    }
 }
 
 /// Decrypts a backup into a file without a name. If `location` is no backup, takes the newest there,
@@ -218,13 +203,6 @@ async fn fetch(bucket: &Bucket, name: &str, keys: &Keys, out: &mut Out) -> Resul
     Ok(file)
 }
 
-/// Splits the path of a backup into the folder of its datacenter, with its slash, and its name.
-fn split(path: &str) -> Option<(&str, Name)> {
-    let start = path.rmatch_indices('/').nth(1).map_or(0, |it| it.0 + 1);
-    let (folder, name) = path.split_at_checked(start)?;
-    Some((folder, name.parse().ok()?))
-}
-
 /// The paths of the newest backup of each cluster that comes into question.
 #[derive(Default)]
 struct Newest {
@@ -232,20 +210,6 @@ struct Newest {
     latest: Vec<String>,
     /// For a restore: of the clusters that those have replaced by hand, and whose data they may lack.
     replaced: Vec<String>,
-}
-
-/// The place of a folder that [`split`] has returned.
-fn below(bucket: &Bucket, folder: &str) -> Bucket {
-    let name = folder.strip_suffix('/');
-    name.map_or_else(|| bucket.clone(), |name| bucket.below(name))
-}
-
-/// The manifest as new servers would see it. The commands also work if it cannot be read.
-async fn manifest_with_rivals(datacenter: &Bucket) -> Option<Manifest> {
-    let mut manifest = datacenter.manifest().await.ok()??;
-    let newest = datacenter.newest_of_predecessor(&manifest).await;
-    manifest.note_backup_of_predecessor(newest.unwrap_or_default());
-    Some(manifest)
 }
 
 async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure> {
@@ -256,8 +220,8 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure
         if (folder.strip_suffix('/').zip(wanted)).is_some_and(|(name, wanted)| name != wanted) {
             continue;
         }
-        let datacenter = below(bucket, folder);
-        let manifest = manifest_with_rivals(&datacenter).await;
+        let datacenter = bucket.folder(folder);
+        let manifest = datacenter.manifest_with_rivals().await;
         if let Some(manifest) = manifest.as_ref().filter(|manifest| manifest.is_disputed()) {
             return Err(Failure::new(format!(
                 "Error: cluster {} and a copy of it have both stored backups in {}; give the URL of one",
@@ -297,65 +261,64 @@ fn only<'a>(
     }
 }
 
-/// List the backups at a URL, the newest of each cluster last
+pub(super) async fn list_at_server(client: &Client) -> Result<Vec<StoredBackup>, Failure> {
+    let listed = client.get(AT_SERVER, "", &[]).await;
+    listed
+        .and_then(|got| got.json())
+        .map_err(Failure::context("Error listing the backups"))
+}
+
+/// List the backups, the newest last
 ///
-/// Needs neither an agent nor a key. `snapshot inspect` verifies a backup.
+/// With a URL, it needs neither an agent nor a key. `snapshot drill` verifies a backup.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  quorate snapshot list s3://example-backups/quorate")]
+#[command(
+    after_help = "Examples:\n  quorate snapshot list\n  quorate snapshot list s3://example-backups/quorate"
+)]
 pub(in crate::cli) struct List {
-    /// The servers' `backup.url`
+    /// A `backup.url` [default: that of the server]
     #[arg(value_name = "URL")]
-    url: PathBuf,
+    url: Option<PathBuf>,
 
     #[command(flatten)]
     format: Format,
+
+    #[command(flatten)]
+    agent: AgentOptions,
 }
 
 impl List {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let no_url = || Failure::new("Error: give a URL, such as s3://BUCKET or file:///FOLDER");
-        let location = location(&self.url)?.ok_or_else(no_url)?;
-        let bucket = Bucket::open(&location, &Io::real()).await.map_err(failed)?;
-        let mut objects = bucket.objects().await.map_err(failed)?;
-        objects.sort_by(|a, b| a.path.cmp(&b.path));
-        let paths: BTreeSet<&str> = objects.iter().map(|it| it.path.as_str()).collect();
+        let all = if let Some(url) = &self.url {
+            let no_url =
+                || Failure::new("Error: give a URL, such as s3://BUCKET or file:///FOLDER");
+            let location = location(url)?.ok_or_else(no_url)?;
+            let bucket = Bucket::open(&location, &Io::real()).await.map_err(failed)?;
+            bucket.list().await.map_err(failed)?
+        } else {
+            list_at_server(&self.agent.client(&world.env)?).await?
+        };
+        if self.format.is_json() {
+            return print_json(&all, world);
+        } else if all.is_empty() {
+            world.out.problem("The store has no backup");
+            return Ok(());
+        }
         let mut rows = vec![
             ["Stored", "Size", "Cluster", "URL"]
                 .map(str::to_owned)
                 .to_vec(),
         ];
-        let folders = paths.iter().filter_map(|path| Some(split(path)?.0));
-        let mut rivals = BTreeSet::new();
-        for folder in folders.collect::<BTreeSet<_>>() {
-            let manifest = manifest_with_rivals(&below(&bucket, folder)).await;
-            rivals.extend(manifest.into_iter().flat_map(|manifest| manifest.rivals));
-        }
-        let mut all = Vec::new();
-        for object in &objects {
-            let Some((folder, name)) = split(&object.path) else {
-                continue;
+        for backup in all {
+            let size = bytes::format(backup.bytes.try_into().unwrap_or(usize::MAX));
+            let state = if backup.replaced {
+                "replaced"
+            } else {
+                "latest"
             };
-            let successor = format!("{folder}{}/successor.json", name.cluster);
-            let is_replaced = paths.contains(successor.as_str()) && !rivals.contains(&name.cluster);
-            let (url, stored) = (
-                location.below(&object.path).to_string(),
-                rfc3339(object.stored_ms),
-            );
-            all.push(json!({
-                "URL": url, "Cluster": name.cluster.to_string(), "Replaced": is_replaced,
-                "Index": name.index, "Bytes": object.bytes, "Stored": stored,
-            }));
-            let size = bytes::format(object.bytes.try_into().unwrap_or(usize::MAX));
-            let state = if is_replaced { "replaced" } else { "latest" };
-            rows.push(vec![stored, size, state.to_owned(), url]);
+            rows.push(vec![backup.stored, size, state.to_owned(), backup.url]);
         }
-        if self.format.is_json() {
-            return print_json(&all, world);
-        } else if all.is_empty() {
-            world.out.problem(format!("{location} has no backup"));
-        } else {
-            world.out.lines(columns(&rows));
-        }
+        world.out.lines(columns(&rows));
         Ok(())
     }
 }

@@ -12,16 +12,17 @@ use crate::{ConfigError, Mode, mask};
 
 settings! {
     /// On servers: the file from `quorate secure-join init`. It turns on mutual TLS, gossip
-    /// encryption, default deny and join tokens. It is read at the start.
+    /// encryption, default deny and join tokens. A running server notices a rotated file.
     "secure_join.secret_file" => secret.file, flag("secret-file"), never_empty;
 
-    /// Instead of secret_file: a program, with its arguments, that prints the secret file.
+    /// Instead of secret_file: a program, with its arguments, that prints the secret file. A running
+    /// server runs it again at a reload, every 15 minutes, and when another server has a newer file.
     "secure_join.secret_command" => secret.command = |it| Vec::read(it).map(SecretCommand),
         never_empty;
 
     /// Instead of secret_file: the text of that file.
     "secure_join.secret" => secret.content = |it| it.parse(|text| ClusterSecret::parse(text.as_bytes())),
-        secret, never_empty;
+        secret, never_empty, reloaded;
 }
 
 impl Field for ClusterSecret {

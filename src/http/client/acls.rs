@@ -7,6 +7,7 @@ use quorate_base::types::ErrorKind;
 use reqwest::{Response, StatusCode, Url};
 
 use super::Token;
+use crate::server::endpoint::SOCKET_RIGHTS;
 
 /// The endpoints below `/v1/` that leave out what the caller may not read, instead of refusing.
 const LISTS: [&str; 11] = [
@@ -92,10 +93,13 @@ pub(super) fn note_response(response: &Response, token: Option<&Token>, is_list:
     let is_answered = [StatusCode::OK, StatusCode::NOT_FOUND].contains(&response.status());
     let mut seen = Seen::so_far();
     seen.has_token = token.is_some_and(|Token(text)| !matches!(text.as_str(), "" | "anonymous"));
+    let socket_rights = headers.get(SOCKET_RIGHTS);
+    seen.has_token |= socket_rights.is_some_and(|rights| rights == "all");
     let path = response.url().path();
     seen.asks_for_token = path.ends_with("/v1/acl/login") || path.ends_with("/v1/acl/bootstrap");
     seen.is_filtered |= headers.contains_key("x-consul-results-filtered-by-acls");
-    seen.listed_anonymously |= is_list && is_answered && denies && !seen.has_token;
+    seen.listed_anonymously |=
+        is_list && is_answered && denies && !seen.has_token && socket_rights.is_none();
     seen.store();
 }
 

@@ -277,7 +277,7 @@ impl WhyJson {
     pub(crate) fn redact(&mut self) {
         const LINE: &str = ListedWarning::HIDDEN;
         const ADVICE: &str = "To see the cause and its remedy, use a token with agent:read. \
-            `-token-file=DATA_DIR/agent-recovery-token` works even without servers.";
+            On the agent's machine, `sudo quorate status` needs no token and no servers.";
         self.line.clear();
         self.missing.clear();
         self.sources.clear();

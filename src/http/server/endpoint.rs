@@ -16,7 +16,7 @@ use futures_util::future::{BoxFuture, ready};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use quorate_api::node::Node;
 use quorate_api::{ApiCaller, Reader};
-use quorate_base::acl::{DefaultPolicy, Initiator};
+use quorate_base::acl::{DefaultPolicy, Initiator, TokenSetting};
 use quorate_base::log::debug;
 use quorate_base::types::Announcement;
 use quorate_services::Services;
@@ -24,6 +24,7 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::audit::{Report, Reporter};
+use crate::server::administrator::Administrator;
 use crate::server::compression;
 use crate::server::csrf::{reject_cross_origin, reject_rebound};
 use crate::server::endpoints::Endpoint;
@@ -34,6 +35,10 @@ use crate::server::request::{ApiRequest, Params, decode_path, unprintable};
 use crate::server::rules::Rules;
 use crate::ui::Page;
 use crate::v1::event::EventHorizon;
+
+/// Tells a command that the administrator's socket has stood in for a token: with `all` rights, or
+/// with those for the own `node`.
+pub(crate) const SOCKET_RIGHTS: HeaderName = HeaderName::from_static("x-quorate-socket-rights");
 
 /// What a handler works with. Cheap to clone.
 #[derive(Clone)]
@@ -179,7 +184,11 @@ impl Context {
     /// the agent's default token, which may change.
     pub(crate) fn services(&self) -> Services {
         // The same registration from another address is no change.
-        let caller = self.reader.sender().clone();
+        let mut caller = self.reader.sender().clone();
+        if caller.is_administrator {
+            // The socket's rights are never stored, so the agent acts as it does for its files.
+            caller = ApiCaller::of(TokenSetting::ConfigFile);
+        }
         self.node
             .services()
             .for_caller(caller.initiated_by(Initiator::Unknown))
@@ -239,8 +248,13 @@ fn serve(
     }
     let mut spare = HeaderMap::new();
     let mut report = Report::default();
+    let mut granted = None;
     let replying = match check(endpoint, context, &request, origin) {
         Ok((context, params)) => {
+            let sender = context.reader.sender();
+            granted = sender
+                .is_administrator
+                .then(|| if sender.is_anonymous() { "node" } else { "all" });
             let (head, body) = request.into_parts();
             let mut request = ApiRequest::new(&head, body, rest, params, rand::random());
             // The response reuses the request's header map, and hyper recycles that for the next
@@ -265,6 +279,14 @@ fn serve(
     replying
         .inspect(move |result| report.finish(result))
         .map_ok_or_else(refuse, |reply| reply.into_response_with(spare))
+        .map(move |mut response| {
+            if let Some(rights) = granted {
+                response
+                    .headers_mut()
+                    .insert(SOCKET_RIGHTS, HeaderValue::from_static(rights));
+            }
+            response
+        })
         .boxed()
 }
 
@@ -294,7 +316,10 @@ fn check(
     request: &Request,
     origin: Origin,
 ) -> Result<(Context, Params), Refusal> {
-    context.rules.check_write(request.method(), origin)?;
+    let administrator = request.extensions().get::<Administrator>();
+    if administrator.is_none() {
+        context.rules.check_write(request.method(), origin)?;
+    }
     reject_cross_origin(request.method(), request.headers(), &context.rules.config)?;
     let denies = context.reader.access().default_policy() == Some(DefaultPolicy::Deny);
     if !denies && origin.0.is_some_and(|ip| ip.to_canonical().is_loopback()) {
@@ -317,7 +342,14 @@ fn check(
         .or_else(|| params.non_empty("dc"));
     let datacenter = datacenter.filter(|_| endpoint.obeys_datacenter);
     let initiator = origin.0.map_or(Initiator::Unknown, Initiator::Client);
-    let caller = caller_of(&params, request.headers()).initiated_by(initiator);
+    let mut caller = caller_of(&params, request.headers()).initiated_by(initiator);
+    if let Some(Administrator(user)) = administrator {
+        caller.initiator = Initiator::User(user.clone());
+        if caller.is_anonymous() {
+            caller.token = context.reader.access().management_token();
+            caller.is_administrator = caller.token.is_some() || endpoint.is_about_own_node;
+        }
+    }
     let context = context.for_caller(caller);
     Ok((
         context.in_datacenter(datacenter.unwrap_or_default()),

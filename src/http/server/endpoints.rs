@@ -43,6 +43,8 @@ pub(crate) struct Endpoint {
     /// Whether `?dc` chooses the datacenter that answers. Agent-local endpoints ignore it.
     pub(crate) obeys_datacenter: bool,
     pub(crate) permission: Permission,
+    /// Whether it inspects, drains, reloads or stops this agent, which its administrator may always do.
+    pub(crate) is_about_own_node: bool,
     pub(crate) vital: Vital,
     /// The parameters that are refused.
     pub(crate) refuses: &'static [Unsupported],
@@ -96,22 +98,35 @@ const fn unsupported(
 pub(crate) const ENDPOINTS: &[Endpoint] = &[
     cluster("/v1/status/leader", GET, Open, &status::leader).vital(Always),
     cluster("/v1/status/peers", GET, Open, &status::peers).vital(Always),
-    local("/v1/status/live", GET, HANDLER, &status::live).vital(Always),
-    local("/v1/status/ready", GET, HANDLER, &status::ready).vital(Always),
-    local("/v1/status/formed", GET, HANDLER, &status::formed).vital(Always),
-    local("/v1/agent/self", GET, AGENT_READ, &agent::own).vital(Always),
-    local("/v1/agent/host", GET, OPERATOR_READ, &host::host),
+    local("/v1/status/live", GET, HANDLER, &status::live)
+        .own_node()
+        .vital(Always),
+    local("/v1/status/ready", GET, HANDLER, &status::ready)
+        .own_node()
+        .vital(Always),
+    local("/v1/status/formed", GET, HANDLER, &status::formed)
+        .own_node()
+        .vital(Always),
+    local("/v1/agent/self", GET, AGENT_READ, &agent::own)
+        .own_node()
+        .vital(Always),
+    local("/v1/agent/host", GET, OPERATOR_READ, &host::host).own_node(),
     local("/v1/agent/version", GET, Open, &agent::version),
-    local("/v1/agent/why", GET, HANDLER, &why::own).vital(Always),
-    local("/v1/agent/reload", PUT, AGENT_WRITE, &agent::reload),
-    local("/v1/agent/metrics", GET, AGENT_READ, &telemetry::metrics).vital(Always),
+    local("/v1/agent/why", GET, HANDLER, &why::own)
+        .own_node()
+        .vital(Always),
+    local("/v1/agent/reload", PUT, AGENT_WRITE, &agent::reload).own_node(),
+    local("/v1/agent/metrics", GET, AGENT_READ, &telemetry::metrics)
+        .own_node()
+        .vital(Always),
     local(
         "/v1/agent/metrics/stream",
         GET,
         AGENT_READ,
         &telemetry::metrics_stream,
-    ),
-    local("/v1/agent/monitor", GET, AGENT_READ, &telemetry::monitor),
+    )
+    .own_node(),
+    local("/v1/agent/monitor", GET, AGENT_READ, &telemetry::monitor).own_node(),
     local("/debug/pprof/", GET, OPERATOR_READ, &profile::serve),
     cluster(
         "/v1/snapshot",
@@ -119,12 +134,14 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         Servers,
         &snapshot::serve,
     ),
-    local("/v1/agent/members", GET, HANDLER, &agent::members).refusing(&[
-        // Consul's command `members` sends `_all`.
-        unsupported("segment", &["", "_all"], "there are no network segments"),
-    ]),
+    local("/v1/agent/members", GET, HANDLER, &agent::members)
+        .own_node()
+        .refusing(&[
+            // Consul's command `members` sends `_all`.
+            unsupported("segment", &["", "_all"], "there are no network segments"),
+        ]),
     local("/v1/agent/join/", PUT, HANDLER, &agent::join),
-    local("/v1/agent/leave", PUT, AGENT_WRITE, &agent::leave),
+    local("/v1/agent/leave", PUT, AGENT_WRITE, &agent::leave).own_node(),
     local("/v1/agent/force-leave/", PUT, HANDLER, &agent::force_leave),
     local("/v1/catalog/datacenters", GET, Open, &catalog::datacenters),
     local("/v1/catalog/register", PUT, Servers, &catalog::register),
@@ -177,6 +194,12 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         PUT,
         Servers,
         &enrolment::forget_gone,
+    ),
+    cluster(
+        "/v1/secure-join/confirm-review",
+        PUT,
+        Servers,
+        &enrolment::confirm_review,
     ),
     cluster("/v1/secure-join/groups", GET, Servers, &enrolment::groups),
     cluster(
@@ -372,6 +395,12 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     )
     .vital(Always),
     cluster("/v1/operator/backups", GET, Servers, &operator::backups),
+    local(
+        "/v1/operator/backups/stored",
+        &[Method::GET, Method::PUT],
+        HANDLER,
+        &operator::stored_backups,
+    ),
     cluster("/v1/operator/fleet", GET, Servers, &why::of_fleet).vital(Always),
     cluster("/v1/operator/warnings", GET, Servers, &why::of_leader).vital(Always),
     local("/v1/operator/why", GET, HANDLER, &why::servers).vital(Always),
@@ -381,6 +410,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         AGENT_WRITE,
         &operator::abandon_founding,
     )
+    .own_node()
     .vital(Always),
     local(
         "/v1/operator/raft/replace-cluster",
@@ -388,14 +418,16 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         AGENT_WRITE,
         &operator::replace_cluster,
     )
+    .own_node()
     .vital(Always),
     local(
         "/v1/agent/services",
         GET,
         HANDLER,
         &agent_services::services,
-    ),
-    local("/v1/agent/service/", GET, HANDLER, &agent_services::service),
+    )
+    .own_node(),
+    local("/v1/agent/service/", GET, HANDLER, &agent_services::service).own_node(),
     local(
         "/v1/agent/service/register",
         PUT,
@@ -415,6 +447,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         HANDLER,
         &agent_services::maintenance,
     )
+    .own_node()
     .vital(Always),
     local(
         "/v1/agent/maintenance",
@@ -422,8 +455,9 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         Local(Resource::Node, Write),
         &agent_services::node_maintenance,
     )
+    .own_node()
     .vital(Always),
-    local("/v1/agent/checks", GET, HANDLER, &agent_checks::checks),
+    local("/v1/agent/checks", GET, HANDLER, &agent_checks::checks).own_node(),
     local(
         "/v1/agent/check/register",
         PUT,
@@ -452,13 +486,15 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         GET,
         HANDLER,
         &agent_checks::health_by_id,
-    ),
+    )
+    .own_node(),
     local(
         "/v1/agent/health/service/name/",
         GET,
         HANDLER,
         &agent_checks::health_by_name,
-    ),
+    )
+    .own_node(),
 ];
 
 /// Defines an endpoint that serves cluster-wide data. `?dc` sends the request to another
@@ -474,6 +510,7 @@ const fn cluster(
         methods,
         obeys_datacenter: true,
         permission,
+        is_about_own_node: false,
         vital: Vital::Never,
         refuses: &[],
         handler,
@@ -496,6 +533,13 @@ const fn local(
 impl Endpoint {
     const fn vital(self, vital: Vital) -> Self {
         Self { vital, ..self }
+    }
+
+    const fn own_node(self) -> Self {
+        Self {
+            is_about_own_node: true,
+            ..self
+        }
     }
 
     const fn refusing(self, refuses: &'static [Unsupported]) -> Self {

@@ -4,12 +4,17 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_base::host::{Stream, WriteTimeout, drain};
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, ready};
+use quorate_base::host::{Stream, WriteTimeout, drain, run_blocking};
 use quorate_base::log::debug;
 use quorate_base::tls::{TLS_FIRST_BYTE, Tls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::unix::UCred;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::time::timeout;
+
+use super::administrator::Administrator;
 
 /// The response to a plaintext request on a TLS port. Go's HTTP server sends the same response.
 const PLAINTEXT_REJECTION: &[u8] =
@@ -26,6 +31,7 @@ pub struct Listener {
 enum Socket {
     Tcp(TcpListener),
     Unix(UnixListener),
+    Administrators(UnixListener),
 }
 
 /// The client's IP address; `None` for unix sockets and in-process requests.
@@ -37,6 +43,8 @@ pub(crate) struct Origin(pub(crate) Option<IpAddr>);
 pub(crate) enum Connection {
     Tcp(TcpStream),
     Unix(UnixStream),
+    /// It has come through the administrator's socket, from this process.
+    Administrators(UnixStream, UCred),
 }
 
 impl From<TcpListener> for Listener {
@@ -58,6 +66,14 @@ impl From<UnixListener> for Listener {
 }
 
 impl Listener {
+    /// The socket in the data directory, on which root needs no token.
+    pub const fn for_administrators(listener: UnixListener) -> Self {
+        Self {
+            socket: Socket::Administrators(listener),
+            tls: None,
+        }
+    }
+
     /// Enables TLS. Each new connection uses the most recently loaded certificates.
     #[must_use]
     pub fn with_tls(self, tls: Tls) -> Self {
@@ -86,6 +102,11 @@ impl Listener {
                 let (stream, _unnamed) = listener.accept().await?;
                 Ok((Connection::Unix(stream), Origin(None)))
             }
+            Socket::Administrators(listener) => {
+                let (stream, _unnamed) = listener.accept().await?;
+                let peer = stream.peer_cred()?;
+                Ok((Connection::Administrators(stream, peer), Origin(None)))
+            }
         }
     }
 }
@@ -94,7 +115,18 @@ impl Connection {
     pub(crate) fn into_stream(self) -> Stream {
         match self {
             Self::Tcp(stream) => Box::new(WriteTimeout::new(stream)),
-            Self::Unix(stream) => Box::new(WriteTimeout::new(stream)),
+            Self::Unix(stream) | Self::Administrators(stream, _) => {
+                Box::new(WriteTimeout::new(stream))
+            }
+        }
+    }
+
+    pub(super) fn administrator(&self) -> BoxFuture<'static, Option<Administrator>> {
+        match self {
+            &Self::Administrators(_, peer) => run_blocking(move || Administrator::of(&peer))
+                .map(Option::flatten)
+                .boxed(),
+            Self::Tcp(_) | Self::Unix(_) => ready(None).boxed(),
         }
     }
 

@@ -6,6 +6,7 @@
 //!
 //! Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
 
+mod administrator;
 mod clients;
 pub(super) mod compression;
 pub(super) mod csrf;
@@ -48,6 +49,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::server::endpoint::Context;
 use crate::server::listener::{Connection, Listener, Origin};
+use administrator::Administrator;
 use clients::{ClientSlot, Clients};
 use slots::{Exceeded, SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
 use timer::HeaderTimer;
@@ -191,6 +193,7 @@ impl Api {
 
     /// Serves one connection. If the connection uses TLS, performs the handshake first.
     async fn serve_connection(self, connection: Connection, tls: Option<Tls>, accepted: &Accepted) {
+        let administrator = connection.administrator().await;
         let stream = match tls {
             None => Some(connection.into_stream()),
             Some(tls) => {
@@ -201,7 +204,9 @@ impl Api {
             }
         };
         if let Some(mut stream) = stream
-            && self.serve_http(&mut stream, accepted).await
+            && self
+                .serve_http(&mut stream, accepted, administrator.as_ref())
+                .await
         {
             Box::pin(self.stopping.run_until_cancelled(drain(&mut stream))).await;
         }
@@ -243,7 +248,12 @@ impl Api {
 
     /// Serves HTTP requests on an established stream. Returns whether the client may have a last
     /// response to read.
-    async fn serve_http(&self, stream: &mut Stream, accepted: &Accepted) -> bool {
+    async fn serve_http(
+        &self,
+        stream: &mut Stream,
+        accepted: &Accepted,
+        administrator: Option<&Administrator>,
+    ) -> bool {
         let (mut builder, origin, spare) = (Builder::new(), accepted.origin, accepted.spare);
         if spare.is_some() {
             builder
@@ -271,7 +281,10 @@ impl Api {
                     (Either::Left(ready(refusal.into_response())), None)
                 }
                 Ok(permit) => {
-                    let request = request.map(Body::new);
+                    let mut request = request.map(Body::new);
+                    if let Some(administrator) = administrator {
+                        request.extensions_mut().insert(administrator.clone());
+                    }
                     (Either::Right(self.context.answer(request, origin)), permit)
                 }
             };

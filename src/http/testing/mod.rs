@@ -449,6 +449,18 @@ impl Node for FakeNode {
         ready(Ok(None)).boxed()
     }
 
+    fn stored_backups(&self) -> Pending<'_, Vec<backups::StoredBackup>> {
+        ready(Err(NodeError::NoLeader)).boxed()
+    }
+
+    fn read_backup(&self, _url: String) -> Pending<'_, Chunks> {
+        ready(Err(NodeError::NoLeader)).boxed()
+    }
+
+    fn save_backup(&self) -> Pending<'_, String> {
+        ready(Err(NodeError::NoLeader)).boxed()
+    }
+
     fn replace_cluster(&self, _old: ClusterId, _clients_follow: bool) -> Pending<'_, ()> {
         ready(Err(NodeError::Invalid(
             "this agent is not a server".to_owned(),

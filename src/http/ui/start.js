@@ -6,4 +6,6 @@ setInterval(() => {
   loadNeeded();
 }, 1_000);
 arrive();
+takeLinkedToken();
+addEventListener("hashchange", takeLinkedToken);
 follow();

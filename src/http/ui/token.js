@@ -1,4 +1,5 @@
-// The ACL token. It is kept for this tab only, and is sent in a header: never in an address.
+// The ACL token. It is kept for this tab only, and is sent in a header: never in an address. A link from
+// `quorate ui` brings it after the hash, which no server sees.
 
 let token = "";
 try {
@@ -37,6 +38,14 @@ function setToken(text) {
   draw();
 }
 
+/** Takes the token of a link, and removes it from the address, so that nobody passes it on. */
+function takeLinkedToken() {
+  const linked = /^#token=([!-~]+)$/.exec(location.hash)?.[1];
+  if (!linked) return;
+  history.replaceState(null, "", location.pathname + location.search);
+  setToken(linked);
+}
+
 /** The field has no name, so that no submission can put the token into an address. */
 const tokenForm = () =>
   h("form", { key: "token", class: "tools", onsubmit: (event) => {
@@ -62,8 +71,8 @@ function tokenPrompt() {
       ? [state("bad", "Unknown token"), ": it is mistyped, has expired or was deleted."]
       : [state("warn", token ? "Another token is needed" : "A token is needed"), " to see all of this page."]),
     here.page !== "settings" && tokenForm(),
-    !token && h("p", { class: "faint" }, "On a server with a secret file, this prints the management token: ",
-      command("quorate secure-join show management-token FILE")));
+    !token && h("p", { class: "faint" }, "On a server with a secret file, this prints a link with a token: ",
+      command("sudo quorate ui")));
 }
 
 /** Says which token is in use. Asking also shows a token that is unknown. */

@@ -111,7 +111,7 @@ pub(crate) async fn join(context: Context, request: ApiRequest) -> HandlerResult
         Initiator::Client(ip) => {
             ip.to_canonical().is_loopback() || ip == context.own.gossip_addr.ip()
         }
-        Initiator::Unknown | Initiator::CatalogSync => true,
+        Initiator::Unknown | Initiator::CatalogSync | Initiator::User(_) => true,
     };
     if is_wan || !is_local || !is_new {
         context.require(Resource::Agent, Level::Write).await?;

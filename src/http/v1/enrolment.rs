@@ -43,6 +43,10 @@ pub(crate) async fn rotate_ca(context: Context, request: ApiRequest) -> HandlerR
     run(&context, &request, Operation::RotateCa).await
 }
 
+pub(crate) async fn confirm_review(context: Context, request: ApiRequest) -> HandlerResult {
+    run(&context, &request, Operation::ConfirmReview).await
+}
+
 pub(crate) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
     run(&context, &request, Operation::Nodes).await
 }

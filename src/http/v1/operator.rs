@@ -1,7 +1,10 @@
 //! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
 
+use axum::body::Body;
+use axum::http::Method;
 use quorate_api::backups::{Replaced, Replacement};
 use quorate_api::node::PeerName;
+use quorate_base::acl::{Level, Resource};
 
 use crate::json::agent::RaftConfigurationJson;
 use crate::json::operator::{AbandonedJson, SuccessJson};
@@ -87,6 +90,25 @@ pub(crate) async fn replace_cluster(context: Context, request: ApiRequest) -> Ha
     }
     context.node.replace_cluster(old, clients_follow).await?;
     Reply::json(&request.params, &SuccessJson { success: true })
+}
+
+/// GET lists the backups in this server's store, or with `?url` decrypts one. PUT adds one.
+pub(crate) async fn stored_backups(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.method == Method::PUT {
+        let url = context.node.save_backup().await?;
+        return Reply::json(&request.params, &serde_json::json!({"URL": url}));
+    }
+    let Some(url) = request.params.non_empty("url") else {
+        context.confirm(Resource::Operator, Level::Read).await?;
+        return Reply::json(&request.params, &context.node.stored_backups().await?);
+    };
+    // A backup holds all secrets.
+    context.confirm(Resource::Acl, Level::Write).await?;
+    let chunks = context.node.read_backup(url.to_owned()).await?;
+    Ok(Reply::stream(
+        "application/x-gzip",
+        Body::from_stream(chunks),
+    ))
 }
 
 /// Reports the leader's scheduled backups.

@@ -16,6 +16,7 @@
 mod connect;
 mod encryption;
 mod error;
+mod listing;
 mod manifest;
 #[cfg(test)]
 mod tests;
@@ -39,6 +40,7 @@ use tokio::time::timeout;
 pub use encryption::{Header, Keys, Label, MAGIC};
 pub use error::BucketError;
 use error::{Action, StoreError};
+pub use listing::split;
 pub use trial::Trial;
 
 const RESTORED: &str = "restored.json";

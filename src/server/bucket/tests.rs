@@ -7,7 +7,7 @@ use std::io::Write;
 use std::sync::Mutex;
 
 use quorate_autojoin::backup::{Manifest, Server, SuccessorRecord};
-use quorate_base::tls::{ClusterSecret, Rotation};
+use quorate_base::tls::{ClusterSecret, Step};
 use quorate_base::types::RaftId;
 use quorate_providers::internal::{FakeDns, Http, HttpError, Request};
 use quorate_providers::{BoxFuture, Environment, Reply};
@@ -182,19 +182,19 @@ async fn changed_cut_or_foreign_object_is_refused() {
 }
 
 #[tokio::test]
-async fn later_secret_files_open_a_backup_and_the_file_before_a_rotation_does_not() {
+async fn new_secret_file_opens_all_backups_and_the_old_one_those_from_before_the_switch() {
     let (_fake, bucket) = Fake::s3().await;
     let mut secret = ClusterSecret::new().unwrap();
     let mut files = vec![Keys::new(None, Some(&secret), []).unwrap()];
-    for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
-        secret.rotate(step).unwrap();
-        files.push(Keys::new(None, Some(&secret), []).unwrap());
+    secret.rotate(false).unwrap();
+    for step in [Step::Received, Step::Switched, Step::Done] {
+        files.push(Keys::new(None, Some(&secret.at(step)), []).unwrap());
     }
     for (index, keys) in (0..).zip(&files) {
         save(&bucket, index, keys, 9).await.unwrap();
         for (at, file) in files.iter().enumerate() {
             let opens = load(&bucket, index, file).await.is_ok();
-            assert_eq!(opens, at > 0 || index == 0, "backup {index}, file {at}");
+            assert_eq!(opens, at > 0 || index <= 1, "backup {index}, file {at}");
         }
     }
 }

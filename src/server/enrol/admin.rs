@@ -49,7 +49,9 @@ impl Issuer {
             Operation::Admit(name, edit) => Box::pin(self.admit_group(server, name, edit)).await,
             Operation::DeleteGroup(name) => self.delete_group(server, name).await,
             Operation::Status => Ok(json!(self.status())),
-            Operation::Stage => Ok(json!(self.stage())),
+            Operation::Stages => Ok(json!(self.servers_status())),
+            Operation::Stage => Ok(json!(self.tell_stage())),
+            Operation::ConfirmReview => self.confirm_review(server).await,
             Operation::Digests => Ok(json!(self.digests())),
             Operation::Verify { .. } => Ok(json!(self.verify_here(operation).await)),
             Operation::Relay(relayed) => Box::pin(self.answer_relayed(server, relayed)).await,
@@ -93,7 +95,7 @@ impl Issuer {
         }
     }
 
-    async fn rotate_ca(&self, server: &impl Server) -> Result<Value, NodeError> {
+    pub(super) async fn rotate_ca(&self, server: &impl Server) -> Result<Value, NodeError> {
         let rotated = done(self.add_ca(server, false).await?)?;
         self.active_ca(server).await.map(|_linked| rotated)
     }

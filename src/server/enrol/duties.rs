@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_api::NodeError;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, info};
-use quorate_base::tls::{Registry, sha256};
+use quorate_base::tls::{Registry, Step, sha256};
 use quorate_base::types::{MemberStatus, NodeId, NodeName, Warning};
 use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
 use quorate_state::releases::V0_9;
@@ -140,7 +140,10 @@ impl Issuer {
         let state = self.raft.shared_state();
         let shown = self.tls.set_server_chain(state.server_chain());
         shown.map_err(|error| NodeError::Failed(error.to_string()))?;
-        let secret = self.tls.secret().filter(|_| is_leader);
+        let secret = self
+            .tls
+            .secret()
+            .filter(|file| is_leader && file.step() == Step::Done && !file.previous_was_stolen);
         let own: Vec<_> = secret.iter().flat_map(|secret| secret.chain()).collect();
         let is_recorded = own.iter().all(|link| state.server_chain().contains(link));
         if !is_recorded && state.recorded_version() >= Some(V0_9) {

@@ -95,7 +95,7 @@ pub struct Issuer {
     pub(super) raft: Raft,
     pub(super) gossip: Gossip,
     pub(super) clock: Arc<Clock>,
-    pub(super) tls: Tls,
+    pub(crate) tls: Tls,
     pub(super) io: Io,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
@@ -115,6 +115,7 @@ pub struct Issuer {
     pub(super) reviews: Mutex<BTreeMap<String, Findings>>,
     /// See [`Self::tell_nodes`].
     pub(super) has_news: AtomicBool,
+    pub(super) is_asked_for_stage: AtomicBool,
     reduced_by_reload: AtomicUsize,
 }
 
@@ -189,6 +190,7 @@ impl Issuer {
             comparison: Mutex::default(),
             reviews: Mutex::default(),
             has_news: AtomicBool::new(false),
+            is_asked_for_stage: AtomicBool::new(false),
             reduced_by_reload: AtomicUsize::new(0),
         });
         issuer.admit_nodes()?;

@@ -151,14 +151,14 @@ impl Issuer {
                 "this server's {} differs from that of most voters, so it changes no grants of enrolled nodes",
                 self.difference()?
             ),
-            "Give all servers the same. Then run `quorate reload` on each; a secret file needs a restart.",
+            "Give all servers the same. Then run `quorate reload` on each.",
         ))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_base::tls::{ClusterSecret, Rotation};
+    use quorate_base::tls::{ClusterSecret, Step};
 
     use super::*;
 
@@ -170,9 +170,9 @@ mod tests {
         };
         let first = ClusterSecret::new().unwrap();
         let mut file = first.clone();
-        for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
-            file.rotate(step).unwrap();
-            assert_eq!(of(&file), of(&first));
+        file.rotate(false).unwrap();
+        for step in [Step::Received, Step::Switched, Step::Done] {
+            assert_eq!(of(&file.at(step)), of(&first));
         }
         let mut edited = file.clone();
         edited.active.management_token = "another".into();

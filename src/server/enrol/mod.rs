@@ -41,6 +41,7 @@ mod response;
 mod review;
 mod rights;
 mod room;
+mod rotation;
 mod rules;
 mod status;
 mod stored;
@@ -56,6 +57,7 @@ pub use machine_list::MachineList;
 pub use majority::Digests;
 pub use policy::Policy;
 pub use rehearsal::NoToken;
+pub use rotation::Chore;
 pub use rules::Rules;
 pub use status::Status;
 pub use stored::{

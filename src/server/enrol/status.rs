@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 
 use quorate_base::tls::Stage;
 use quorate_base::types::{Health, MemberStatus};
+use quorate_gossip::members::alive;
 use quorate_state::enrolment::Record;
 use quorate_state::{SERF_HEALTH, State};
 use serde::{Deserialize, Serialize};
 
-use super::Issuer;
 use super::issuer::JOINING_MS;
+use super::{Chore, Issuer};
 
 /// The body of `/v1/secure-join/status`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -26,6 +28,9 @@ pub struct Status {
     pub absent: Vec<String>,
     /// The live clients that have no record, or a revoked or replaced one. `keyring` gives them new keys too.
     pub unenrolled: Vec<String>,
+    /// What is left of a rotation after the leader has dropped the old file.
+    #[serde(default)]
+    pub next: Option<Chore>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -47,53 +52,45 @@ impl Status {
         self.servers.iter().any(|it| it.error.is_none()) && !cas.any(|it| file.cas.contains(it))
     }
 
-    /// Why no server may start with a file at the stage `next`, one line for each obstacle.
-    pub fn obstacles(&self, next: &Stage) -> Vec<String> {
-        let obstacle = |it: &ServerStatus| {
-            let why = match &it.error {
-                Some(error) => format!("does not answer: {error}"),
-                None if it.stage.works_with(next) => return None,
-                None => "runs with another step, or with another file".to_owned(),
+    /// The servers for which one at the stage `own` has to wait, each with the reason.
+    pub fn awaited(&self, own: &Stage) -> Vec<String> {
+        let reason = |server: &ServerStatus| {
+            let why = match &server.error {
+                Some(error) => format!("does not answer ({error})"),
+                None if !own.waits_for(&server.stage) => return None,
+                None if own.has_same_file(&server.stage) => "is about to follow".to_owned(),
+                None if own.cas.first() == server.stage.cas.first() => {
+                    "has a file with another token or gossip key".to_owned()
+                }
+                None => "has another secret file".to_owned(),
             };
-            Some(format!("{} in {} {why}", it.name, self.datacenter))
+            Some(format!("{} in {} {why}", server.name, self.datacenter))
         };
-        self.servers.iter().filter_map(obstacle).collect()
+        self.servers.iter().filter_map(reason).collect()
     }
 }
 
 impl Issuer {
-    /// Where this server's secret file stands.
-    pub(super) fn stage(&self) -> Stage {
-        self.tls.secret().map_or_default(|it| it.stage())
+    /// Where this server's secret file stands. Only a rotation makes anybody ask.
+    pub(super) fn tell_stage(&self) -> Stage {
+        self.is_asked_for_stage.store(true, Ordering::Relaxed);
+        self.tls.secret().map_or_default(|secret| secret.stage())
     }
 
-    /// The status, without what only each server itself can tell.
-    pub(super) fn status(&self) -> Status {
-        let (state, roster) = (self.raft.shared_state(), self.gossip.roster());
+    /// Whether the stage was asked for since the last call, so that there may be a new secret file.
+    pub fn was_asked_for_stage(&self) -> bool {
+        self.is_asked_for_stage.swap(false, Ordering::Relaxed)
+    }
+
+    /// A status with only the servers, and without what only each of them can tell.
+    pub(super) fn servers_status(&self) -> Status {
         let peers = self.raft.status().peers.into_iter();
-        let mut servers: BTreeMap<_, _> =
-            peers.map(|it| (it.peer.name, it.peer.rpc_addr)).collect();
-        let mut status = Status {
-            datacenter: self.gossip.own().datacenter.to_string(),
-            ..Status::default()
-        };
-        for member in roster.iter().filter(|it| it.status == MemberStatus::Alive) {
-            let name = member.says.name.to_string();
-            let record = state.enrolment().record(&name);
+        let mut servers: BTreeMap<_, _> = peers
+            .map(|row| (row.peer.name, row.peer.rpc_addr))
+            .collect();
+        for member in alive(&self.gossip.servers()) {
             if let Some(role) = member.says.server() {
-                servers.insert(name, role.rpc_addr);
-            } else if record.is_none() || state.has_lost_name(&member.says) {
-                status.unenrolled.push(name);
-            }
-        }
-        status.unenrolled.sort();
-        let own = self.server_cas();
-        for record in state.enrolment().records().filter(|it| !it.is_revoked) {
-            let name = record.name.to_string();
-            if !self.is_running(&state, record) {
-                status.absent.push(name);
-            } else if self.has_other_cas(&name, &own) {
-                status.lagging.push(name);
+                servers.insert(member.says.name.to_string(), role.rpc_addr);
             }
         }
         let server = |(name, address)| ServerStatus {
@@ -102,7 +99,49 @@ impl Issuer {
             stage: Stage::default(),
             error: None,
         };
-        status.servers = servers.into_iter().map(server).collect();
+        Status {
+            datacenter: self.gossip.own().datacenter.to_string(),
+            servers: servers.into_iter().map(server).collect(),
+            ..Status::default()
+        }
+    }
+
+    /// See [`Status::unenrolled`].
+    pub fn unenrolled(&self) -> Vec<String> {
+        let (state, roster) = (self.raft.shared_state(), self.gossip.roster());
+        let alive = roster
+            .iter()
+            .filter(|member| member.status == MemberStatus::Alive);
+        let clients = alive
+            .map(|member| &member.says)
+            .filter(|own| own.server().is_none());
+        let unenrolled = clients.filter(|client| {
+            state.enrolment().record(client.name.as_str()).is_none() || state.has_lost_name(client)
+        });
+        let mut names: Vec<_> = unenrolled.map(|client| client.name.to_string()).collect();
+        names.sort();
+        names
+    }
+
+    pub(super) fn status(&self) -> Status {
+        let mut status = Status {
+            unenrolled: self.unenrolled(),
+            next: self.next_chore(),
+            ..self.servers_status()
+        };
+        let (state, own) = (self.raft.shared_state(), self.server_cas());
+        for record in state
+            .enrolment()
+            .records()
+            .filter(|record| !record.is_revoked)
+        {
+            let name = record.name.to_string();
+            if !self.is_running(&state, record) {
+                status.absent.push(name);
+            } else if self.has_other_cas(&name, &own) {
+                status.lagging.push(name);
+            }
+        }
         status
     }
 

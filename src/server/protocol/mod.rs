@@ -509,7 +509,7 @@ impl Serialize for Trailer<'_> {
         const NO_ORIGIN: &[u8] = &[0xff];
         let caller = self.0;
         let origin = caller.origin.as_deref().map_or(NO_ORIGIN, str::as_bytes);
-        match (origin, caller.initiator, caller.sync_epoch) {
+        match (origin, &caller.initiator, caller.sync_epoch) {
             fields if caller.forces_deny => (fields, true).serialize(serializer),
             (NO_ORIGIN, Initiator::Unknown, None) => serializer.serialize_unit(),
             fields => fields.serialize(serializer),

@@ -140,10 +140,12 @@ impl Request {
                 | Operation::Relay(_)     => (V0_8, Internal, ServerOrRule(Acl, Read), None),
                 Operation::GettingKeys(_) => (V0_8, Internal, Rule(Keyring, Read), None),
                 Operation::Nodes
-                | Operation::Tokens
-                | Operation::Stage        => (V0_8, Internal, Rule(Acl, Read), None),
+                | Operation::Tokens       => (V0_8, Internal, Rule(Acl, Read), None),
+                Operation::Stage          => (V0_8, Internal, ServerOrRule(Acl, Read), None),
                 // Datacenters that share a secret file rotate it together.
                 Operation::Status         => (V0_8, Control, Rule(Acl, Read), None),
+                Operation::Stages         => (V0_9, Control, Anyone, None),
+                Operation::ConfirmReview  => (V0_9, Internal, Rule(Acl, Write), None),
                 Operation::Groups         => (V0_9, Internal, Rule(Acl, Read), None),
                 Operation::Admit(..)
                 | Operation::DeleteGroup(_) => (V0_9, Internal, Rule(Acl, Write), GROUPS),

@@ -103,12 +103,18 @@ impl<S: Dispatch> Inbound<S> {
         let idle_timer = tokio::time::sleep(idle_timeout);
         tokio::pin!(idle_timer);
         let mut stopping = false;
+        let theft = self.shared.identity.tls().theft_ended_by();
         loop {
             self.check_tls(is_plain)?;
             tokio::select! {
                 frame = frames.next(), if self.has_room() => {
                     let Some(frame) = frame else { return Ok(()) };
                     self.check_tls(is_plain)?;
+                    // The peer may have shown a certificate of the stolen CA, so it has to connect again.
+                    if !stopping && self.node.is_none() && self.shared.identity.tls().theft_ended_by() != theft {
+                        stopping = true;
+                        self.send(Kind::Closing, self.next_id, Bytes::new());
+                    }
                     last_frame = Instant::now();
                     self.handle_frame(frame?, stopping)?;
                     self.handle_arrived(&mut frames, stopping)?;

@@ -47,6 +47,9 @@ pub(crate) struct Entry<'a> {
     details: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<IpAddr>,
+    /// Who has used the administrator's socket on `node`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
     /// The stored token that an agent has used for its catalog sync. It need not be the caller's.
     #[serde(skip_serializing_if = "Option::is_none")]
     sync_accessor_id: Option<String>,
@@ -57,7 +60,7 @@ impl Local {
     pub(super) fn audit(
         &self,
         sender: Caller<'_>,
-        initiator: Initiator,
+        initiator: &Initiator,
         request: &Request,
     ) -> Option<Box<Entry<'_>>> {
         let log = self.audit_log.as_deref()?;
@@ -80,6 +83,7 @@ impl Local {
             result: Outcome::Unknown,
             details: details_of(request),
             address: None,
+            user: None,
             sync_accessor_id: None,
         });
         match initiator {
@@ -87,6 +91,7 @@ impl Local {
             Initiator::CatalogSync => {
                 entry.sync_accessor_id = Some(std::mem::take(&mut entry.accessor_id));
             }
+            Initiator::User(name) => entry.user = Some(name.chars().take(NAME_CHARS_MAX).collect()),
             Initiator::Unknown => {}
         }
         Some(entry)
@@ -102,7 +107,7 @@ impl Local {
         let rights = self.guard().stored_rights(caller).ok();
         let sender = self.sender(caller, rights.as_deref());
         let request = Request::Audit(Box::new(change.clone()));
-        if let Some(mut entry) = self.audit(sender, caller.initiator, &request) {
+        if let Some(mut entry) = self.audit(sender, &caller.initiator, &request) {
             entry.result = match change.outcome {
                 AgentOutcome::Unknown => Outcome::Unknown,
                 AgentOutcome::Ok => Outcome::Ok,
@@ -475,6 +480,7 @@ fn describe_enrolment(operation: &Operation) -> Description {
         Operation::Admit(name, _) => ("secure-join.admit", vec![name.clone()]),
         Operation::DeleteGroup(name) => ("secure-join.group.delete", vec![name.clone()]),
         Operation::RotateCa => ("secure-join.rotate-ca", Vec::new()),
+        Operation::ConfirmReview => ("secure-join.confirm-review", Vec::new()),
         _ => ("secure-join.read", Vec::new()),
     }
 }

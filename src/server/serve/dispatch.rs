@@ -83,7 +83,7 @@ impl Local {
         let sender = self.sender(caller, Some(&authorizer));
         let is_audited = request.is_change() || matches!(request, Request::SaveSnapshot(_));
         let mut entry = is_audited
-            .then(|| self.audit(sender, caller.initiator, request))
+            .then(|| self.audit(sender, &caller.initiator, request))
             .flatten();
         let response = self
             .run(

@@ -44,7 +44,7 @@ impl Server for Local {
         let entry = node.and_then(|node| {
             self.audit(
                 Caller::new("", node.as_str()),
-                quorate_base::acl::Initiator::Unknown,
+                &quorate_base::acl::Initiator::Unknown,
                 &Request::Write(command.clone()),
             )
         });
@@ -86,6 +86,13 @@ impl Server for Local {
     }
 }
 
+fn as_server() -> ApiCaller {
+    ApiCaller {
+        is_server: true,
+        ..ApiCaller::default()
+    }
+}
+
 impl Enrolments for Local {
     fn serve(&self, channel: Channel, from: SocketAddr) -> BoxFuture<'_, ()> {
         self.issuer.serve(self, channel, from).boxed()
@@ -98,10 +105,7 @@ impl Local {
     }
 
     async fn ask_server(&self, to: SocketAddr, operation: Operation) -> Option<Secret> {
-        let caller = ApiCaller {
-            is_server: true,
-            ..ApiCaller::default()
-        };
+        let caller = as_server();
         let asked = call::enrolment(operation).send_for(&caller, &self.pool, to, VERIFY_TIMEOUT);
         asked.await.ok()
     }
@@ -116,6 +120,9 @@ impl Local {
         }
         let result = match self.issuer.operate(self, operation).await {
             Ok(status) if *operation == Operation::Status => self.add_stages(caller, status).await,
+            Ok(status) if *operation == Operation::Stages => {
+                self.add_stages(&as_server(), status).await
+            }
             result => result,
         };
         match result {

@@ -85,7 +85,12 @@ impl Local {
         config: &Config,
     ) -> Self {
         let workers = Workers::of(clock.host());
-        let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&clock)));
+        let guard = Arc::new(Guard::new(
+            config,
+            raft.clone(),
+            issuer.tls.clone(),
+            Arc::clone(&clock),
+        ));
         let reads = Reads::new(
             raft.clone(),
             workers.clone(),

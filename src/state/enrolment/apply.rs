@@ -163,6 +163,10 @@ impl State {
                 self.server_chain.add(certificates);
                 Ok(())
             }
+            Change::NoteRotation(note) => {
+                self.server_chain.note(note);
+                Ok(())
+            }
             Change::NoteMeeting(name, meeting) => {
                 if self.enrolment.record(name).is_some() {
                     self.namesakes
@@ -317,6 +321,7 @@ impl Enrolment {
             | Change::LinkCa { .. }
             | Change::SetGroup(..)
             | Change::ExtendServerChain(_)
+            | Change::NoteRotation(_)
             | Change::NoteMeeting(..) => {
                 return Err("this change concerns other tables too");
             }

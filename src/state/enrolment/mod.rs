@@ -35,6 +35,7 @@ use quorate_base::types::{NodeId, NodeName};
 pub use record::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
 pub(crate) use rights::Granted;
 pub(crate) use server_chain::ServerChain;
+pub use server_chain::{Milestone, RotationNote};
 
 const DAY_MS: u64 = 86_400_000;
 /// How long a replaced CA is still trusted: the longest life of a certificate.
@@ -155,6 +156,7 @@ pub enum Change {
     ExtendServerChain(Vec<Vec<u8>>),
     /// Records who has met the owner of this name.
     NoteMeeting(String, Meeting),
+    NoteRotation(RotationNote),
 }
 
 /// A change to the nodes that are enrolled. Only the leader creates one.

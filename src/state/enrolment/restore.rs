@@ -36,7 +36,7 @@ impl State {
     /// Servers of version 0.4 do the same for a log entry, so the result must not change.
     pub(crate) fn keep_enrolment(&mut self, index: u64, current: &Self) {
         self.groups.0.extend(current.groups.0.clone());
-        self.server_chain.add(current.server_chain());
+        self.server_chain.keep(&current.server_chain);
         self.given_cas.0.extend(current.given_cas.0.clone());
         for name in current.enrolment.records.keys() {
             self.enrolled_ids.0.remove(name);

@@ -8,7 +8,7 @@ use crate::agents::cloud::aws::{IN_AWS, env as metadata_variable};
 use crate::agents::serving::dns;
 use crate::support::ec2::{Instance, StandIn};
 use crate::support::imds::Imds;
-use crate::support::manual::{SETUP, Shell};
+use crate::support::manual::{SETUP, SUDO_SOCKET, Shell};
 use crate::support::{SOON, our_program};
 
 /// The number of the client's machine. The other machines are servers.
@@ -58,7 +58,11 @@ impl Account {
         let shell = Shell {
             program: our_program().into(),
             dir: world.path(""),
-            env: env("QUORATE_HTTP_ADDR", &format!("{first}:8500")),
+            env: [
+                env("QUORATE_HTTP_ADDR", &format!("{first}:8500")),
+                env(SUDO_SOCKET, "data-1/admin.sock"),
+            ]
+            .concat(),
             replacements: vec![
                 ("/etc/consul.d/", world.path("").display().to_string()),
                 ("/opt/consul", world.path("data-1").display().to_string()),

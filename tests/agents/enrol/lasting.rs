@@ -350,14 +350,8 @@ async fn each_refusal_has_its_cause_on_the_server() {
 async fn token_outlasts_a_rotation_and_its_replacement_shuts_no_client_out() {
     let mut site = Site::new().await;
     let old = site.group("web", &site.network()).await;
-    for step in ["add", "switch", "finish"] {
-        let output = quorate(
-            &["secure-join", "rotate", "-force", step, &site.secret],
-            None,
-        )
-        .await;
-        assert_eq!(output.code, Some(0));
-    }
+    let output = quorate(&["secure-join", "rotate", &site.secret], None).await;
+    assert_eq!(output.code, Some(0));
     site.start(&[]).await;
     let mut client = site.client(2, &[&old]);
     says(&client, "ready", "").await;

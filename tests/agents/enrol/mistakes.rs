@@ -70,7 +70,7 @@ async fn no_command_quotes_a_secret_that_stands_for_a_path() {
         "%",
         "secure-join show ca %",
         "secure-join show % -",
-        "secure-join rotate add %",
+        "secure-join rotate %",
         "validate %",
         "members -token-file=%",
         "members -ca-file=%",

@@ -1,5 +1,6 @@
 //! Clients that hold no secret join a cluster with mutual TLS, gossip encryption and default deny.
 
+mod administrator;
 mod aws;
 mod azure;
 #[cfg(feature = "aws")]

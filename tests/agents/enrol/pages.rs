@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::secret::{Deployment, FILE, init, page};
 use super::*;
-use crate::support::manual::{Shell, Step, steps};
+use crate::support::manual::{SUDO_SOCKET, Shell, Step, steps};
 use crate::support::our_program;
 
 /// A command of a page, and the lines that the page shows as its output.
@@ -100,7 +100,7 @@ async fn guides_for_a_running_cluster_print_what_they_show() {
     for (name, heading, count) in [
         ("acl.md", "Give a program a token", 4),
         ("acl.md", "Why is this denied?", 3),
-        ("acl.md", "A token for daily work", 3),
+        ("acl.md", "A token for daily work", 2),
         ("tls.md", "Set it up", 3),
         ("quota.md", "Limits for one caller", 2),
         ("backups.md", "Snapshots by hand", 3),
@@ -119,18 +119,24 @@ async fn guides_for_a_running_cluster_print_what_they_show() {
 #[tokio::test]
 async fn guides_to_services_keys_and_backups_work_on_the_secured_cluster() {
     let mut deployment = Deployment::start().await;
-    let (client, throwaway) = (deployment.world.addr(4), deployment.world.addr(9));
     let store = deployment.world.path("backups");
     std::fs::create_dir(&store).unwrap();
-    let api = env("QUORATE_HTTP_ADDR", &format!("{client}:8500"));
+    let url = format!("file://{}", store.display());
+    deployment
+        .server_flags
+        .push(format!("-hcl=backup {{ url = {url:?} }}"));
+    deployment.servers[0].kill().await;
+    deployment.servers[0] = deployment.server(1);
+    deployment.are_ready().await;
+    let api = env(
+        "QUORATE_HTTP_ADDR",
+        &format!("{}:8500", deployment.world.addr(4)),
+    );
     deployment.shell.env.extend(api);
-    deployment.shell.replacements.extend([
-        ("127.0.0.99", throwaway.to_string()),
-        (
-            "s3://example-backups/quorate",
-            format!("file://{}", store.display()),
-        ),
-    ]);
+    deployment
+        .shell
+        .replacements
+        .push(("s3://example-backups/quorate", url));
     let guides = [
         page("services.md"),
         page("dns.md"),
@@ -140,7 +146,6 @@ async fn guides_to_services_keys_and_backups_work_on_the_secured_cluster() {
         section("backups.md", "Commands"),
         section("backups.md", "A drill"),
     ];
-    let mut agents = Vec::new();
     for example in examples(&guides.concat()) {
         let command = &example.command;
         if command.starts_with("dig ") {
@@ -148,17 +153,23 @@ async fn guides_to_services_keys_and_backups_work_on_the_secured_cluster() {
             for name in command.split(' ').filter(|word| word.contains(".service.")) {
                 deployment.resolves(4, name, 4).await;
             }
-        } else if command.starts_with("quorate agent") {
-            let flags = agents_of(&mut deployment.shell, command).await.remove(0);
-            agents.push(Agent::start(throwaway, flags));
         } else {
             await_example(&mut deployment.shell, &example).await;
         }
     }
-    assert_eq!(agents.len(), 1);
 
     deployment.run("quorate kv delete shop/mode").await;
     deployment.run("quorate kv put shop/newer kept").await;
+    let listed: Value = serde_json::from_str(
+        &deployment
+            .run("sudo quorate snapshot list -format=json")
+            .await,
+    )
+    .unwrap();
+    deployment
+        .shell
+        .replacements
+        .push(("URL", listed[0]["URL"].to_string()));
     for example in examples(&section("backups.md", "Restore only some keys")) {
         try_example(&mut deployment.shell, &example).await.unwrap();
     }
@@ -229,14 +240,11 @@ async fn page_links_two_datacenters() {
     let mut shell = Shell {
         program: our_program().into(),
         dir: world.path(""),
-        env: env("QUORATE_HTTP_ADDR", &format!("{}:8500", world.addr(1))),
+        env: env(SUDO_SOCKET, "data-1/admin.sock"),
         replacements: Vec::new(),
     };
-    let token =
-        "export QUORATE_HTTP_TOKEN=$(quorate secure-join show management-token cluster.secret)";
-    shell.run(token).await.unwrap();
     let mut examples = examples(&text);
-    examples.retain(|example| example.command.starts_with("quorate"));
+    examples.retain(|example| example.command.starts_with("sudo quorate"));
     assert_eq!((servers.len(), examples.len()), (2, 2));
     for example in examples {
         await_example(&mut shell, &example).await;

@@ -1,5 +1,5 @@
-//! A rotation of the secret file needs only the servers, refuses a step that comes too early, and
-//! leaves nothing of the old file unnoticed.
+//! A rotation of the secret file needs only a new file on the servers, locks none of them out, and
+//! leaves nothing of the old file.
 
 use super::secret::init;
 use super::*;
@@ -26,9 +26,37 @@ async fn restart(server: &mut Agent) {
     says(server, "ready", "").await;
 }
 
-async fn take(cluster: &mut Secured, step: &str, file: &str) {
-    cluster.run(&["secure-join", "rotate", step, file]).await;
-    restart(&mut cluster.servers[0]).await;
+/// Rotates the file, and waits until the running servers have finished.
+async fn rotate(cluster: &Secured, file: &str) {
+    let digest = cluster.run(&["secure-join", "rotate", file]).await;
+    status_has(cluster, &[&digest[..19], "no rotation is under way"]).await;
+}
+
+async fn status_has(cluster: &Secured, texts: &[&str]) {
+    eventually(&format!("the status has {texts:?}"), || async {
+        let output = cluster.try_run(&["secure-join", "status"]).await;
+        let printed = output.stdout + &output.stderr;
+        texts
+            .iter()
+            .all(|text| printed.contains(text))
+            .then_some(())
+    })
+    .await;
+}
+
+async fn show(part: &str, file: &str) -> String {
+    quorate(&["secure-join", "show", part, file], None)
+        .await
+        .stdout
+        .trim()
+        .to_owned()
+}
+
+async fn admit_group(cluster: &Secured) -> String {
+    let network = format!("-network={}/24", cluster.world.addr(1));
+    let admit = ["secure-join", "admit", "-format=json", &network, "web"];
+    let group: Value = serde_json::from_str(&cluster.run(&admit).await).unwrap();
+    format!("-join-token={}", group["Token"].as_str().unwrap())
 }
 
 async fn token(cluster: &Secured, more: &[&str]) -> String {
@@ -57,161 +85,220 @@ async fn shows(cluster: &Secured, wanted: [&[&str]; 3]) {
     .await;
 }
 
-/// Expects that a step is refused with these words, and leaves the file as it is.
-async fn refuses(cluster: &Secured, step: &str, file: &str, words: &str) {
-    let before = std::fs::read(file).unwrap();
-    let output = cluster
-        .try_run(&["secure-join", "rotate", step, file])
-        .await;
-    assert_eq!(output.code, Some(1), "{output:?}");
-    assert!(output.stderr.contains(words), "{output:?}");
-    assert_eq!(std::fs::read(file).unwrap(), before);
-}
-
 #[tokio::test]
 async fn client_that_was_off_catches_up_and_an_older_join_token_ends() {
-    let (mut cluster, file) = cluster().await;
+    let (cluster, file) = cluster().await;
     let older = token(&cluster, &["-uses=9", "-policy=shop"]).await;
     let mut off = enrolled(&cluster, 2, &older).await;
     leave(&mut off).await;
-    take(&mut cluster, "add", &file).await;
-    take(&mut cluster, "switch", &file).await;
-    // Until the last step, a scaling group can go on with the token that it has.
-    let _meanwhile = enrolled(&cluster, 3, &older).await;
-    let newer = token(&cluster, &["-service=web"]).await;
-    take(&mut cluster, "finish", &file).await;
+    rotate(&cluster, &file).await;
     shows(&cluster, [&[], &["n2"], &[]]).await;
 
-    let tokens = cluster.run(&["secure-join", "token", "list"]).await;
-    assert!(tokens.contains("service:web"), "{tokens}");
-    assert!(!tokens.contains("shop"), "{tokens}");
     let late = cluster.client(4, &[&older], Env::new());
     says(&late, "credentials", "the join token is unknown").await;
-    let _new = enrolled(&cluster, 5, &newer).await;
-    let records = cluster.run(&["secure-join", "list"]).await;
-    assert_eq!(records.matches("policy:shop").count(), 2, "{records}");
-
+    let _new = enrolled(&cluster, 5, &token(&cluster, &[]).await).await;
     off.restart();
     off.logged("certificate renewed").await;
     shows(&cluster, [&[], &[], &[]]).await;
 }
 
 #[tokio::test]
-#[ignore = "restarts the server for each of seven rotations"]
+#[ignore = "waits for seven rotations"]
 async fn image_and_client_that_was_off_get_in_after_more_rotations_than_the_file_remembers() {
-    let (mut cluster, file) = cluster().await;
-    let network = format!("-network={}/24", cluster.world.addr(1));
-    let admit = ["secure-join", "admit", "-format=json", &network, "web"];
-    let group: Value = serde_json::from_str(&cluster.run(&admit).await).unwrap();
-    let image = format!("-join-token={}", group["Token"].as_str().unwrap());
+    let (cluster, file) = cluster().await;
+    let image = admit_group(&cluster).await;
     let mut off = enrolled(&cluster, 2, &image).await;
     leave(&mut off).await;
     for _ in 0..7 {
-        take(&mut cluster, "add", &file).await;
-        take(&mut cluster, "switch", &file).await;
-        cluster.servers[0].logged("recorded a rotation").await;
-        take(&mut cluster, "finish", &file).await;
+        rotate(&cluster, &file).await;
     }
     let _new = enrolled(&cluster, 3, &image).await;
     off.restart();
     off.logged("certificate renewed").await;
 }
 
+/// Each server has its own copy of the file, and root on each uses the file's management token.
 #[tokio::test]
-async fn step_that_comes_too_early_is_refused_and_steps_can_be_undone() {
-    let (mut cluster, file) = cluster().await;
-    let (other, _) = init(&cluster.world, "other.secret").await;
-    refuses(&cluster, "add", &other, "no server runs with this file").await;
-    let first = cluster.run(&["secure-join", "status"]).await;
-    let needs_restart = async |cluster: &Secured| {
-        let path = format!("/v1/agent/reload?token={ROOT}");
-        let (_, error) = cluster.servers[0].put(&path, "").await;
-        error.contains("restart the agent")
-    };
-    assert!(!needs_restart(&cluster).await);
-    cluster.run(&["secure-join", "rotate", "add", &file]).await;
-    assert!(needs_restart(&cluster).await);
-    refuses(
-        &cluster,
-        "switch",
-        &file,
-        "n1 in dc1 runs with another step",
-    )
-    .await;
-    restart(&mut cluster.servers[0]).await;
-    take(&mut cluster, "switch", &file).await;
-    let show = ["secure-join", "show", "management-token", &file];
-    let path = format!("/v1/acl/token/self?token={}", cluster.run(&show).await);
-
-    cluster.run(&["secure-join", "rotate", "undo", &file]).await;
-    refuses(&cluster, "undo", &file, "n1 in dc1").await;
-    restart(&mut cluster.servers[0]).await;
-    take(&mut cluster, "undo", &file).await;
-    assert_eq!(cluster.run(&["secure-join", "status"]).await, first);
-    assert_eq!(cluster.servers[0].get(&path).await.0, 403);
-    refuses(&cluster, "undo", &file, "no rotation is under way").await;
-}
-
-#[tokio::test]
-async fn old_management_token_cannot_read_the_new_one() {
+#[ignore = "waits for a warning and a restart"]
+async fn rotation_waits_for_a_server_that_is_off_and_can_be_taken_back_until_then() {
     let world = World::new();
     let (file, _) = init(&world, "cluster.secret").await;
-    let secret = format!("-secret-file={file}");
-    let mut server = world.agent(1, &["-server", "-bootstrap-expect=1", &secret]);
-    let show = ["secure-join", "show", "management-token", &file];
-    let current = async || quorate(&show, None).await.stdout.trim().to_owned();
-    let list = async |server: &Agent, token: &str| {
-        let path = format!("/v1/acl/tokens?token={token}");
-        eventually("the token works", || async {
-            server.try_get(&path).await.filter(|reply| reply.0 == 200)
-        })
-        .await
-        .1
+    let old_file = std::fs::read_to_string(&file).unwrap();
+    let (old_token, old_key) = (
+        show("management-token", &file).await,
+        show("gossip-key", &file).await,
+    );
+    let give = |n: u8, text: &str| {
+        world
+            .write(&format!("{n}.secret"), text)
+            .display()
+            .to_string()
     };
-    let old = current().await;
-    list(&server, &old).await;
-    for step in ["add", "switch"] {
-        let rotate = ["secure-join", "rotate", "-force", step, &file];
-        assert_eq!(quorate(&rotate, Some(server.url(""))).await.code, Some(0));
-    }
-    restart(&mut server).await;
-    let new = current().await;
-    list(&server, &new).await;
+    let mut servers = [1, 2, 3].map(|n| {
+        let mut flags = world.list(1..=3);
+        flags.extend(
+            [
+                "-server",
+                "-bootstrap-expect=3",
+                STEADY,
+                crate::support::SOON,
+            ]
+            .map(str::to_owned),
+        );
+        flags.push(format!("-secret-file={}", give(n, &old_file)));
+        world.agent(n, &flags.iter().map(String::as_str).collect::<Vec<_>>())
+    });
+    let as_root = async |n: u8, words: &[&str]| {
+        let socket = world.path(&format!("data-{n}/admin.sock"));
+        quorate(words, Some(format!("unix://{}", socket.display()))).await
+    };
+    let prints = async |words: &[&str], text: &str| {
+        eventually(&format!("{words:?} prints {text}"), || async {
+            let output = as_root(1, words).await;
+            (output.stdout + &output.stderr)
+                .contains(text)
+                .then_some(())
+        })
+        .await;
+    };
+    prints(&["status"], "3, of which 3 vote").await;
+    servers[2].kill().await;
+    quorate(&["secure-join", "rotate", &file], None).await;
+    let new_file = std::fs::read_to_string(&file).unwrap();
 
-    let listed = list(&server, &old).await;
-    assert!(!listed.contains(&old) && !listed.contains(&new), "{listed}");
-    let digest = &listed[listed.find("sha256:").unwrap()..][..71];
-    let path = format!("/v1/acl/tokens?token={digest}");
-    assert_eq!(server.get(&path).await.0, 403);
+    give(1, &new_file);
+    prints(&["status"], "n2 in dc1 has another secret file").await;
+    give(1, &old_file);
+    eventually("the rotation is taken back", || async {
+        let status = as_root(1, &["status"]).await.stdout;
+        (status.contains("ready") && !status.contains("rotation-waiting")).then_some(())
+    })
+    .await;
+    for n in [1, 2] {
+        give(n, &new_file);
+    }
+    prints(&["status"], "waits: n3 in dc1 does not answer").await;
+    servers[2].restart();
+    prints(
+        &["secure-join", "status"],
+        "Error: n1 in dc1 is about to follow; n2 in dc1 is about to follow; n3 in dc1 has another",
+    )
+    .await;
+    for n in 1..=3 {
+        assert_eq!(as_root(n, &["kv", "put", "a", "1"]).await.code, Some(0));
+    }
+
+    give(3, &new_file);
+    prints(&["secure-join", "status"], "no rotation is under way").await;
+    assert!(
+        !as_root(3, &["keyring", "-list"])
+            .await
+            .stdout
+            .contains(&old_key)
+    );
+    for (token, status) in [
+        (old_token, 403),
+        (show("management-token", &file).await, 200),
+    ] {
+        assert_eq!(
+            servers[0]
+                .get(&format!("/v1/acl/tokens?token={token}"))
+                .await
+                .0,
+            status
+        );
+    }
+    give(1, &old_file);
+    prints(&["status"], "is from before a rotation").await;
 }
 
 #[tokio::test]
-async fn server_of_another_datacenter_holds_a_step_back() {
-    let (mut cluster, file) = cluster().await;
+#[ignore = "waits for secret_command's pause"]
+async fn datacenter_with_a_secret_command_holds_a_rotation_back_until_it_fetches_the_file() {
+    let (cluster, file) = cluster().await;
+    let stored = cluster
+        .world
+        .write("stored", &std::fs::read_to_string(&file).unwrap());
+    let settings = format!(
+        "-hcl=secure_join {{ secret_command = [\"/bin/cat\", {stored:?}] }} acl {{ tokens {{ initial_management = {ROOT:?} }} }}"
+    );
     let link = format!("-retry-join-wan={}", cluster.world.addr(1));
-    let mut far = server(&cluster.world, 2, &file, &["-datacenter=dc2", &link]);
-    let lists = async |cluster: &Secured, code| {
-        eventually("both servers answer", || async {
-            let output = cluster.try_run(&["secure-join", "status"]).await;
-            (output.stdout.contains("n2 ") && output.code == Some(code)).then_some(())
-        })
-        .await;
-    };
-    lists(&cluster, 0).await;
-    take(&mut cluster, "add", &file).await;
-    lists(&cluster, 1).await;
-    refuses(
-        &cluster,
-        "switch",
-        &file,
-        "n2 in dc2 runs with another step",
-    )
-    .await;
-    restart(&mut far).await;
-    lists(&cluster, 0).await;
+    let far = cluster.world.agent(
+        2,
+        &["-server", "-bootstrap", "-datacenter=dc2", &link, &settings],
+    );
+    status_has(&cluster, &["n2 ", "no rotation is under way"]).await;
+    cluster.run(&["secure-join", "rotate", &file]).await;
+    status_has(&cluster, &["n2 in dc2 has another secret file"]).await;
+    std::fs::copy(&file, stored).unwrap();
+    far.logged("completed the rotation").await;
+    status_has(&cluster, &["n2 ", "no rotation is under way"]).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for a rotation and two refusals"]
+async fn theft_ends_old_tokens_and_keeps_the_gossip_key_until_the_review() {
+    let (mut cluster, file) = cluster().await;
+    let (image, old_key) = (admit_group(&cluster).await, show("gossip-key", &file).await);
+    let running = enrolled(&cluster, 2, &image).await;
+    let has_old_key =
+        async |cluster: &Secured| cluster.run(&["keyring", "-list"]).await.contains(&old_key);
     cluster
-        .run(&["secure-join", "rotate", "switch", &file])
+        .run(&["secure-join", "rotate", "-stolen", &file])
         .await;
+    status_has(&cluster, &["confirm-review"]).await;
+    let thief = cluster.client(3, &[&image], Env::new());
+    says(&thief, "credentials", "token").await;
+    restart(&mut cluster.servers[0]).await;
+    status_has(&cluster, &["confirm-review"]).await;
+    assert!(has_old_key(&cluster).await);
+
+    cluster.run(&["secure-join", "confirm-review"]).await;
+    status_has(&cluster, &["no rotation is under way"]).await;
+    assert!(!has_old_key(&cluster).await);
+    let _new = enrolled(&cluster, 4, &admit_group(&cluster).await).await;
+    says(&running, "ready", "").await;
+    thief.logged("certificate").await;
+}
+
+#[tokio::test]
+async fn member_without_a_record_gets_no_new_gossip_key_without_a_review() {
+    let (cluster, file) = cluster().await;
+    let key = show("gossip-key", &file).await;
+    let _by_hand = cluster.client(2, &[&format!("-encrypt={key}")], Env::new());
+    shows(&cluster, [&[], &[], &["n2"]]).await;
+    cluster.run(&["secure-join", "rotate", &file]).await;
+    status_has(&cluster, &["confirm-review"]).await;
+    assert!(cluster.run(&["keyring", "-list"]).await.contains(&key));
+    cluster.run(&["secure-join", "confirm-review"]).await;
+    status_has(&cluster, &["no rotation is under way"]).await;
+}
+
+#[tokio::test]
+async fn new_management_token_is_stored_only_as_its_digest() {
+    let world = World::new();
+    let (file, _) = init(&world, "cluster.secret").await;
+    let server = world.agent(
+        1,
+        &["-server", "-bootstrap", &format!("-secret-file={file}")],
+    );
+    says(&server, "ready", "").await;
+    quorate(&["secure-join", "rotate", &file], None).await;
+    let new = show("management-token", &file).await;
+    let path = format!("/v1/acl/tokens?token={new}");
+    let (_, listed) = eventually("the token works", || async {
+        server.try_get(&path).await.filter(|reply| reply.0 == 200)
+    })
+    .await;
+    assert!(!listed.contains(&new), "{listed}");
+    let digest = &listed[listed.find("sha256:").unwrap()..][..71];
+    assert_eq!(
+        server
+            .get(&format!("/v1/acl/tokens?token={digest}"))
+            .await
+            .0,
+        403
+    );
 }
 
 #[tokio::test]
@@ -257,7 +344,7 @@ async fn status_tells_files_apart_that_differ_only_in_a_token() {
     );
     eventually("the status names the difference", || async {
         let output = cluster.try_run(&["secure-join", "status"]).await;
-        let words = "n2 runs with another file than n1: a token or the gossip key differs";
+        let words = "n2 in dc2 has a file with another token or gossip key";
         (output.code == Some(1) && output.stderr.contains(words)).then_some(())
     })
     .await;

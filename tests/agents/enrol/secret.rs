@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use super::platforms::Issuer;
 use super::*;
 use crate::agents::serving::dns;
-use crate::support::manual::{SETUP, Shell, Step, steps};
+use crate::support::manual::{SETUP, SUDO_SOCKET, Shell, Step, steps};
 use crate::support::{Clock, SOON, our_program};
 
 pub(crate) const FILE: &str = "/etc/consul.d/cluster.secret";
@@ -21,7 +21,7 @@ pub(crate) struct Deployment {
     pub(crate) clients: Vec<Agent>,
     pub(crate) shell: Shell,
     /// The flags that the page gives its servers.
-    server_flags: Vec<String>,
+    pub(super) server_flags: Vec<String>,
     issuer: Issuer,
     pub(crate) world: World,
 }
@@ -34,7 +34,11 @@ impl Deployment {
         let shell = Shell {
             program: our_program().into(),
             dir: world.path(""),
-            env: env("QUORATE_HTTP_ADDR", &format!("{}:8500", world.addr(1))),
+            env: [
+                env("QUORATE_HTTP_ADDR", &format!("{}:8500", world.addr(1))),
+                env(SUDO_SOCKET, "data-1/admin.sock"),
+            ]
+            .concat(),
             replacements: vec![
                 ("/etc/consul.d/", world.path("").display().to_string()),
                 ("/opt/consul", world.path("data-1").display().to_string()),
@@ -54,7 +58,7 @@ impl Deployment {
         for step in steps(&page("deploy.md")) {
             match step {
                 Step::File(text) => panic!("the page has a new file: {text}"),
-                Step::Command(line) if line.starts_with(SETUP) => {
+                Step::Command(line) if line.contains(SETUP) => {
                     deployment.start_agents(&line).await;
                 }
                 Step::Command(line) if line.starts_with("getent ") => {
@@ -62,14 +66,26 @@ impl Deployment {
                         .resolves(4, line.rsplit(' ').next().unwrap(), 4)
                         .await;
                 }
+                Step::Command(line) if line.contains(" admit ") => {
+                    deployment.shell.admit(&line).await.unwrap();
+                }
                 Step::Command(line) => {
                     deployment.run(&line).await;
                     commands += 1;
                 }
             }
         }
-        assert_eq!((commands, deployment.clients.len()), (3, 1));
+        assert_eq!((commands, deployment.clients.len()), (2, 1));
+        deployment.take_management_token().await;
         deployment
+    }
+
+    /// For the test's own requests, and commands without `sudo`.
+    pub(crate) async fn take_management_token(&mut self) {
+        self.run(&format!(
+            "export QUORATE_HTTP_TOKEN=$(quorate secure-join show management-token {FILE})"
+        ))
+        .await;
     }
 
     async fn start_agents(&mut self, setup: &str) {
@@ -387,15 +403,9 @@ async fn unrelated_secret_file_is_reported_until_its_token_is_deleted() {
     );
 
     // A file that descends from the first is related, although it has another token.
-    for step in ["add", "switch"] {
-        let output = quorate(
-            &["secure-join", "rotate", step, &first],
-            Some(server.url("")),
-        )
-        .await;
-        assert_eq!(output.code, Some(0), "{output:?}");
-    }
-    restart_with_file(&world, &mut server, &first).await;
+    let output = quorate(&["secure-join", "rotate", &first], None).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    let root = restart_with_file(&world, &mut server, &first).await;
     let why = why_when(&server, &root, |why| why.contains(&second_id)).await;
     assert!(!why.contains(&first_id), "{why}");
     let delete = format!("acl token delete -token={root} -accessor-id={second_id}");

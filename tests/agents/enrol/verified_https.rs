@@ -32,7 +32,7 @@ async fn one_file_verifies_servers_and_clients_through_rotations() {
     let world = World::new();
     let (file, _) = init(&world, "cluster.secret").await;
     let secret = format!("-secret-file={file}");
-    let mut server = world.agent(1, &["-server", "-bootstrap", &secret, HTTPS]);
+    let server = world.agent(1, &["-server", "-bootstrap", &secret, HTTPS]);
     says(&server, "ready", "").await;
     let url = server.url("");
     let run = async |words: &[&str]| {
@@ -63,20 +63,11 @@ async fn one_file_verifies_servers_and_clients_through_rotations() {
     verifies(&world, 2, 4, &[&server, &old, &new]).await;
     verifies(&world, 9, 2, &[&server, &old, &new]).await;
 
-    for (step, server_cas) in [("add", 2), ("switch", 2), ("finish", 1)] {
-        run(&["rotate", "-force", step, &file]).await;
-        let shown = run(&["show", "ca", &file]).await;
-        assert_eq!(
-            shown
-                .lines()
-                .filter(|line| line.starts_with("-----BEGIN"))
-                .count(),
-            server_cas
-        );
-        server.kill().await;
-        server.restart();
-        for n in [1, 2] {
-            verifies(&world, n, 3 + server_cas, &[&server, &old]).await;
-        }
+    // The program goes on with the CAs that it has read.
+    run(&["rotate", &file]).await;
+    server.logged("completed the rotation").await;
+    verifies(&world, 9, 2, &[&server, &old]).await;
+    for n in [1, 2] {
+        verifies(&world, n, 5, &[&server, &old]).await;
     }
 }

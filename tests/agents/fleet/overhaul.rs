@@ -4,37 +4,19 @@ use super::*;
 use crate::support::throughout;
 
 impl Fleet {
-    /// Takes a step of the rotation, and restarts all servers one at a time, the primary's first.
-    async fn rotate(&self, step: &str, servers: &mut Servers) {
-        let words = ["secure-join", "rotate", step, &self.file];
-        // The command refuses while a server has not been heard from since its restart.
-        eventually(&format!("rotate {step} is accepted"), || async {
-            let output = self.try_run(&servers[0][0], &words).await;
+    async fn rotate_secret_file(&self, servers: &Servers) {
+        self.run(&servers[0][0], &["secure-join", "rotate", &self.file])
+            .await;
+        self.take_management_token().await;
+        eventually("the rotation is complete", || async {
+            let output = self
+                .try_run(&servers[0][0], &["secure-join", "status"])
+                .await;
             (output.code == Some(0)).then_some(())
         })
         .await;
-        for server in servers.iter_mut().flatten() {
-            server.signal("TERM").await;
-            server.ended().await;
-            server.restart();
-            ready(server).await;
-        }
-    }
-
-    async fn rotate_secret_file(&self, servers: &mut Servers) {
-        self.rotate("add", servers).await;
-        self.rotate("switch", servers).await;
-        self.take_management_token().await;
         for (dc, servers) in servers.iter().enumerate() {
             self.create_join_token(dc, &servers[0]).await;
-        }
-        self.rotate("finish", servers).await;
-    }
-
-    async fn rotate_gossip_key(&self, server: &Agent, old: &str) {
-        let new = self.show("gossip-key").await;
-        for (flag, key) in [("-install", &*new), ("-use", &new), ("-remove", old)] {
-            self.run(server, &["keyring", flag, key]).await;
         }
     }
 
@@ -96,15 +78,21 @@ async fn rotations_new_servers_and_a_restore_cost_the_clients_nothing() {
     let began = std::time::Instant::now();
     let overhaul = async {
         fleet.snapshot("save", &servers).await;
-        fleet.rotate_secret_file(&mut servers).await;
+        fleet.rotate_secret_file(&servers).await;
         println!("the secret file is rotated after {:?}", began.elapsed());
-        for servers in &servers {
-            fleet.rotate_gossip_key(&servers[0], &old_key).await;
-        }
 
-        // A client renews when a CA is added and when one is retired, which no command waits for.
+        // No command waits for the clients to learn the new CA.
         let before = eventually("the clients have followed the rotation", || async {
-            Some(certificates(&steady)).filter(|counts| counts.iter().all(|count| *count >= 2))
+            let status = fleet
+                .try_run(&servers[0][0], &["secure-join", "status"])
+                .await
+                .stdout;
+            let mut lagging = status
+                .lines()
+                .filter(|line| line.starts_with("Running nodes that lag"));
+            lagging
+                .all(|line| line.ends_with("none"))
+                .then(|| certificates(&steady))
         })
         .await;
         let [first, second] = &mut servers;

@@ -106,8 +106,8 @@ async fn follower_of_the_primary_that_is_cut_off_holds_no_revocation_back() {
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just root"]
-async fn rotation_in_a_spoke_is_refused_because_it_cannot_ask_the_other_spokes() {
-    let name = "rotation_in_a_spoke_is_refused_because_it_cannot_ask_the_other_spokes";
+async fn rotation_ends_in_spokes_that_cannot_reach_each_other() {
+    let name = "rotation_ends_in_spokes_that_cannot_reach_each_other";
     let Some(net) = Net::enter(module_path!(), name, 3) else {
         return;
     };
@@ -120,7 +120,7 @@ async fn rotation_in_a_spoke_is_refused_because_it_cannot_ask_the_other_spokes()
         format!("-secret-file={file}"),
         format!("-retry-join-wan={}", Net::addr(1)),
     );
-    let [hub, spoke, _other] = [1, 2, 3].map(|n| {
+    let [hub, spoke, other] = [1, 2, 3].map(|n| {
         let name = format!("-datacenter=dc{n}");
         server(
             &net,
@@ -153,10 +153,13 @@ async fn rotation_in_a_spoke_is_refused_because_it_cannot_ask_the_other_spokes()
         status.contains("n1 ").then_some(())
     })
     .await;
-    let refused = run(&spoke, &["secure-join", "rotate", "add", &file]).await;
-    assert_eq!(refused.code, Some(1), "{refused:?}");
+    let partial = run(&spoke, &["secure-join", "status"]).await;
     assert!(
-        refused.stderr.contains("dc3 is linked to dc1"),
-        "{refused:?}"
+        partial.stderr.contains("dc3 is linked to dc1"),
+        "{partial:?}"
     );
+    quorate(&["secure-join", "rotate", &file], None).await;
+    for server in [hub, spoke, other] {
+        server.logged("completed the rotation").await;
+    }
 }

@@ -79,8 +79,6 @@ async fn client_counts_once_its_services_work_and_its_console_says_why_not() {
     )
     .await;
     waits_and_says(&forbidden, "enrolment does not grant service \"db\"").await;
-    let broken = boot(&account, 4, "services {").await;
-    waits_and_says(&broken, "the end of the journal").await;
 
     let _program = std::net::TcpListener::bind(&address).unwrap();
     eventually("the client counts", || async {
@@ -88,8 +86,4 @@ async fn client_counts_once_its_services_work_and_its_console_says_why_not() {
     })
     .await;
     assert!(!forbidden.has_completed_hook());
-    assert_eq!(
-        broken.console().matches("the end of the journal").count(),
-        1
-    );
 }

@@ -15,7 +15,7 @@ pub(super) fn instance_id(number: u8) -> String {
 }
 
 impl Machine {
-    /// Runs the user data, and starts the agent with `variables` when that restarts the unit.
+    /// Runs the user data, and starts the agent with `variables` when that runs `setup`.
     pub(super) async fn boot(
         account: &Account,
         number: u8,
@@ -53,11 +53,10 @@ impl Machine {
             .kill_on_drop(true)
             .spawn()
             .unwrap();
-        eventually("the user data restarts the unit", || async {
-            folder.join("restart-quorate").exists().then_some(())
+        eventually("the user data runs `setup`", || async {
+            folder.join("start-agent").exists().then_some(())
         })
         .await;
-        assert!(folder.join("preflight").exists());
         let flags = [
             "agent".to_owned(),
             format!("-config-file={root}/consul.hcl"),

@@ -92,7 +92,10 @@ impl Account {
     async fn run(&self, line: &str) -> String {
         let mut shell = Command::new("/bin/sh");
         shell
-            .args(["-ec", &format!("quorate() {{ \"$0\" \"$@\"; }}\n{line}")])
+            .args([
+                "-ec",
+                &format!("quorate() {{ \"$0\" \"$@\"; }}\nsudo() {{ \"$@\"; }}\n{line}"),
+            ])
             .arg(crate::support::our_program())
             .current_dir(self.world.path(""))
             .env_clear();
@@ -182,13 +185,11 @@ impl Account {
 
     /// Runs the commands that the page gives for a shell on a server.
     async fn creates_first_token(&self, server: &machine::Machine) {
-        let [_, Step::Command(export), Step::Command(create), _] = &steps(&page("opentofu.md"))[..]
-        else {
+        let [_, Step::Command(create), _] = &steps(&page("opentofu.md"))[..] else {
             panic!("the page has other steps");
         };
         let lines = format!(
-            "export CONSUL_HTTP_ADDR={}:8500 PATH=$PATH:{}\n{export}\n{create}",
-            server.agent.addr(),
+            "export CONSUL_HTTP_ADDR=unix://{}/data/admin.sock\n{create}",
             server.folder.display()
         );
         assert!(self.run(&lines).await.contains("SecretID"));

@@ -2,11 +2,13 @@
 # Stands in for the programs that the user data calls. It runs in the machine's folder, beside those
 # of the other machines, and notes each call in a file for the test to carry out.
 
-systemctl() { [ "$1" != is-active ] && touch "$1-$2"; }
-runuser() { touch "$5" && false; }
-journalctl() { echo "the end of the journal"; }
-# `setup` needs systemd, so the script takes its way for older images. tests/modules boots the other.
-quorate() { [ "$1" != setup ] && "$QUORATE_PROGRAM" "$@"; }
+# `setup` needs systemd. tests/modules runs the real one.
+quorate() {
+    [ "$1" = setup ] || { "$QUORATE_PROGRAM" "$@"; return; }
+    for word; do :; done
+    echo "bind_addr = \"${CONSUL_HTTP_ADDR%:*}\"" | cat - "${word#*=}" >consul.hcl
+    touch start-agent
+}
 
 aws() {
     touch "$2"

@@ -199,9 +199,9 @@ impl AclAdmin {
                 "Deletion of the request's authorization token is not permitted",
             ));
         }
-        let initial = self.guard.config.initial_management.as_ref();
-        if initial.and_then(|it| state.acls().by_secret(it.expose())) == Some(object) {
-            return Err(invalid(if self.guard.config.hides_initial_management {
+        let initial = self.guard.initial_management();
+        if initial.and_then(|secret| state.acls().by_secret(secret.expose())) == Some(object) {
+            return Err(invalid(if self.is_initial_from_file() {
                 "the next leader would create this token again, because it is in the secret file; \
                  retire it with `quorate secure-join rotate`"
             } else {
@@ -235,7 +235,7 @@ impl AclAdmin {
         }
         let last = acls.bootstrap_index();
         let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
-        if last == 0 && is_enforced && self.guard.config.initial_management.is_some() {
+        if last == 0 && is_enforced && self.guard.initial_management().is_some() {
             // The leader has only just been elected. Nobody may get ahead of the configured token.
             self.create_initial_management(true).await?;
             return Err(invalid(self.raft.shared_state().acls().bootstrap_closed()));
@@ -273,13 +273,18 @@ impl AclAdmin {
         token.ok_or_else(|| invalid(NOT_FOUND))
     }
 
+    /// Only the digest of the secret file's token is stored, so that neither another management token
+    /// nor a restored copy gives away the key of the backups.
+    fn is_initial_from_file(&self) -> bool {
+        self.guard.config.initial_management.is_none() && self.guard.secret_file().is_some()
+    }
+
     /// Stores `acl.tokens.initial_management` unless it exists. With `only_first`, does so only
     /// before the bootstrap. A secondary datacenter gets it from the primary.
     async fn create_initial_management(&self, only_first: bool) -> Result<(), Rejection> {
         let is_own = self.replica.followed(&self.raft.shared_state()).is_none()
             && !self.replica.lacks_primary();
-        let initial = self.guard.config.initial_management.as_ref();
-        let Some(secret) = initial.filter(|_| is_own) else {
+        let Some(secret) = self.guard.initial_management().filter(|_| is_own) else {
             return Ok(());
         };
         let exists = || {
@@ -293,7 +298,7 @@ impl AclAdmin {
         if exists() || (only_first && !is_first) {
             return Ok(());
         }
-        let stored = if self.guard.config.hides_initial_management {
+        let stored = if self.is_initial_from_file() {
             Secret::digest_of(secret.expose())
         } else {
             secret.clone()
@@ -315,11 +320,10 @@ impl AclAdmin {
     /// Replaces the secret file's management token with its digest. Earlier releases have stored the
     /// token itself, and a restored backup can bring it back.
     async fn hide_initial_management(&self) {
-        let config = &self.guard.config;
         let state = self.raft.shared_state();
         let is_own = self.replica.followed(&state).is_none() && !self.replica.lacks_primary();
-        let initial = config.initial_management.as_ref();
-        let initial = initial.filter(|_| is_own && config.hides_initial_management);
+        let initial = self.guard.initial_management();
+        let initial = initial.filter(|_| is_own && self.is_initial_from_file());
         let stored = initial.and_then(|secret| state.acls().by_secret(secret.expose()));
         let Some(mut object) = stored.cloned() else {
             return;
@@ -364,9 +368,12 @@ impl AclAdmin {
         if is_start && self.replica.primary().is_some() {
             self.replica.catch_up_soon();
         }
-        self.create_initial_management(!is_start).await?;
+        // A rotation brings a new token in the middle of a term.
+        let only_first = !is_start && !self.is_initial_from_file();
+        self.create_initial_management(only_first).await?;
         Box::pin(self.hide_initial_management()).await;
-        let retired = self.guard.config.retired_tokens.iter();
+        let file = self.guard.secret_file();
+        let retired = file.iter().flat_map(|file| file.retired_tokens());
         let retired =
             retired.filter_map(|secret| Some(state.acls().by_secret(secret.expose())?.id.clone()));
         let retired: Vec<String> = retired.collect();

@@ -15,9 +15,11 @@ use quorate_base::acl::Level::{Read, Write};
 use quorate_base::acl::Resource::{Acl, Agent, Operator};
 use quorate_base::acl::{
     ANONYMOUS_ID, ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant,
-    Holder, Kind, Link, MANAGEMENT_ID, Object, Pass, Realm, Secret, Source, Token, template,
+    Holder, Kind, Link, MANAGEMENT_ID, Object, Pass, Realm, SERVER_ACCESSOR, Secret, Source, Token,
+    template,
 };
 use quorate_base::host::{Clock, lock};
+use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::NodeId;
 use quorate_config::{AclConfig, Config, DownPolicy};
 use quorate_gossip::Gossip;
@@ -103,6 +105,8 @@ pub struct Guard {
     pub(crate) datacenter: String,
     pub(crate) node: String,
     raft: Raft,
+    /// It has the secret file, which a rotation replaces.
+    tls: Tls,
     pub(super) clock: Arc<Clock>,
     cache: Mutex<Cache>,
     agreement: Agreement,
@@ -111,12 +115,13 @@ pub struct Guard {
 }
 
 impl Guard {
-    pub(crate) fn new(config: &Config, raft: Raft, clock: Arc<Clock>) -> Self {
+    pub(crate) fn new(config: &Config, raft: Raft, tls: Tls, clock: Arc<Clock>) -> Self {
         Self {
             config: config.acl.clone(),
             datacenter: config.datacenter.to_string(),
             node: config.node_name.to_string(),
             raft,
+            tls,
             clock,
             cache: Mutex::default(),
             agreement: Agreement::new(&config.acl),
@@ -180,9 +185,38 @@ impl Guard {
                 .is_some_and(|policy| policy == DefaultPolicy::Deny || !self.config.enabled)
     }
 
+    pub(super) fn secret_file(&self) -> Option<Arc<ClusterSecret>> {
+        self.tls.secret()
+    }
+
+    /// The token that the leader creates: `acl.tokens.initial_management`, or else the secret file's.
+    pub(super) fn initial_management(&self) -> Option<Secret> {
+        let of_file = || Some(self.secret_file()?.in_use().management_token.clone());
+        self.config.initial_management.clone().or_else(of_file)
+    }
+
+    /// The management token that works now on a server with a secret file. During a rotation, that
+    /// is the old one until the leader has stored the new one.
+    pub fn management_token(&self) -> Option<Secret> {
+        let (file, state) = (self.secret_file()?, self.raft.shared_state());
+        let mut tokens = self
+            .config
+            .initial_management
+            .iter()
+            .chain(file.management_tokens());
+        let stored = tokens.find(|token| state.acls().by_secret(token.expose()).is_some());
+        stored.cloned().or_else(|| self.initial_management())
+    }
+
     pub(crate) fn is_initial_management(&self, caller: &ApiCaller) -> bool {
-        let initial = self.config.initial_management.as_ref();
-        initial.is_some_and(|secret| *secret == *caller.secret())
+        let initial = self.initial_management();
+        initial.is_some_and(|secret| secret == *caller.secret())
+    }
+
+    /// Whether this is one of the secret file's tokens for the servers' own work.
+    pub(super) fn is_server_token(&self, token: &str) -> bool {
+        let file = self.secret_file();
+        file.is_some_and(|file| file.server_tokens().any(|own| *own == *token))
     }
 
     /// The rules of the caller's token.
@@ -200,8 +234,7 @@ impl Guard {
                 ),
             ));
         };
-        let mut of_servers = self.config.server_tokens.iter();
-        if caller.token.is_some() && of_servers.any(|secret| *secret == *caller.secret()) {
+        if self.is_server_token(caller.secret()) {
             return Ok(Grant::of_server(default));
         }
         if let Some(pass) = Pass::of(caller) {
@@ -255,7 +288,8 @@ impl Guard {
     fn realm(&self) -> Realm {
         let other = self.primary();
         let primary = other.as_deref().unwrap_or(&self.datacenter);
-        Realm::new(primary, &self.config.server_tokens)
+        let file = self.secret_file();
+        Realm::new(primary, file.iter().flat_map(|file| file.server_tokens()))
     }
 
     /// The response to `Request::Resolve`.
@@ -366,7 +400,11 @@ impl Guard {
             });
             current.map(|entry| Arc::clone(&entry.authorizer))
         };
-        let authorizer = match cached {
+        // A rotation ends the servers' token without a change of the state.
+        let is_current = |cached: &Arc<Authorizer>| {
+            cached.accessor() != Some(SERVER_ACCESSOR) || self.is_server_token(caller.secret())
+        };
+        let authorizer = match cached.filter(is_current) {
             Some(cached) => cached,
             None => self.remember(caller, self.grant(caller, &state)?, rights_index),
         };
@@ -437,7 +475,7 @@ impl Guard {
         let stored = state.acls().by_secret(caller.secret());
         let with_token = |token| ApiCaller {
             origin: caller.origin.clone(),
-            initiator: caller.initiator,
+            initiator: caller.initiator.clone(),
             ..ApiCaller::with_token(token)
         };
         let Some(local) = stored.filter(|token| !token.is_global()) else {

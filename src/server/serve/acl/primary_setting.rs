@@ -28,7 +28,7 @@ impl AclAdmin {
             && own == Primary::Own
             && acls.source().is_none()
             && self.replica.linked().is_empty();
-        let is_new = acls.is_copy() && self.guard.config.initial_management.is_some();
+        let is_new = acls.is_copy() && self.guard.initial_management().is_some();
         if is_alone && !is_new {
             return Ok(());
         }

@@ -176,10 +176,9 @@ impl Replica {
         let of_query = of_query.and_then(|name| state.token_of_query(name));
         let own = caller.token.iter().filter(|_| !Pass::is_shown_by(caller));
         let all = own.chain(&of_query);
-        let of_servers = &self.guard.config.server_tokens;
         let unknown = all.filter(|token| {
             let secret = token.expose();
-            state.acls().by_secret(secret).is_none() && of_servers.iter().all(|own| *own != *secret)
+            state.acls().by_secret(secret).is_none() && !self.guard.is_server_token(secret)
         });
         let is_asked = self.followed(&state).is_some();
         unknown.filter(|_| is_asked).cloned().collect()
@@ -259,20 +258,13 @@ impl Replica {
     }
 
     /// The names of the other datacenters.
-    pub(crate) fn linked(&self) -> Vec<String> {
+    pub fn linked(&self) -> Vec<String> {
         self.link.get().map_or_default(|link| link.linked())
     }
 
     /// The replication token. With a secret file, its management token is the default.
     fn token(&self) -> Option<Secret> {
-        let config = &self.guard.config;
-        let has_secret_file = !config.server_tokens.is_empty();
-        let default = || {
-            config
-                .initial_management
-                .clone()
-                .filter(|_| has_secret_file)
-        };
+        let default = || self.guard.management_token();
         self.link.get()?.token().or_else(default)
     }
 
@@ -544,7 +536,7 @@ impl Replica {
         if state.acls().is_copy() || is_accepted {
             secrets.extend(state.acls().global_secrets());
             // It works here before the first copy, and must not depend on the primary afterwards.
-            secrets.extend(self.guard.config.initial_management.clone());
+            secrets.extend(self.guard.initial_management());
         }
         drop(state);
         pull.secrets = secrets.into();

@@ -64,7 +64,7 @@ async fn compare(
     let backup = newest.parse().ok().filter(|it| Some(*it) != *opened)?;
     let opening = async {
         let bucket = backups.stores.first().await?;
-        bucket.check_start(&newest, &backups.stores.keys).await
+        bucket.check_start(&newest, &backups.stores.keys()).await
     };
     let Err(error) = opening.await else {
         *opened = Some(backup);

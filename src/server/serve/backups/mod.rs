@@ -18,6 +18,7 @@ use quorate_api::warnings::Warnings;
 use quorate_autojoin::backup::Location;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::host::Clock;
+use quorate_base::tls::Tls;
 use quorate_base::types::ClusterId;
 use quorate_config::{BackupConfig, Config, GossipKey};
 use quorate_gossip::Gossip;
@@ -33,7 +34,9 @@ use crate::rpc::Pool;
 #[derive(Debug, Clone)]
 pub struct Stores {
     pub config: BackupConfig,
-    pub keys: Keys,
+    /// It has the secret file, which a rotation replaces.
+    tls: Tls,
+    first_keys: Keys,
     pub io: Io,
     /// The provider strings of `retry_join`.
     pub queries: Vec<Query>,
@@ -44,18 +47,22 @@ pub struct Stores {
 
 impl Stores {
     /// `None` if the agent takes no backups.
-    pub fn new(config: &Config, io: &Io, queries: &[Query]) -> Option<Self> {
-        let (backup, secret) = (&config.backup, config.secret.content.as_ref());
+    pub fn new(config: &Config, tls: &Tls, io: &Io, queries: &[Query]) -> Option<Self> {
+        let backup = &config.backup;
         backup.locations().next()?;
-        let key = backup.key.as_ref().map(GossipKey::as_bytes);
         Some(Self {
-            keys: Keys::new(key, secret, backup.old_keys.iter().map(GossipKey::as_bytes))?,
+            first_keys: keys(backup, tls)?,
+            tls: tls.clone(),
             config: backup.clone(),
             io: io.clone(),
             queries: queries.to_vec(),
             addresses: Vec::new(),
             datacenter: config.datacenter.to_string(),
         })
+    }
+
+    pub fn keys(&self) -> Keys {
+        keys(&self.config, &self.tls).unwrap_or_else(|| self.first_keys.clone())
     }
 
     pub fn with_addresses(self, addresses: Vec<String>) -> Self {
@@ -82,6 +89,13 @@ impl Stores {
         self.open(self.config.locations().next().ok_or_else(none)?)
             .await
     }
+}
+
+fn keys(backup: &BackupConfig, tls: &Tls) -> Option<Keys> {
+    let key = backup.key.as_ref().map(GossipKey::as_bytes);
+    let old_keys = backup.old_keys.iter().map(GossipKey::as_bytes);
+    let secret = tls.secret();
+    Keys::new(key, secret.as_deref(), old_keys.collect::<Vec<_>>())
 }
 
 /// What the leader needs for its backups.

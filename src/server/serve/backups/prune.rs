@@ -94,7 +94,7 @@ impl Pruner {
         for name in &*backups {
             if !self.own.contains(name)
                 && let Ok(()) | Err(BucketError::Damaged(_)) =
-                    bucket.check_start(&name.to_string(), &stores.keys).await
+                    bucket.check_start(&name.to_string(), &stores.keys()).await
             {
                 self.own.insert(*name);
             }

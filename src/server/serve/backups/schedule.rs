@@ -205,7 +205,8 @@ impl Schedule<'_> {
             return Ok(None);
         }
         let (began, state) = (Instant::now(), raft.state());
-        let upload = Upload::new(state.clone(), raft, gossip, clock.now_ms(), &stores.keys).await?;
+        let upload =
+            Upload::new(state.clone(), raft, gossip, clock.now_ms(), stores.keys()).await?;
         self.revocations
             .note_credentials(&state, upload.gossip_key.clone(), upload.now_ms);
 
@@ -325,7 +326,7 @@ impl Schedule<'_> {
         &self,
         bucket: &Bucket,
         newest: Option<Name>,
-        upload: &Upload<'_>,
+        upload: &Upload,
         is_due: bool,
     ) -> Result<Option<Saved>, BucketError> {
         let Some(name) = newest else { return Ok(None) };
@@ -341,7 +342,7 @@ impl Schedule<'_> {
         if !is_current && !can_wait || upload.has_other_key_than(&header) {
             return Ok(None);
         }
-        let bytes = bucket.verify(name, &stores.keys).await?;
+        let bytes = bucket.verify(name, &stores.keys()).await?;
         let age = age.filter(|_| !is_current);
         Ok(Some(Saved { name, bytes, age }))
     }

@@ -16,24 +16,24 @@ use tokio::task::spawn_blocking;
 use crate::bucket::{Bucket, BucketError, Header, Keys, Label};
 
 /// A state that is ready to be compared with a backup, or to become one.
-pub struct Upload<'a> {
+pub struct Upload {
     state: State,
     pub position: Position,
     /// See [`Backup::committed`].
     pub committed: Option<Position>,
-    keys: &'a Keys,
+    keys: Keys,
     pub(super) now_ms: u64,
     pub(super) fingerprint: String,
     pub(super) gossip_key: Option<Key>,
 }
 
-impl<'a> Upload<'a> {
+impl Upload {
     pub async fn new(
         state: State,
         raft: &Raft,
         gossip: &Gossip,
         now_ms: u64,
-        keys: &'a Keys,
+        keys: Keys,
     ) -> Result<Self, BucketError> {
         let position = position(&state, raft);
         let fingerprint = keys.fingerprint(&digest(state.clone()).await?);
@@ -69,7 +69,7 @@ impl<'a> Upload<'a> {
             gossip_key: self.gossip_key.clone(),
         };
         let bytes = bucket
-            .store(name, label, self.keys, pack, &mut |_, _| {})
+            .store(name, label, &self.keys, pack, &mut |_, _| {})
             .await?;
         let url = bucket.location.below(&name.to_string()).to_string();
         info!(target: "agent.backup", url, bytes, "saved and verified a backup");
@@ -114,7 +114,7 @@ impl<'a> Upload<'a> {
         let has_led_since = led_until_ms.is_some_and(|until| until > header.taken_ms);
         let decision = last_backup(self.position, newest, has_led_since);
         if decision == LastBackup::Covered || header.fingerprint == self.fingerprint {
-            bucket.verify(newest.name, self.keys).await?;
+            bucket.verify(newest.name, &self.keys).await?;
             // A change of the keyring moves no position.
             let is_outdated = has_led_since
                 && self.has_other_key_than(&header)
@@ -125,7 +125,7 @@ impl<'a> Upload<'a> {
                 LastBackup::Covered
             });
         }
-        let opened = bucket.check_start(&object, self.keys).await;
+        let opened = bucket.check_start(&object, &self.keys).await;
         opened.map(|()| decision)
     }
 }

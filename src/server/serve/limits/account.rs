@@ -93,7 +93,7 @@ impl Local {
         let rights = self.guard().stored_rights(caller).ok();
         let sender = self.sender(caller, rights.as_deref());
         self.count(sender, request, response, outcome);
-        if let Some(mut entry) = self.audit(sender, caller.initiator, request) {
+        if let Some(mut entry) = self.audit(sender, &caller.initiator, request) {
             entry.finish(response, Some(outcome));
         }
     }

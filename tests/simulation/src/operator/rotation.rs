@@ -16,31 +16,51 @@ const HANG_MS: u64 = 20_000;
 /// How soon a client that a change of the gossip key has skipped must have the key, in milliseconds.
 const CATCH_UP_MS: u64 = 3_000;
 
-/// Rotates the secret file. Each step is finished in all datacenters before the next.
+/// Rotates the secret file, and restarts a server at some point of that.
 pub fn rotate_secret_file(run: &mut impl Run, families: &[char]) -> Option<()> {
     let security = run.security(families[0])?;
     let old_token = security.management_token();
-    for step in ["add", "switch", "finish"] {
-        run.world().tell(&format!("rotate {step}"));
-        security.rotate(step);
-        for family in families {
-            restart_servers(run, *family)?;
-        }
-        match step {
-            "add" => families.iter().try_for_each(|it| await_clients(run, *it))?,
-            "switch" => security.use_new_management_token(),
-            _ => run.pass(2_000),
-        }
-    }
+    run.world().tell("the secret file is rotated");
+    security.rotate();
+    run.pass(rand::random_range(0..4_000));
+    let first = run.world().server_numbers(families[0])[0];
+    restart_server(run, first)?;
+    run.calm()?;
+    security.use_new_management_token();
     for family in families.iter().copied() {
+        await_rotation(run, family)?;
+        await_clients(run, family)?;
         let response = run.send(family, &old_token, "GET /v1/acl/tokens", "")?;
         Check::EndedTokenIsRefused.that(response.status == 403, || {
             format!("the management token of the old file gave {response}")
         });
-        change_gossip_key(run, family, &security.show("gossip-key"))?;
-        run.request(family, "PUT /v1/secure-join/rotate-ca", "")?;
+        check_gossip_key(run, family, &security.show("gossip-key"), true)?;
     }
     Some(())
+}
+
+/// Waits until the servers have finished, and confirms a review if they ask for one.
+fn await_rotation(run: &mut impl Run, family: char) -> Option<()> {
+    let (token, until) = (
+        run.security(family)?.management_token(),
+        run.world().now + LEARN_MS,
+    );
+    loop {
+        let response = run.send(family, &token, "GET /v1/secure-join/status", "")?;
+        let status = response.ok().unwrap_or_default();
+        let servers = status["Servers"].as_array();
+        let have_finished =
+            servers.is_some_and(|all| all.iter().all(|server| server["Step"] == "none"));
+        if have_finished && status["Next"].is_null() {
+            return Some(());
+        } else if status["Next"] == "await-review" {
+            run.request(family, "PUT /v1/secure-join/confirm-review", "")?;
+        } else if run.world().now >= until {
+            run.world()
+                .explain(&format!("the rotation does not end: {status}"));
+        }
+        run.pass(1_000);
+    }
 }
 
 /// Replaces a CA that the operator has made by hand, with reloads.
@@ -129,6 +149,10 @@ fn await_clients(run: &mut impl Run, family: char) -> Option<()> {
 fn change_gossip_key(run: &mut impl Run, family: char, key: &str) -> Option<()> {
     run.world().tell("the gossip key changes");
     let is_done = try_keyring(run, family, key)?;
+    check_gossip_key(run, family, key, is_done)
+}
+
+fn check_gossip_key(run: &mut impl Run, family: char, key: &str, is_done: bool) -> Option<()> {
     run.calm()?;
     let world = run.world_mut();
     world.run_until(world.now + CATCH_UP_MS);

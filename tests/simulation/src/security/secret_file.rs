@@ -23,10 +23,10 @@ impl Security {
         self.use_new_management_token();
     }
 
-    /// Takes a step of the rotation. Servers read the file when they start.
-    pub fn rotate(&self, step: &str) {
+    /// The running servers notice the new file.
+    pub fn rotate(&self) {
         Clock::default().enter();
-        self.secure_join(&["rotate", "-force", step]);
+        self.secure_join(&["rotate"]);
     }
 
     /// Makes the operator use the management token that the file has now.

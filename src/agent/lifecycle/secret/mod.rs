@@ -2,6 +2,9 @@
 //!
 //! Nothing here needs a leader: a replacement server is needed most when there is none.
 
+pub(super) mod rotation;
+mod source;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -10,14 +13,17 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use quorate_base::host::open_regular;
+use quorate_base::datadir::DataDir;
 use quorate_base::log::{error, info, warn};
-use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
+use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls, TlsError};
 use quorate_base::types::Reason;
 use quorate_config::Config;
 use quorate_gossip::Keys;
 use quorate_gossip::members::alive;
+use quorate_raft::Raft;
+use quorate_server::enrol::AgentToken as _;
 use quorate_server::protocol::call;
+use quorate_state::enrolment::Milestone;
 use rand::seq::SliceRandom as _;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
@@ -29,6 +35,7 @@ use crate::components::Components;
 use crate::error::AgentError;
 use crate::membership::evidence::Evidence;
 use crate::membership::gossip_keys;
+use crate::settings::secret_history;
 
 /// How long `secret_command` may run. Chosen: a cloud's command line tool with a few retries.
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
@@ -38,39 +45,38 @@ const OUTPUT_GRACE: Duration = Duration::from_millis(500);
 /// How often a server signs a new certificate. It costs a millisecond, and leaves nearly the whole
 /// validity for clocks that differ.
 const RENEWAL_MS: u64 = 3_600_000;
-/// How often the clock is compared with the certificate, and the gossip keys with other servers'.
+/// How often the gossip keys are compared with other servers'.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How many addresses are asked at once. A join source may list many clients, too.
 const ASKED_MAX: usize = 16;
 
-/// Returns the settings with the secret and its tokens filled in.
+/// Returns the settings with the secret filled in.
 pub(crate) async fn load(mut config: Config) -> Result<Config, AgentError> {
     if let Some(path) = &config.secret.file {
-        let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
+        let secret = secret_history::read_file(path).and_then(|bytes| ClusterSecret::parse(&bytes));
         let failed = |why: String| format!("the secret file {} {why}", path.display());
-        let secret = file.and_then(ClusterSecret::read).map_err(failed);
-        config.secret.content = Some(secret.map_err(AgentError::Enrolment)?);
+        config.secret.content = Some(secret.map_err(failed).map_err(AgentError::Enrolment)?);
         if ClusterSecret::is_exposed(path) {
             warn!(target: "agent", file = %path.display(),
                 "the secret file is open to all users; run `chmod o-rw`");
         }
-    } else if let [program, arguments @ ..] = &config.secret.command.0[..] {
-        let shown = config.secret.command.shown();
-        info!(target: "agent", program = shown, "running secure_join.secret_command");
-        let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
-        let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));
-        let failed = |why: String| format!("run secure_join.secret_command {shown}: {why}");
-        config.secret.content = Some(secret.map_err(failed).map_err(AgentError::Enrolment)?);
-    }
-    if let Some(secret) = &config.secret.content {
-        let (acl, management) = (&mut config.acl, &secret.active.management_token);
-        acl.hides_initial_management = acl.initial_management.is_none();
-        acl.initial_management
-            .get_or_insert_with(|| management.clone());
-        acl.server_tokens = secret.server_tokens();
-        acl.retired_tokens.clone_from(&secret.retired_tokens);
+    } else if !config.secret.command.0.is_empty() {
+        let program = config.secret.command.shown();
+        info!(target: "agent", program, "running secure_join.secret_command");
+        config.secret.content = Some(run_command(&config).await.map_err(AgentError::Enrolment)?);
     }
     Ok(config)
+}
+
+async fn run_command(config: &Config) -> Result<ClusterSecret, String> {
+    let command = &config.secret.command;
+    let (program, arguments) = command
+        .0
+        .split_first()
+        .ok_or("secure_join.secret_command is empty")?;
+    let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
+    let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));
+    secret.map_err(|why| format!("run secure_join.secret_command {}: {why}", command.shown()))
 }
 
 /// The program's own errors go to this process's standard error.
@@ -102,37 +108,86 @@ async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret,
 pub(crate) fn load_tls(config: &Config, now_ms: u64) -> Result<(Tls, Tls), AgentError> {
     let (settings, https) = (config.tls_of_rpc(), config.load_https()?);
     let secret = config.secret.content.as_ref();
-    let signed = secret.map(|it| it.sign_server(&settings.server_name, now_ms));
-    let signed = signed.transpose()?;
-    if let Some(signed) = &signed {
-        https.set_issued(signed.clone())?;
+    let signed = secret.map(|secret| secret.sign_server(&settings.server_name, now_ms));
+    let tls = Tls::load_signed(&settings, signed.transpose()?)?;
+    if let Some(secret) = secret {
+        sign(&tls, &https, secret.clone(), now_ms)?;
+        show_chain([&tls, &https], secret.chain())?;
     }
-    let tls = Tls::load_signed(&settings, signed)?;
-    tls.set_secret(secret.cloned())?;
     Ok((tls, https))
 }
 
-/// Signs a new certificate every hour, and after the clock has jumped. Runs until the agent stops.
-async fn renew(components: &Components, secret: Option<&ClusterSecret>) {
-    let Some(secret) = secret else { return };
-    let (name, mut signed_ms) = (
-        components.config.tls_of_rpc().server_name,
-        components.host.now_ms(),
-    );
-    while !components.end.is_closed() {
-        sleep(POLL_INTERVAL).await;
-        let now_ms = components.host.now_ms();
-        if now_ms.abs_diff(signed_ms) < RENEWAL_MS {
-            continue;
-        }
-        signed_ms = now_ms;
-        let renewed = secret.sign_server(&name, now_ms).and_then(|signed| {
-            components.settings.https().set_issued(signed.clone())?;
-            components.tls.set_signed(signed)
-        });
-        if let Err(error) = renewed {
-            error!(target: "agent", %error, "cannot renew this server's certificate");
-        }
+fn sign(tls: &Tls, https: &Tls, secret: ClusterSecret, now_ms: u64) -> Result<(), TlsError> {
+    let signed = secret.sign_server(&tls.server_name(), now_ms)?;
+    https.set_issued(signed.clone())?;
+    tls.set_secret(secret, signed, now_ms)
+}
+
+/// Lets whoever knows only an earlier CA verify this server.
+fn show_chain(ports: [&Tls; 2], chain: impl Iterator<Item = Vec<u8>>) -> Result<(), TlsError> {
+    let chain: Vec<_> = chain.collect();
+    ports
+        .into_iter()
+        .try_for_each(|tls| tls.set_ca_links(chain.clone()))
+}
+
+/// Takes a starting server to the step of a rotation at which it has stopped.
+pub(super) async fn resume(
+    dir: &DataDir,
+    tls: &Tls,
+    https: &Tls,
+    now_ms: u64,
+) -> Result<(), AgentError> {
+    let Some(file) = tls.secret() else {
+        return Ok(());
+    };
+    let resumed = dir.work(move |dir| {
+        let resumed = secret_history::resume(dir, &file);
+        let resumed = resumed.map_err(|why| secret_history::refusal_at_start(dir, &why))?;
+        secret_history::record(dir, &resumed).map_err(|why| format!("the secret file {why}"))?;
+        Ok(resumed)
+    });
+    let resumed = resumed.await.map_err(AgentError::Enrolment)?;
+    Ok(sign(tls, https, resumed, now_ms)?)
+}
+
+/// Makes a running server use another file, or another step of the same.
+async fn switch_to(components: &Components, file: ClusterSecret) -> Result<(), String> {
+    let recorded = file.clone();
+    components
+        .dir
+        .work(move |dir| secret_history::record(dir, &recorded))
+        .await?;
+    let (token, step) = (file.in_use().server_token.clone(), file.step());
+    let (tls, https) = (&components.tls, components.settings.https());
+    // The chain comes first, because no other server knows the new CA yet.
+    let switched = show_chain([tls, https], file.chain())
+        .and_then(|()| sign(tls, https, file, components.host.now_ms()));
+    switched.map_err(|error| format!("cannot be used: {error}"))?;
+    components.access.tokens.set_issued(Some(token));
+    info!(target: "agent", ?step, "took a step in the rotation of the secret file");
+    Ok(())
+}
+
+/// Signs a new certificate every hour, and after the clock has jumped. Once the rotation after a theft
+/// is complete, it hides the signature of the stolen CA, so that old digests and tokens stop working.
+fn refresh_certificate(components: &Components) {
+    let (tls, https) = (&components.tls, components.settings.https());
+    let (Some(file), now_ms) = (tls.secret(), components.host.now_ms()) else {
+        return;
+    };
+    let is_complete = |raft: &Raft| {
+        raft.shared_state().rotation_to(&file.active.digest()) == Some(Milestone::Completed)
+    };
+    let mut refreshed = Ok(());
+    if file.previous_was_stolen && components.raft().is_some_and(is_complete) {
+        refreshed = show_chain([tls, https], std::iter::empty());
+    }
+    if now_ms.abs_diff(tls.signed_ms()) >= RENEWAL_MS {
+        refreshed = sign(tls, https, ClusterSecret::clone(&file), now_ms);
+    }
+    if let Err(error) = refreshed {
+        error!(target: "agent", %error, "cannot renew this server's certificate");
     }
 }
 
@@ -143,7 +198,7 @@ async fn renew(components: &Components, secret: Option<&ClusterSecret>) {
 /// the old ones for unreachable, and could outvote them. It also tells the bootstrap which addresses
 /// are clients that wait to enrol.
 pub(super) struct SecretRenewer {
-    secret: Option<ClusterSecret>,
+    has_secret: bool,
     found: watch::Receiver<Evidence>,
     asked: watch::Sender<Evidence>,
 }
@@ -151,14 +206,14 @@ pub(super) struct SecretRenewer {
 impl SecretRenewer {
     /// Replaces `evidence` with a receiver of what was asked.
     pub(super) fn new(config: &Config, evidence: &mut watch::Receiver<Evidence>) -> Option<Self> {
-        let secret = config.secret.content.clone();
-        if secret.is_none() && !config.enrolment.admits_nodes() {
+        let has_secret = config.secret.is_set();
+        if !has_secret && !config.enrolment.admits_nodes() {
             return None;
         }
         let (asked, delayed) = watch::channel(evidence.borrow().clone());
         let found = std::mem::replace(evidence, delayed);
         Some(Self {
-            secret,
+            has_secret,
             found,
             asked,
         })
@@ -179,7 +234,7 @@ impl SecretRenewer {
             let mut mismatches = 0;
             while !matches!(timeout(POLL_INTERVAL, found.changed()).await, Ok(Err(_))) {
                 let mut evidence = found.borrow_and_update().clone();
-                if self.secret.is_some() {
+                if self.has_secret {
                     let before =
                         std::mem::replace(&mut mismatches, components.gossip.counters().turned_key);
                     Box::pin(fetch_keys(&components, &evidence, mismatches > before)).await;
@@ -192,7 +247,7 @@ impl SecretRenewer {
                 }
             }
         };
-        tokio::join!(count, relay, renew(&components, self.secret.as_ref()));
+        tokio::join!(count, relay);
     }
 }
 

@@ -1,0 +1,122 @@
+//! Reads a running server's secret again from where its settings name it.
+//!
+//! Servers never send the file to each other: a thief who poses as a server would get the new one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_base::log::info;
+use quorate_base::tls::ClusterSecret;
+use quorate_base::types::WarningCode;
+use quorate_config::Config;
+use quorate_server::serve::local::Local;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::components::Components;
+use crate::error::End;
+use crate::settings::secret_history;
+
+/// The pauses between two runs of `secret_command`, each of which may call a cloud.
+const USUAL_PAUSE: Duration = Duration::from_mins(15);
+/// A failed handshake may come from a new server that already has the next file.
+const PAUSE_AFTER_TLS_FAILURE: Duration = Duration::from_mins(1);
+/// Another server has the next file, or the operator has asked about it.
+const PAUSE_AFTER_QUESTION: Duration = Duration::from_secs(10);
+
+pub(super) struct Source {
+    settings: watch::Receiver<Arc<Config>>,
+    ran_at: Instant,
+    is_asked: bool,
+    /// The file's bytes when it was last accepted. Checking them takes a millisecond.
+    accepted: Option<Vec<u8>>,
+}
+
+impl Source {
+    pub(super) fn new(components: &Components) -> Self {
+        Self {
+            settings: components.settings.watch(),
+            ran_at: Instant::now(),
+            is_asked: false,
+            accepted: None,
+        }
+    }
+
+    /// Switches to the source's content if that has changed. An unusable one only raises a warning.
+    pub(super) async fn reread(&mut self, components: &Components, local: &Local) {
+        self.is_asked |= local.issuer().was_asked_for_stage();
+        let is_reloaded = self.settings.has_changed().unwrap_or_default();
+        let config = Arc::clone(&self.settings.borrow_and_update());
+        let taken = if let Some(path) = config.secret.file.clone() {
+            let bytes = components
+                .dir
+                .work(move |_| secret_history::read_file(&path))
+                .await;
+            if !is_reloaded
+                && self.accepted.is_some()
+                && bytes.as_ref().ok() == self.accepted.as_ref()
+            {
+                return;
+            }
+            let file = bytes.clone().and_then(|bytes| ClusterSecret::parse(&bytes));
+            let taken = take(components, file).await;
+            self.accepted = bytes.ok().filter(|_| taken.is_ok());
+            taken
+        } else if let Some(content) = config.secret.content.clone().filter(|_| is_reloaded) {
+            take(components, Ok(content)).await
+        } else if !config.secret.command.0.is_empty() && (is_reloaded || self.is_due(components)) {
+            let output = super::run_command(&config).await;
+            (self.ran_at, self.is_asked) = (Instant::now(), false);
+            take(
+                components,
+                output.map_err(|why| format!("cannot be fetched: {why}")),
+            )
+            .await
+        } else {
+            return;
+        };
+        let warning = taken
+            .err()
+            .map(|why| secret_history::unusable(&config, &why));
+        components.warn(WarningCode::SecretFileUnusable, warning);
+    }
+
+    fn is_due(&self, components: &Components) -> bool {
+        let has_failed = components
+            .why
+            .warnings
+            .now()
+            .contains_key(&WarningCode::SecretFileUnusable);
+        let pause = if self.is_asked {
+            PAUSE_AFTER_QUESTION
+        } else if has_failed || !components.tls.troubles(PAUSE_AFTER_TLS_FAILURE).is_empty() {
+            PAUSE_AFTER_TLS_FAILURE
+        } else {
+            USUAL_PAUSE
+        };
+        self.ran_at.elapsed() >= pause
+    }
+}
+
+/// The error continues a sentence that names the file.
+async fn take(components: &Components, file: Result<ClusterSecret, String>) -> Result<(), String> {
+    let file = file?;
+    if components
+        .tls
+        .secret()
+        .is_some_and(|used| used.reveal() == file.reveal())
+    {
+        return Ok(());
+    }
+    info!(target: "agent", ca = file.ca_digest(), "found a new secret file");
+    if components.membership.cluster().is_none() {
+        // A new server takes its gossip key from the file, which only a start does.
+        let _already_ending = components.end.try_send(End::Restart);
+        return Ok(());
+    }
+    let resumed = components
+        .dir
+        .work(move |dir| secret_history::resume(dir, &file))
+        .await;
+    super::switch_to(components, resumed?).await
+}

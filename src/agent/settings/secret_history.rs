@@ -1,0 +1,165 @@
+//! Remembers how far this server has come with its secret file, and refuses a file that does not
+//! continue from there.
+//!
+//! Only a rotation retires the former management token and CA. A file that merely takes the place of
+//! the old one would look like a change of credentials, and leave them all valid.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use quorate_base::acl::Secret;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::open_regular;
+use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Step};
+use quorate_base::types::{Warning, chain};
+use quorate_config::Config;
+use serde::{Deserialize, Serialize};
+
+use crate::membership::cluster_id::{Membership, is_member};
+
+const RECORD: &str = "secret-history";
+
+/// The digests of a secret file's management tokens.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct History {
+    /// The first is the one that this server uses.
+    all: Vec<Secret>,
+    retired: Vec<Secret>,
+}
+
+fn digest(token: &Secret) -> Secret {
+    Secret::digest_of(token.expose())
+}
+
+impl History {
+    fn of(file: &ClusterSecret) -> Self {
+        Self {
+            all: file.backup_secrets().map(digest).collect(),
+            retired: file.retired_tokens().map(digest).collect(),
+        }
+    }
+
+    /// The step at which a server with this history goes on with `file`.
+    fn step_with(&self, file: &ClusterSecret) -> Result<Step, &'static str> {
+        let (known, active) = (Self::of(file).all, digest(&file.active.management_token));
+        let is_known = |token: &Secret| known.contains(token);
+        let previous = digest(&file.at(Step::Received).in_use().management_token);
+        if !self.all.iter().any(is_known) {
+            Err("is not the one that this server's cluster uses")
+        } else if !self.all.first().is_some_and(is_known) || self.retired.contains(&active) {
+            Err("is from before a rotation, and would bring retired credentials back")
+        } else if self.retired.contains(&previous) {
+            Ok(Step::Done)
+        } else if self.all.first() == Some(&active) {
+            Ok(Step::Switched)
+        } else {
+            Ok(Step::Received)
+        }
+    }
+}
+
+/// Returns `file` at the step that this server has reached with it. Does blocking I/O. The error
+/// continues a sentence that names the file.
+pub(crate) fn resume(dir: &DataDir, file: &ClusterSecret) -> Result<ClusterSecret, String> {
+    // A new server never trusts the previous CA, which may be stolen.
+    if matches!(Membership::remembered(dir), Ok(None)) {
+        return Ok(file.at(Step::Done));
+    }
+    match dir.load::<History>(RECORD) {
+        Ok(Some(history)) => Ok(file.at(history.step_with(file)?)),
+        Ok(None) => Ok(file.clone()),
+        Err(error) => Err(format!(
+            "cannot be compared with the last one: {}",
+            chain(&error)
+        )),
+    }
+}
+
+/// Call this before the server uses `file`, so that no restart takes it a step back.
+pub(crate) fn record(dir: &DataDir, file: &ClusterSecret) -> Result<(), String> {
+    let now = History::of(file);
+    if dir
+        .load::<History>(RECORD)
+        .is_ok_and(|before| before.as_ref() == Some(&now))
+    {
+        return Ok(());
+    }
+    dir.store(RECORD, &now)
+        .map_err(|error| format!("cannot be recorded: {}", chain(&error)))
+}
+
+/// Says why the server on this data directory would refuse `file`, in words that follow its name.
+pub fn refusal_of_secret(data_dir: &Path, file: &ClusterSecret) -> Option<&'static str> {
+    let history: History = DataDir::peek(data_dir, RECORD).filter(|_| is_member(data_dir))?;
+    history.step_with(file).err()
+}
+
+/// The error with which a server refuses to start.
+pub(crate) fn refusal_at_start(dir: &DataDir, why: &str) -> String {
+    let record = dir
+        .path()
+        .map_or_default(|path| path.join(format!("{RECORD}.record")));
+    format!(
+        "the secret file {why}. Put the cluster's current file back; `quorate secure-join rotate` \
+         changes its credentials. Only if that file is lost, delete {} to accept this one",
+        record.display()
+    )
+}
+
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    let read =
+        open_regular(path).and_then(|file| file.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes));
+    read.map_err(|error| format!("cannot be read: {error}"))?;
+    Ok(bytes)
+}
+
+/// The warning of a running server, which does not need the file.
+pub(crate) fn unusable(config: &Config, why: &str) -> Warning {
+    let path = config
+        .secret
+        .file
+        .as_ref()
+        .map_or_default(|path| format!("{} ", path.display()));
+    Warning::new(
+        format!("a restart would fail: the secret file {path}{why}"),
+        "Put a copy of the cluster's current file there. To keep the file off the disk, use \
+         `secure_join.secret_command`.",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_base::types::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn member_resumes_its_step_and_goes_back_to_the_old_file_only_before_it_has_switched() {
+        let (dir, old) = (DataDir::memory(), ClusterSecret::new().unwrap());
+        let (mut new, unrelated) = (old.clone(), ClusterSecret::new().unwrap());
+        new.rotate(false).unwrap();
+        let step = |file| resume(&dir, file).map(|file| file.step());
+        record(&dir, &old).unwrap();
+        // Without a cluster, there is nothing to retire.
+        assert_eq!(
+            [step(&unrelated), step(&new)],
+            [Ok(Step::Done), Ok(Step::Done)]
+        );
+
+        dir.store("cluster", &ClusterId::new(1)).unwrap();
+        assert_eq!(step(&new), Ok(Step::Received));
+        for reached in [Step::Received, Step::Switched, Step::Done] {
+            record(&dir, &new.at(reached)).unwrap();
+            assert_eq!(step(&new), Ok(reached));
+            let is_outdated = step(&old).is_err_and(|why| why.contains("before a rotation"));
+            assert_eq!(is_outdated, reached > Step::Received);
+            assert!(step(&unrelated).unwrap_err().contains("is not the one"));
+        }
+    }
+
+    #[test]
+    fn bytes_of_the_record_are_pinned() {
+        quorate_formats::pin::<History>("record-secret-history");
+    }
+}
