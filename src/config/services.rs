@@ -23,7 +23,7 @@ impl Definitions {
             for (name, field) in value.as_object().into_iter().flatten() {
                 match field.get(0) {
                     Some(Value::String(program)) if name.eq_ignore_ascii_case("args") => {
-                        programs.push(program)
+                        programs.push(program);
                     }
                     _ => collect(field, programs),
                 }

@@ -73,11 +73,12 @@ def first_year(program: Path) -> None:
         for host in hosts:
             host.run("useradd alice; echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice")
         as_alice = 'cd /; exec runuser -u alice -- sh -c "$0"'
-        ssh = "".join(f'{host.address}) {shlex.join(host.command(as_alice))} "$*";;' for host in hosts)
         laptop = fleet.network.folder / "laptop"
         laptop.mkdir()
 
         def on_laptop(script: str) -> str:
+            running = (host for host in hosts if host.process)
+            ssh = "".join(f'{host.address}) {shlex.join(host.command(as_alice))} "$*";;' for host in running)
             programs = f'quorate() {{ {program} "$@"; }}\nssh() {{ host=$1; shift; case $host in {ssh} esac; }}\n'
             return outside("bash", "-ec", f"cd {laptop}\n{programs}{script}")
 

@@ -260,9 +260,9 @@ pub(super) fn lacking_ca(components: &Components) -> Option<Warning> {
                 "enrolled nodes lack a CA that this server trusts: {}",
                 short_list(names)
             ),
-            "Wait with any further step of a change of the CA. These nodes get it once the \
-             leader has it; if they do not, `quorate info -why` on them says why. `quorate \
-             secure-join status` also shows the nodes that do not run.",
+            "The rotation waits for these nodes. They get the CA once the leader has it; if they \
+             do not, `quorate info -why` on them says why. `quorate secure-join status` also \
+             shows the nodes that do not run.",
         )
     })
 }
