@@ -131,8 +131,8 @@ spec:
       automountServiceAccountToken: true
       # Otherwise the Services would appear as variables that begin with QUORATE_.
       enableServiceLinks: false
-      # The hook's 5 s, and the 30 s that an agent may need to stop.
-      terminationGracePeriodSeconds: 35
+      # The hook's 5 s, and the 45 s that an agent may need to stop.
+      terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
         runAsUser: 100

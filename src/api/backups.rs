@@ -32,7 +32,7 @@ pub struct BackupView {
     pub machine: Option<Machine>,
     /// Its first place for backups.
     pub backup_url: Option<String>,
-    /// Its `backup.restore_at_bootstrap`.
+    /// Whether it would take part in a restore.
     pub restores: bool,
     pub finding: BackupAvailability,
     /// The name of the last backup that it has verified there as the leader.

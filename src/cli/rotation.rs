@@ -52,7 +52,7 @@ pub(super) async fn show(client: &Client, world: &mut World) -> Result<(), Box<d
     let newest = answers
         .map(|server| &server.stage)
         .min_by_key(|stage| stage.step.next().is_none());
-    let mut goal = newest.ok_or("no server answers")?.clone();
+    let mut goal = newest.cloned().unwrap_or_default();
     if goal.step.next().is_some() {
         goal.step = Step::Done;
     }
@@ -65,6 +65,11 @@ pub(super) async fn show(client: &Client, world: &mut World) -> Result<(), Box<d
                     .map(|chore| format!("{} {}", status.datacenter, describe(chore))),
             );
         }
+    }
+    if goal.step == Step::Added {
+        problems.push(
+            "version 0.8 has begun a rotation; run `quorate secure-join rotate FILE`".to_owned(),
+        );
     }
     if !problems.is_empty() {
         return Err(problems.join("; ").into());

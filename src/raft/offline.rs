@@ -166,6 +166,11 @@ pub fn write_snapshot(
     })?;
     // If an operator removed one of these servers earlier, allow it to be a member again.
     replay.state.readmit(peers.iter().map(|peer| peer.id));
+    // Several survivors write their snapshots at different entries, and would disagree about indexes.
+    let is_repeated = data.start.applied == end && *data.start.membership.log_id() == end;
+    if upto == Upto::Last && !is_repeated {
+        replay.state.skip_lost_indexes();
+    }
     let meta = SnapshotMeta {
         last_log_id: end,
         last_membership: StoredMembership::new(end, membership),

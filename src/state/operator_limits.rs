@@ -1,5 +1,5 @@
 //! The limits that an operator sets while the cluster runs: the quota, and the rates of single
-//! callers. They belong to the servers of one cluster, so no backup has them.
+//! callers. They fit the servers of one cluster, so only its successor takes them from a backup.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Applied;
+use super::{Applied, Command, State};
 
 /// How many tokens and nodes may have rates of their own.
 const SUBJECTS_MAX: usize = 1_024;
@@ -58,6 +58,17 @@ pub struct Limits {
     pub quota: Option<usize>,
     pub rates: Arc<RatesByName>,
     pub small_server: Option<Arc<SmallServer>>,
+}
+
+impl State {
+    /// The commands that give another cluster this state's quota and rates.
+    pub fn commands_for_limits(&self) -> impl Iterator<Item = Command> {
+        let quota = self.limits.quota.map(|bytes| Change::Quota(Some(bytes)));
+        let rates = (self.limits.rates.iter())
+            .map(|((subject, name), rates)| Change::Rates(*subject, name.clone(), *rates));
+        let changes = quota.into_iter().chain(rates);
+        changes.map(|change| Command::SetLimits(LimitsCommand(Box::new(change))))
+    }
 }
 
 impl Limits {

@@ -12,6 +12,7 @@ use std::io::{self, BufRead, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_base::types::INDEX_GAP;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{DecodeError, Layout, Section, read_value};
@@ -100,7 +101,7 @@ fn read_header(from: &mut impl BufRead) -> Result<Layout, DecodeError> {
 }
 
 impl State {
-    /// Writes the state as a backup, in many small pieces. Omits the removed servers, the limits and
+    /// Writes the state as a backup, in many small pieces. Omits the removed servers, their memory and
     /// the cluster version, because those are specific to this cluster. Also omits the contacts of
     /// enrolled nodes and the links between node CAs, which the leader records again.
     pub fn export(&self, to: &mut impl Write) -> io::Result<()> {
@@ -129,7 +130,7 @@ impl State {
     fn begin_export(&self, to: &mut impl Write) -> io::Result<Self> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
-        state.limits = super::operator_limits::Limits::default();
+        state.limits.small_server = None;
         state.version = None;
         state.contacts = super::enrolment::Contacts::default();
         state.namesakes = super::enrolment::Namesakes::default();
@@ -156,6 +157,13 @@ impl State {
             self.kv.touch(index, &key);
         }
         self.tables.restores.index = index;
+    }
+
+    /// Goes on above all indexes that lost servers may have issued, for a state that is recovered in place.
+    pub fn skip_lost_indexes(&mut self) {
+        self.advance_to(self.last_index().saturating_add(INDEX_GAP));
+        let offset = &mut self.tables.restores.offset;
+        *offset = offset.saturating_add(INDEX_GAP);
     }
 
     /// Reads what [`Self::export`] wrote, and nothing after it.
@@ -313,7 +321,10 @@ impl State {
             (RestoreStep::Commit | RestoreStep::Finish { .. }, Some(upload)) => {
                 let chunks = Chunks(Arc::unwrap_or_clone(upload).chunks.into());
                 match Self::import(&mut io::BufReader::new(chunks)) {
-                    Ok(imported) => *self = imported.prepare_to_replace(self, index, step),
+                    Ok(imported) => {
+                        self.delay_locks_lost_in(&imported, changes);
+                        *self = imported.prepare_to_replace(self, index, step);
+                    }
                     Err(error) => return Applied::Refused(error.to_string()),
                 }
                 changes.is_restored = true;
@@ -483,6 +494,21 @@ mod tests {
         step(&mut state, 20, 1, RestoreStep::Commit);
         set(&mut state, 21, "b", "2");
         assert_eq!((get(&state, "a").0, get(&state, "b").0), (5_011, 5_012));
+    }
+
+    #[test]
+    fn restore_delays_only_the_locks_that_it_takes_from_their_holders() {
+        use crate::testing::{after, lock, on_node, register, session};
+        let node = [register(1, "n", 1), on_node("n", None, Vec::new())];
+        let before = [session(1, "n", &[], false), lock("kept", 1, false)];
+        let mut state = after(&[node, before].concat());
+        let export = export(&state);
+        state.apply(20, &lock("lost", 1, false));
+        upload(&mut state, 30, &export);
+        let mut changes = Changes::default();
+        state.restore(30, 1, &RestoreStep::Commit, &mut changes);
+        let delay = std::time::Duration::from_secs(15);
+        assert_eq!(changes.lock_delays, [("lost".into(), delay)]);
     }
 
     #[test]

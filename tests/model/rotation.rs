@@ -97,7 +97,7 @@ fn has_refusal(world: &World) -> bool {
     positions.iter().max().unwrap() - positions.iter().min().unwrap() > 1
 }
 
-fn is_done(server: &Server) -> bool {
+fn is_done(server: Server) -> bool {
     server.step == Some(Step::Done)
 }
 
@@ -105,7 +105,11 @@ fn is_done(server: &Server) -> bool {
 fn servers_accept_each_other_throughout() {
     let worlds = reachable(World::default(), Stage::waits_for, false);
     assert_eq!(worlds.iter().find(|world| has_refusal(world)), None);
-    assert!(worlds.iter().any(|world| world.iter().all(is_done)));
+    assert!(
+        worlds
+            .iter()
+            .any(|world| world.iter().copied().all(is_done))
+    );
 }
 
 /// An undo that comes at the last moment can cost a server its token for a while, but never its vote.
@@ -113,13 +117,13 @@ fn servers_accept_each_other_throughout() {
 fn no_server_drops_the_old_ca_while_another_signs_with_it_and_every_rotation_can_end() {
     for world in reachable(World::default(), Stage::waits_for, true) {
         assert!(
-            !world.iter().any(is_done) || world.iter().all(|server| server.step.is_some()),
+            !world.iter().copied().any(is_done) || world.iter().all(|server| server.step.is_some()),
             "{world:?}"
         );
         if world.iter().all(|server| server.heard == [false; SERVERS]) {
             let later = reachable(world, Stage::waits_for, false);
             assert!(
-                later.iter().any(|world| world.iter().all(is_done)),
+                later.iter().any(|world| world.iter().copied().all(is_done)),
                 "{world:?}"
             );
         }

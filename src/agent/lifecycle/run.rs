@@ -493,6 +493,26 @@ mod tests {
     use futures_util::FutureExt;
     use quorate_config::testing::dev_config;
 
+    #[test]
+    fn service_managers_wait_for_the_leave_and_the_last_backup() {
+        let needed = LEAVE_TIMEOUT + crate::shutdown::last_backup::BACKUP_TIMEOUT;
+        let (unit, pod) = ("TimeoutStopSec=", "terminationGracePeriodSeconds: ");
+        for (file, key) in [
+            ("debian/quorate.service", unit),
+            ("quorate-server.service", unit),
+            ("container/kubernetes.yaml", pod),
+            ("helm/templates/_helpers.tpl", pod),
+        ] {
+            let path = format!("{}/../../config/{file}", env!("CARGO_MANIFEST_DIR"));
+            let text = std::fs::read_to_string(path).unwrap();
+            let seconds = text.lines().find_map(|line| line.trim().strip_prefix(key));
+            assert!(
+                seconds.unwrap().parse::<u64>().unwrap() > needed.as_secs(),
+                "{file}"
+            );
+        }
+    }
+
     use super::*;
 
     /// Longer than anything here takes on a busy machine.

@@ -98,7 +98,7 @@ impl Server {
             config,
         );
         let (gate, seen_gate) = watch::channel(Gate::Open);
-        if config.backup.restores {
+        if config.backup.has_store() {
             gate.send_replace(Gate::Closed);
         }
         let admission = Arc::new(ServerAdmission::new(admission::Inputs {

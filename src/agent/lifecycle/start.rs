@@ -328,10 +328,12 @@ async fn backup_status(
 ) -> Result<Arc<BackupStatus>, AgentError> {
     let backups = local.map(|local| Arc::clone(&local.backups));
     let backups = backups.unwrap_or_else(|| Arc::new(BackupStatus::new(&config.backup)));
-    if config.backup.restores {
+    let is_blank = base.membership.cluster().is_none();
+    if config.backup.has_store() {
         // A blank server may be about to join a successor that has not restored its backup yet.
-        let is_blank = base.membership.cluster().is_none();
         backups.set_successor(is_blank || base.membership.predecessors().held().is_some());
+    }
+    if config.backup.obeys_store() {
         let has_served = !is_blank && base.dir.work(last_machine).await?.is_some();
         backups.set_moved(has_served && config.cloud.enabled);
         backups.set_fenced(

@@ -45,7 +45,7 @@ async fn try_place(
             Err(error) => return vec![failed(Check::Store, &error)],
         };
     let url = &bucket.location;
-    let restores = subject.config.backup.restores;
+    let restores = subject.config.backup.restores_unattended();
     let store = match bucket.try_requests().await {
         Err(error) => return vec![failed(Check::Store, &error)],
         Ok(Trial::KeepsObjects(error)) => Check::Store
@@ -62,17 +62,9 @@ async fn try_place(
         return vec![store, Check::Backup.unknown("there is no key to try")];
     };
     let backup = match open_newest(&bucket, keys).await {
-        Ok(detail) if restores => Check::Backup.passed(detail),
-        Ok(detail) => {
-            Check::Backup.passed(format!("{detail}; backup.restore_at_bootstrap is not set"))
-        }
+        Ok(detail) => Check::Backup.passed(detail),
         Err(error @ BucketError::OtherKey(_)) => {
-            let outcome = if restores {
-                Outcome::Failed
-            } else {
-                Outcome::Warning
-            };
-            Check::Backup.found(outcome, error.to_string()).advising(
+            Check::Backup.found(Outcome::Failed, error.to_string()).advising(
                 "If these are another cluster's backups, give this cluster its own backup.url. If it \
                  should continue from them, give it the secret file or backup.key that they were taken with.",
             )

@@ -150,8 +150,8 @@ impl<'a> Advice<'a> {
                 `bootstrap_expect`. They then continue with the newest data by themselves."
                 .to_owned(),
             Cause::OtherSettings(others) => format!(
-                "Give {} this backup.url and backup.restore_at_bootstrap. To start without data, turn \
-                 that setting off on all new servers.",
+                "Give {} the same `backup` block and version. To start without data, give all new \
+                 servers another backup.url.",
                 short_list(others)
             ),
             Cause::Doubt(_)
@@ -326,7 +326,7 @@ pub(super) fn released(old: ClusterId) -> Warning {
     Warning::new(
         format!("cluster {old} has a backup, but was replaced on a server that did not know of it"),
         "To restore the backup, stop all new servers, empty their data directories, and start them \
-         again. To start without data, turn off backup.restore_at_bootstrap on all new servers.",
+         again. To start without data, give all new servers another backup.url.",
     )
 }
 
@@ -364,7 +364,7 @@ pub(super) fn unreadable(error: BucketError) -> Warning {
          you are sure that no other cluster of this datacenter runs or can come back."
     } else {
         "Repair the store, backup.url or this server's rights there; it keeps trying. To start \
-         without data, turn off backup.restore_at_bootstrap on all new servers."
+         without data, remove backup.url from all new servers."
     };
     let line = format!("it is unknown whether there is a backup to restore: {error}");
     Warning::new(line, error.remedy().unwrap_or(advice))

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use quorate_api::backups::BackupAvailability;
-use quorate_autojoin::backup::Restored;
+use quorate_autojoin::backup::{Manifest, Restored};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::{chunked, lock, propagate_panic};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
 use quorate_raft::{Raft, Status};
-use quorate_server::bucket::{BucketError, Header};
+use quorate_server::bucket::{Bucket, BucketError, Header};
 use quorate_server::serve::backups::Stores;
 use quorate_state::{Applied, Command, RestoreStep, SessionsOf, State};
 use rand::seq::IteratorRandom as _;
@@ -79,8 +79,7 @@ pub(crate) async fn run(
     let cluster = tokio::select! {
         biased;
         Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
-        () = Box::pin(blank), if stores.config.restores => None,
-        else => None,
+        () = Box::pin(blank) => None,
     };
     let Some(cluster) = cluster else { return };
     let restore = async {
@@ -238,7 +237,9 @@ impl Successor<'_> {
             return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
         }
         let name = manifest.backup.ok_or_else(missing)?.name;
-        let (index, is_complete) = (manifest.index, manifest.complete_backup == Some(name));
+        let is_complete =
+            manifest.complete_backup == Some(name) && !self.replaces_stranger(&manifest);
+        let (index, old) = (manifest.index, name.cluster);
         let (name, mut told) = (name.to_string(), Instant::now());
         let url = bucket.location.below(&name).to_string();
         info!(target: "agent.backup", url, "restoring the backup");
@@ -268,11 +269,10 @@ impl Successor<'_> {
             at_ms: self.components.clock.now_ms(),
             sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
         };
-        if !is_complete {
-            bucket.set_restored(self.cluster, &restored).await?;
-        }
+        self.record_loss(&bucket, old, (!is_complete).then_some(&restored))
+            .await?;
         Box::pin(self.restore_gossip_key(&header)).await;
-        let replicated = self.replicate(state).await;
+        let replicated = self.replicate(state, is_complete).await;
         let is_leading = self.raft.status().is_leader() && self.raft.contact().leader.is_some();
         if replicated.is_err() && !is_leading {
             warn!(target: "agent.backup", "lost leadership during the restore; the next leader repeats it");
@@ -288,6 +288,31 @@ impl Successor<'_> {
         Ok(())
     }
 
+    /// Whether an operator has let in the clients of a cluster that the store does not know, and which
+    /// may have had later writes.
+    fn replaces_stranger(&self, manifest: &Manifest) -> bool {
+        let predecessors = self.components.membership.predecessors();
+        let mut clusters = predecessors.clusters().into_iter();
+        clusters.any(|old| predecessors.clients_follow(old) == Some(true) && !manifest.knows(old))
+    }
+
+    /// Without a new loss, this cluster takes over the record of `old`, because those writes stay lost.
+    async fn record_loss(
+        &self,
+        bucket: &Bucket,
+        old: ClusterId,
+        new: Option<&Restored>,
+    ) -> Result<(), BucketError> {
+        if let Some(new) = new {
+            return bucket.set_restored(self.cluster, new).await;
+        }
+        match bucket.restored(old).await {
+            Ok(Some(earlier)) => bucket.set_restored(self.cluster, &earlier).await,
+            Ok(None) | Err(BucketError::Damaged(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Only with a secret file. With `encrypt`, the operator's setting decides.
     async fn restore_gossip_key(&self, header: &Header) {
         if let Some(key) = self.stores.keys().gossip_key(header)
@@ -298,7 +323,7 @@ impl Successor<'_> {
         }
     }
 
-    async fn replicate(&self, state: State) -> Result<(), String> {
+    async fn replicate(&self, state: State, is_complete: bool) -> Result<(), String> {
         let id = rand::random();
         let write = async |step| match self.raft.write(Command::Restore { id, step }).await {
             Ok(Applied::Refused(why)) => Err(why),
@@ -311,6 +336,19 @@ impl Successor<'_> {
         else {
             return write(RestoreStep::Abort).await;
         };
+        // A restore keeps the cluster's own limits and join tokens, so this cluster gets them first.
+        // After a loss of writes, a token may have been spent or deleted.
+        let tokens = state.commands_for_join_tokens().filter(|_| is_complete);
+        for command in state
+            .commands_for_limits()
+            .chain(tokens)
+            .collect::<Vec<_>>()
+        {
+            self.raft
+                .write(command)
+                .await
+                .map_err(|it| it.to_string())?;
+        }
         let mut chunks = chunked(CHUNK_BYTES, move |mut to| state.export(&mut to));
         while let Some(chunk) = chunks.next().await {
             write(RestoreStep::Append(chunk.map_err(|it| it.to_string())?)).await?;

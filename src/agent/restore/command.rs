@@ -26,7 +26,7 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 const LISTENING_TIME: Duration = POLL_INTERVAL.saturating_add(Duration::from_secs(2));
 const LISTENING_PAUSE: Duration = Duration::from_secs(1);
 const HOLD_REFUSED: &str = "these servers restore the backup by themselves, and then let the \
-    clients in; leave out -hold-clients, or turn off backup.restore_at_bootstrap and restore by hand";
+    clients in; leave out -hold-clients, or give them another backup.url and restore by hand";
 
 /// `None` if the command still has its usual meaning.
 type Outcome = Result<Option<Replaced>, NodeError>;
@@ -69,8 +69,8 @@ impl Components {
         found_by_others(self).await.map_or(Ok(()), |found| {
             refuse(Warning::new(
                 format!("{found}, but this server would not restore it"),
-                "Give it the same `backup` block. To start without data, turn off \
-                 backup.restore_at_bootstrap on all new servers.",
+                "Give it the same `backup` block. To start without data, give all new servers \
+                 another backup.url.",
             ))
         })
     }
@@ -92,7 +92,7 @@ impl Command<'_> {
             ..
         } = self.components;
         let is_empty = backups.awaits_restore(self.raft) && !backups.may_be_replaced();
-        backups.restores && (membership.cluster().is_none() || is_empty)
+        membership.cluster().is_none() || is_empty
     }
 
     /// On a server that has no data yet.
@@ -114,6 +114,14 @@ impl Command<'_> {
             return Ok(None);
         };
         self.check_restore(&manifest)?;
+        let heard = components.follower().await.heard;
+        let stray = heard.into_iter().find(|cluster| !manifest.knows(*cluster));
+        if let Some(stray) = stray.filter(|_| own.is_none()) {
+            return invalid(format!(
+                "the restore cannot begin while this server knows of cluster {stray}, of which the \
+                 store has no record; `quorate info -why` says what to do"
+            ));
+        }
         let name = wanted.unwrap_or(newest);
         if let Ok(Err(error)) =
             timeout(VERIFY_TIMEOUT, bucket.verify(name, &self.stores.keys())).await

@@ -79,7 +79,7 @@ pub(super) async fn await_machine(components: &Components, cluster: ClusterId) {
 
 /// Ends the hold of a disk that has not moved, or whose cluster serves, and then records its machine.
 pub(super) async fn run(components: &Components, raft: &Raft, cluster: ClusterId) {
-    if !components.config.cloud.enabled || !components.backups.restores {
+    if !components.config.cloud.enabled || !components.backups.obeys_store {
         return;
     }
     let last = components.dir.work(last_machine).await.ok().flatten();

@@ -104,7 +104,8 @@ impl<'a> Watcher<'a> {
 
     async fn round(&mut self, is_leader: bool) -> Outcome {
         let Components { backups, why, .. } = self.components;
-        let done = if is_leader || backups.restores {
+        // Any server needs one round, in which it removes the note of its last stop.
+        let done = if is_leader || backups.obeys_store || self.last_read.is_none() {
             self.try_round().await
         } else {
             Ok(Outcome::Wait)
@@ -232,7 +233,7 @@ impl<'a> Watcher<'a> {
             self.show_wait(None);
         }
         if is_leader {
-            let is_exclusive = !backups.restores || self.observer.is_exclusive(bucket).await?;
+            let is_exclusive = !backups.obeys_store || self.observer.is_exclusive(bucket).await?;
             self.show_as_leader(Some((&advice, cause)), is_exclusive);
         }
         Ok(())
@@ -262,7 +263,7 @@ impl<'a> Watcher<'a> {
             found.and_then(|(advice, _)| advice.fork()),
         );
         let is_taking_over = matches!(found, Some((_, Some(Cause::Confirming { .. }))));
-        let found = found.filter(|_| backups.restores && replaced.is_none() && !is_taking_over);
+        let found = found.filter(|_| backups.obeys_store && replaced.is_none() && !is_taking_over);
         let obstacle = found.and_then(|(advice, _)| {
             let in_store = advice.obstacle_to_restore(is_exclusive);
             in_store.or_else(|| lock(&backups.forecast).clone())

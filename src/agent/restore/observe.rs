@@ -27,6 +27,8 @@ pub(super) const OBJECTION_TIME: Duration = Duration::from_secs(20);
 pub(super) const READ_INTERVAL: Duration = Duration::from_mins(1);
 /// A round needs at most four writes, unless other servers get ahead of it.
 const WRITES_MAX: usize = 8;
+const ONLY_AN_OPERATOR: &str =
+    "only an operator may confirm that, because backup.restore_at_bootstrap is false";
 
 /// One server's view of its store, with what it has to remember from one round to the next.
 pub(super) struct Observer<'a> {
@@ -114,7 +116,18 @@ impl<'a> Observer<'a> {
                         Some((_, report)) => report,
                         None => Box::pin(self.witness.report(manifest, &servers)).await,
                     };
-                    observed.cloud = Some(report.clone());
+                    let is_manual =
+                        observed.member.is_none() && !self.stores.config.restores_unattended();
+                    observed.cloud = Some(match report {
+                        CloudReport::Gone
+                        | CloudReport::Unconfirmed { .. }
+                        | CloudReport::OtherMachines(_)
+                            if is_manual =>
+                        {
+                            CloudReport::Unknown(ONLY_AN_OPERATOR.to_owned())
+                        }
+                        _ => report.clone(),
+                    });
                     *asked = Some((servers, report));
                 }
                 (stage, _) => return Ok(stage),

@@ -1,12 +1,11 @@
 //! Finds out from raft whether a member leads, follows, or has outlived its quorum.
 
 use quorate_autojoin::backup::observed::{Leader, Member, Peer, Role};
-use quorate_autojoin::backup::{Machine, Manifest, Server};
-use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
+use quorate_autojoin::backup::{Manifest, Server};
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, chain};
+use quorate_base::types::{ClusterId, INDEX_GAP, chain};
 use quorate_raft::{Freshness, PeerStatus, Raft, offline};
-use quorate_server::serve::backups::upload::position;
+use quorate_server::serve::backups::upload::{describe, position};
 use quorate_state::State;
 use tokio::time::Instant;
 
@@ -68,11 +67,18 @@ impl<'a> Roles<'a> {
         } else {
             Role::Follower
         };
-        let position = if manifest.is_some_and(|manifest| manifest.awaits_survivor(cluster, own)) {
-            position(&last_state(components, raft).await, raft)
-        } else {
-            position(&raft.shared_state(), raft)
-        };
+        let mut position =
+            if manifest.is_some_and(|manifest| manifest.awaits_survivor(cluster, own)) {
+                position(&last_state(components, raft).await, raft)
+            } else {
+                position(&raft.shared_state(), raft)
+            };
+        // The indexes that a recovery has skipped must not hide the writes that its disk lacked.
+        if manifest.is_some_and(|manifest| manifest.cluster != cluster)
+            && let Some(recovered) = raft.shared_state().restore_index().checked_sub(INDEX_GAP)
+        {
+            position.index = recovered;
+        }
         let mut servers = raft.status().peers;
         servers.retain(|server| server.is_voter || role != Role::Survivor);
         Member {
@@ -85,7 +91,7 @@ impl<'a> Roles<'a> {
             position,
             has_moved: components.backups.has_moved(),
             is_fenced: components.backups.is_fenced(),
-            restores: components.backups.restores,
+            restores: components.backups.obeys_store,
         }
     }
 
@@ -100,7 +106,7 @@ impl<'a> Roles<'a> {
         let answers = |voter: &&PeerStatus| {
             voter.id == status.id || peers.iter().any(|peer| peer.server.raft_id == voter.id)
         };
-        self.components.backups.restores
+        self.components.backups.obeys_store
             && self.components.config.cloud.enabled
             && since.elapsed() >= ELECTION
             && status.voters().filter(answers).count() * 2 <= status.voters().count()
@@ -144,22 +150,5 @@ pub(super) async fn last_state(components: &Components, raft: &Raft) -> State {
             warn!(target: "agent.backup", error = %chain(&error), "cannot replay the log; using the committed state");
             raft.state()
         }
-    }
-}
-
-/// A server with the machine from its entry in the catalog, in case the manifest lacks it.
-fn describe(raft: &Raft, server: &PeerStatus) -> Server {
-    let state = raft.shared_state();
-    let meta = |name| {
-        state
-            .node_meta(server.peer.node_id, name)
-            .map(str::to_owned)
-    };
-    let scope = meta(META_SCOPE).unwrap_or_default();
-    let machine = meta(META_CLOUD).zip(meta(META_INSTANCE));
-    Server {
-        raft_id: server.id,
-        name: server.peer.name.clone(),
-        machine: machine.map(|(cloud, id)| Machine { cloud, scope, id }),
     }
 }

@@ -107,6 +107,7 @@ impl<'a> UninitialisedServer<'a> {
             .is_exclusive(&bucket)
             .await
             .map_err(unreadable)?;
+        lock(&components.backups.manifest).clone_from(&observed.manifest);
         let advice = Advice::new(&observed, &bucket.location);
         let with_backup = |warning| Wait {
             warning,

@@ -15,7 +15,7 @@ use quorate_raft::{Raft, Status, offline};
 use quorate_server::bucket::BucketError;
 use quorate_server::protocol::call;
 use quorate_server::serve::backups::Stores;
-use quorate_server::serve::backups::upload::{Upload, position};
+use quorate_server::serve::backups::upload::{Upload, describe, position};
 use quorate_state::State;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -24,8 +24,8 @@ use crate::components::Components;
 /// The time for a step whose failure costs only a needless backup or a needless warning.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The time for the last backup. Kubernetes grants 30 s for the whole stop.
-const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time for the last backup.
+pub(crate) const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A server whose raft has shut down, so that its log is final.
 struct Stopped<'a> {
@@ -182,7 +182,7 @@ impl Stopped<'_> {
 
     /// Only a restore at bootstrap reads the note. A disk that may be a copy must not speak for its original.
     async fn note_stop(&self, backup: Option<Position>) -> Result<(), BucketError> {
-        let is_needed = self.stores.config.restores && !self.components.backups.may_be_replaced();
+        let is_needed = !self.components.backups.may_be_replaced();
         let Some((index, term)) = self.last_entry.filter(|_| is_needed) else {
             return Ok(());
         };
@@ -193,7 +193,10 @@ impl Stopped<'_> {
             voters: self.raft.status().voters().map(|voter| voter.id).collect(),
             backup,
         };
-        let note = |manifest: &mut Manifest| manifest.note_stop(self.cluster, &stop);
+        // The store may have been down when the leader wanted to list the latest servers.
+        let peers = self.raft.status().peers;
+        let servers: Vec<_> = peers.iter().map(|peer| describe(self.raft, peer)).collect();
+        let note = |manifest: &mut Manifest| manifest.note_stop(self.cluster, &stop, &servers);
         self.stores
             .first()
             .await?

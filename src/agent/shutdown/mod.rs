@@ -2,7 +2,7 @@
 
 pub(crate) mod default_deny;
 mod handover;
-mod last_backup;
+pub(crate) mod last_backup;
 mod leave;
 pub(crate) mod removal;
 mod stop;

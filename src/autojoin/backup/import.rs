@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_base::types::ClusterId;
+use quorate_base::types::{ClusterId, INDEX_GAP};
 
-use super::manifest::{INDEX_GAP, Manifest, PREDECESSORS_MAX, Predecessor};
+use super::manifest::{Manifest, PREDECESSORS_MAX, Predecessor};
 use super::records::{Backup, Name, Position, SuccessorRecord};
 
 /// What a list of the store shows of one cluster.

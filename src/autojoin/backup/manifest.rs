@@ -5,16 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use quorate_base::types::ClusterId;
+use quorate_base::types::{ClusterId, INDEX_GAP};
 use serde::{Deserialize, Serialize};
 
 use super::records::{Backup, Name, Position, Server, SuccessorRecord, as_text, as_texts};
 use super::stop::{self, Stop};
-
-/// How far a successor's indexes start above all that the bucket shows. The lost cluster has issued
-/// further ones; to reach this, it needs 100,000 writes a second for a week without a backup. A
-/// JavaScript number still holds the index after 100,000 restores.
-pub(super) const INDEX_GAP: u64 = 1 << 36;
 
 /// How many clusters back a client may be and still follow. A group that is scaled to zero each night
 /// makes a cluster a day, and an agent records only 64 predecessors.
@@ -174,6 +169,11 @@ impl Manifest {
         earlier.chain([self.cluster]).collect()
     }
 
+    /// Whether `cluster` has stored backups here, as far as the manifest remembers.
+    pub fn knows(&self, cluster: ClusterId) -> bool {
+        self.lineage().contains(&cluster) || self.rivals.contains(&cluster)
+    }
+
     /// Whether others have taken the place of this server of `cluster`, or may do so at any time.
     pub fn has_replaced(&self, cluster: ClusterId, server: &Server) -> bool {
         let has_moved = self.moved_from.contains(server) && !self.servers.contains(server);
@@ -239,9 +239,12 @@ impl Manifest {
         }
     }
 
-    /// Records a stop of one of `cluster`'s servers.
-    pub fn note_stop(&mut self, cluster: ClusterId, stop: &Stop) {
+    /// Records a stop of one of `cluster`'s servers, and with a last backup the `servers` that it knows.
+    pub fn note_stop(&mut self, cluster: ClusterId, stop: &Stop, servers: &[Server]) {
         if self.cluster == cluster && !self.stops.contains(stop) {
+            if stop.backup.is_some() && !self.is_lost() {
+                self.add_servers(servers.to_vec());
+            }
             self.stops.retain(|known| known.server != stop.server);
             self.stops.push(stop.clone());
         }
@@ -344,7 +347,7 @@ impl Manifest {
         next
     }
 
-    /// Adds the list that a leader before 0.7 keeps instead of the manifest.
+    /// Adds those that are not listed yet.
     pub fn add_servers(&mut self, listed: Vec<Server>) {
         for server in listed {
             if let Some(known) = self.servers.iter_mut().find(|known| known.is(&server)) {

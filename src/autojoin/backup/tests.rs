@@ -4,7 +4,7 @@ use quorate_base::types::{ClusterId, RaftId};
 
 use super::decide::{Cause, Stage, decide};
 use super::import::Folder;
-use super::manifest::{INDEX_GAP, Predecessor};
+use super::manifest::Predecessor;
 use super::observed::{Answer, CloudReport, Leader, Member, Observed, Peer, Role, Stored};
 use super::stop::{Stop, is_complete};
 use super::*;
@@ -295,7 +295,7 @@ fn successor_keeps_the_history_and_begins_above_every_index() {
         stops: [1, 2, 3].map(stop).into(),
         ..serving()
     };
-    let index = 50 + INDEX_GAP;
+    let index = 50 + quorate_base::types::INDEX_GAP;
     let claim = SuccessorRecord {
         successor: OTHER,
         servers: servers("b", &[4, 5, 6]),
@@ -391,4 +391,19 @@ fn import_names_the_unreplaced_cluster_that_has_stored_last() {
         ..Manifest::new(OWN)
     };
     assert_eq!(history.manifest(), Some(expected));
+}
+
+#[test]
+fn last_backup_lists_the_servers_that_the_leader_could_not() {
+    let mut manifest = Manifest::new(OLD);
+    manifest.servers = servers("old", &[1, 2]);
+    let stop = Stop {
+        server: RaftId::new(1),
+        term: 1,
+        index: 50,
+        voters: [RaftId::new(1)].into(),
+        backup: Some(Position::at(50)),
+    };
+    manifest.note_stop(OLD, &stop, &servers("old", &[1, 3]));
+    assert_eq!(manifest.servers, servers("old", &[1, 2, 3]));
 }

@@ -183,12 +183,28 @@ impl Template {
             Ok(())
         } else if name.is_empty() {
             Err("is missing the name")
+        } else if self.folder.is_some() {
+            let is_path = name.len() <= 256 && !name.split('/').any(str::is_empty);
+            is_path
+                .then_some(())
+                .ok_or("has an invalid name. Give at most 256 bytes, without a slash at either end")
         } else if self.name == NODE {
             Ok(())
         } else {
             Err(
                 "has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed",
             )
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn folder_may_be_nested_and_have_any_case() {
+        let template = super::find("builtin/consul-template").unwrap();
+        for (name, is_valid) in [("config/Shop_DB.1", true), ("app/", false), ("/", false)] {
+            assert_eq!(template.check_name(name).is_ok(), is_valid, "{name}");
         }
     }
 }

@@ -6,6 +6,11 @@
 /// version.
 pub const CONSUL_VERSION: &str = "1.21.4";
 
+/// How far a successor's indexes start above all that its backup or its disk shows. The lost cluster has
+/// issued further ones; to reach this, it needs 100,000 writes a second for a week. A JavaScript number
+/// still holds the index after 100,000 recoveries.
+pub const INDEX_GAP: u64 = 1 << 36;
+
 mod address;
 mod autopilot;
 mod aws;

@@ -4,14 +4,18 @@
 //! stored state, what the recovery would lose, and the planned steps. Nothing is changed without
 //! `--apply`.
 
+use std::net::TcpStream;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use quorate_agent::recover::{self, Plan};
 use quorate_base::datadir::DataDir;
-use quorate_base::types::chain;
+use quorate_base::types::{chain, short_list};
 use quorate_raft::offline::{StoredPeer, missing_log};
 
 use crate::cli::{Failure, World};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Recover from quorum loss by creating a new cluster from a stopped server's data
 ///
@@ -31,6 +35,10 @@ pub(in crate::cli) struct Recover {
     /// Perform the recovery
     #[arg(long)]
     apply: bool,
+
+    /// Go on although most voters' addresses answer, because new servers have taken them
+    #[arg(long)]
+    force: bool,
 }
 
 impl Recover {
@@ -54,6 +62,9 @@ impl Recover {
         if !self.apply {
             return Ok(());
         }
+        if !self.force && plan.begun.is_none() {
+            check_majority_is_down(&plan)?;
+        }
         let done = recover::apply(&dir)
             .map_err(|error| Failure::new(format!("Error recovering: {error}")))?;
         world.out.line("");
@@ -70,6 +81,26 @@ impl Recover {
             .line("Start the server as before; then let new servers join it");
         Ok(())
     }
+}
+
+/// A majority that runs would go on as the old cluster, and both would then take writes.
+fn check_majority_is_down(plan: &Plan) -> Result<(), Failure> {
+    let answers = |voter: &&StoredPeer| {
+        voter.is_voter && TcpStream::connect_timeout(&voter.peer.rpc_addr, CONNECT_TIMEOUT).is_ok()
+    };
+    let running: Vec<_> = plan
+        .others()
+        .filter(answers)
+        .map(|voter| &voter.peer.name)
+        .collect();
+    if running.len() * 2 <= plan.stored.voters().len() {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "Error recovering: {} answer on their server port, and are a majority, so the cluster needs \
+         no recovery. Start this server instead. If new servers have taken those addresses, add -force",
+        short_list(running)
+    )))
 }
 
 fn describe(plan: &Plan) -> Vec<String> {

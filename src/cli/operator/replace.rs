@@ -9,7 +9,7 @@ use crate::cli::{Failure, World};
 ///
 /// Run this on one new server. The new servers stop waiting for the lost cluster, and its clients
 /// follow with their services. No data is deleted. If a server's data has survived, use `recover`.
-/// Servers with `backup.restore_at_bootstrap` first restore that cluster's newest backup.
+/// Servers with `backup.url` first restore that cluster's newest backup.
 /// Where a warning asks for it, the command also keeps this server's data after a copy or a revert.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -24,11 +24,11 @@ pub(in crate::cli) struct ReplaceCluster {
     #[arg(long)]
     hold_clients: bool,
 
-    /// With `backup.restore_at_bootstrap`: restore this backup instead of the newest
+    /// With `backup.url`: restore this backup instead of the newest
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
 
-    /// With `backup.restore_at_bootstrap`: go on although the cloud still has the old machines
+    /// With `backup.url`: go on although the cloud still has the old machines
     #[arg(long)]
     force: bool,
 

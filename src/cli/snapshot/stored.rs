@@ -248,8 +248,17 @@ fn only<'a>(
     place: &Location,
     wanted: Option<&str>,
 ) -> Result<&'a str, Failure> {
+    let folders: BTreeSet<_> = found.iter().filter_map(|it| Some(split(it)?.0)).collect();
     match found {
         [only] => Ok(only),
+        _ if folders.len() > 1 => Err(Failure::new(format!(
+            "Error: {place} has backups of several datacenters; give the URL of one: {}",
+            short_list(
+                folders
+                    .iter()
+                    .map(|it| place.below(it.trim_end_matches('/')))
+            )
+        ))),
         [] => {
             let whose = wanted.map_or_default(|it| format!(" of datacenter {it}"));
             Err(Failure::new(format!("Error: {place} has no backup{whose}")))
@@ -314,7 +323,7 @@ impl List {
             let state = if backup.replaced {
                 "replaced"
             } else {
-                "latest"
+                "current"
             };
             rows.push(vec![backup.stored, size, state.to_owned(), backup.url]);
         }

@@ -35,11 +35,10 @@ settings! {
     /// Former keys, used only to decrypt backups.
     "backup.old_keys" => backup.old_keys = old_keys, secret, needs(&[BACKUPS]);
 
-    /// After all servers are lost, their replacements restore the newest backup; later writes are
-    /// lost. They first wait for confirmation that the old servers are gone: from the cloud with
-    /// cloud.enabled, otherwise from an operator. They create no cluster while backup.url cannot be
-    /// read.
-    "backup.restore_at_bootstrap" => backup.restores, default("false"),
+    /// New servers restore the newest backup once the cloud confirms that the old servers are gone,
+    /// or an operator does. With false they always wait for the operator. With true, survivors
+    /// without a quorum also take part, and moved disks and replaced clusters stop serving.
+    "backup.restore_at_bootstrap" => backup.restore_at_bootstrap,
         needs(&[SERVER, CLOUD_FOR_RESTORE]);
 
     /// The configuration block of Consul's snapshot agent. Quorate's leader stores backups in the
@@ -236,7 +235,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
     let ends_in_datacenter = last.is_some_and(|part| part == it.config.datacenter.as_str());
     let (is_server, backup) = (it.config.mode == Mode::Server, &mut it.config.backup);
     if !is_server {
-        (backup.url, backup.restores) = (None, false);
+        (backup.url, backup.restore_at_bootstrap) = (None, None);
     }
     let lacks_key = backup.key.is_none() && !has_secret;
     let add_key = "set secure_join.secret_file or secret_command if the cluster has a secret file; \
@@ -260,12 +259,12 @@ pub(super) fn check(it: &mut Reader<'_>) {
             "remove that part: the servers append their datacenter themselves",
         ),
         (
-            backup.restores && backup.locations().next().is_none(),
+            backup.obeys_store() && !backup.has_store(),
             "backup.restore_at_bootstrap has no place to restore from",
             "set backup.url",
         ),
         (
-            backup.restores && is_dev,
+            backup.obeys_store() && is_dev,
             "backup.restore_at_bootstrap does not work with -dev",
             "use -server and a data directory, or `quorate snapshot restore`",
         ),

@@ -80,7 +80,7 @@ fn empty_command_line_gives_defaults() {
         },
         "backup": {
             "url": null, "interval": "1h", "retain": 30, "key": null, "old_keys": [],
-            "restore_at_bootstrap": false
+            "restore_at_bootstrap": null
         },
         "snapshot_agent": null,
         "audit": {"enabled": false, "sink": null},

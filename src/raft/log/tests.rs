@@ -65,12 +65,12 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, Option<TempDir>> for Builder {
 
 #[tokio::test(start_paused = true)]
 async fn log_in_memory_passes_the_suite_of_openraft() {
-    Suite::test_all(Builder::Memory).await.unwrap();
+    Box::pin(Suite::test_all(Builder::Memory)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn log_on_disk_passes_the_suite_of_openraft() {
-    Suite::test_all(Builder::Disk).await.unwrap();
+    Box::pin(Suite::test_all(Builder::Disk)).await.unwrap();
 }
 
 pub(super) fn entry(term: u64, index: u64, value: usize) -> Entry {

@@ -189,10 +189,7 @@ impl Bucket {
         Ok(found.await?.is_some())
     }
 
-    pub(crate) async fn restored(
-        &self,
-        cluster: ClusterId,
-    ) -> Result<Option<Restored>, BucketError> {
+    pub async fn restored(&self, cluster: ClusterId) -> Result<Option<Restored>, BucketError> {
         self.read(&format!("{cluster}/{RESTORED}")).await
     }
 

@@ -116,6 +116,7 @@ pub struct Issuer {
     /// See [`Self::tell_nodes`].
     pub(super) has_news: AtomicBool,
     pub(super) is_asked_for_stage: AtomicBool,
+    pub rereads: super::rereads::Rereads,
     reduced_by_reload: AtomicUsize,
 }
 
@@ -191,6 +192,7 @@ impl Issuer {
             reviews: Mutex::default(),
             has_news: AtomicBool::new(false),
             is_asked_for_stage: AtomicBool::new(false),
+            rereads: super::rereads::Rereads::default(),
             reduced_by_reload: AtomicUsize::new(0),
         });
         issuer.admit_nodes()?;

@@ -272,9 +272,9 @@ impl Joiner {
                 config.datacenter
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
-                "No specific remedy is known. If `retry_join` finds the right cluster, give {name} a new \
-                 token from `quorate secure-join token create`. Nothing has to be deleted. Join tokens \
-                 do not outlast the loss of all servers."
+                "If `retry_join` finds the right cluster, {name} needs a new token, as after `rotate \
+                 -stolen`. Run the line that `quorate secure-join admit GROUP` prints on a server, or \
+                 use `quorate secure-join token create`. Nothing has to be deleted."
             ),
             (Reason::Credentials, _) => format!(
                 "No specific remedy is known. Check the clock of {name}, and compare its identity and \

@@ -37,6 +37,7 @@ mod refusals;
 mod rehearsal;
 mod relay;
 mod remedy;
+pub mod rereads;
 mod response;
 mod review;
 mod rights;

@@ -58,7 +58,9 @@ impl Status {
             let why = match &server.error {
                 Some(error) => format!("does not answer ({error})"),
                 None if !own.waits_for(&server.stage) => return None,
-                None if own.has_same_file(&server.stage) => "is about to follow".to_owned(),
+                None if own.has_same_file(&server.stage) => {
+                    "has not taken the next step yet".to_owned()
+                }
                 None if own.cas.first() == server.stage.cas.first() => {
                     "has a file with another token or gossip key".to_owned()
                 }

@@ -10,6 +10,7 @@ use quorate_api::enrolment::Operation;
 use quorate_api::{ErrorKind, NodeError};
 use quorate_base::acl::{ApiCaller, Authorizer, Secret};
 use quorate_base::tls::Channel;
+use quorate_base::tls::ClusterSecret;
 use quorate_base::types::{RaftId, chain};
 use quorate_gossip::members::other_servers;
 use quorate_state::limits::Caller;
@@ -24,8 +25,9 @@ use crate::enrol::{Digests, Issuer, Server, Status};
 use crate::protocol::{Request, Response, call};
 use crate::rpc::Enrolments;
 
-/// How long the leader waits for a server's stage. It allows one lost packet.
-const STAGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the leader waits for a server's stage. The server may have to run its `secret_command`.
+const STAGE_TIMEOUT: Duration =
+    crate::enrol::rereads::PATIENCE.saturating_add(Duration::from_secs(1));
 
 /// How long it waits for one that verifies a proof, which may take two calls to the platform.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(9);
@@ -117,6 +119,14 @@ impl Local {
                 ErrorKind::Denied,
                 ": only a server relays enrolments",
             ));
+        }
+        let may_miss_a_file = |file: Arc<ClusterSecret>| file.step().next().is_none();
+        if *operation == Operation::Stage
+            && !caller.is_server
+            && self.issuer.tls.secret().is_some_and(may_miss_a_file)
+            && let Err(error) = self.issuer.rereads.ask().await
+        {
+            return Response::Failed(error);
         }
         let result = match self.issuer.operate(self, operation).await {
             Ok(status) if *operation == Operation::Status => self.add_stages(caller, status).await,

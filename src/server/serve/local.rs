@@ -25,6 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica};
+use super::backups::last_voter::LastVoter;
 use super::limits::{Limiter, Links};
 use super::reads::{Reads, barrier};
 use super::session_timers::SessionTimers;
@@ -98,7 +99,10 @@ impl Local {
             stopping.clone(),
             forwarded_read_time(config.rpc_hold_timeout),
         );
-        let writes = Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone()));
+        let backups = Arc::new(BackupStatus::new(&config.backup));
+        let last_voter = LastVoter::new(config, &raft, &gossip, &backups);
+        let writes = Writes::new(raft.clone(), gossip.clone(), workers.clone(), last_voter);
+        let writes = Arc::new(writes);
         let data_dir = config.data_dir.as_deref();
         let replica = Replica::new(
             Arc::clone(&guard),
@@ -138,7 +142,7 @@ impl Local {
             admitted_servers: Arc::default(),
             reports: Arc::default(),
             sync_epochs: Arc::default(),
-            backups: Arc::new(BackupStatus::new(&config.backup)),
+            backups,
             audit_log: config
                 .audit
                 .sink(data_dir)

@@ -15,6 +15,7 @@ use quorate_state::{Applied, Command, KvVerb, TxnOp};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
+use super::backups::last_voter::LastVoter;
 use super::limits::Quota;
 use super::reads::{Rejection, barrier, failed};
 use crate::protocol::Response;
@@ -34,17 +35,24 @@ pub(crate) struct Writes {
     gossip: Gossip,
     workers: Workers,
     pub(super) quota: Quota,
+    last_voter: Option<LastVoter>,
     /// Lets one attempt to lock a key be in the log at a time. Indexed by a hash of the key.
     turns: [Mutex<()>; 256],
 }
 
 impl Writes {
-    pub(super) fn new(raft: Raft, gossip: Gossip, workers: Workers) -> Self {
+    pub(super) fn new(
+        raft: Raft,
+        gossip: Gossip,
+        workers: Workers,
+        last_voter: Option<LastVoter>,
+    ) -> Self {
         Self {
             quota: Quota::new(workers.clone()),
             raft,
             gossip,
             workers,
+            last_voter,
             turns: std::array::from_fn(|_| Mutex::default()),
         }
     }
@@ -55,6 +63,11 @@ impl Writes {
         // A follower's state may be out of date.
         if self.raft.role() == ServerState::Follower {
             return Response::NotLeader;
+        }
+        if let Some(last_voter) = self.last_voter.as_ref().filter(|_| sender.is_some())
+            && let Err(error) = Box::pin(last_voter.admit(command)).await
+        {
+            return failed(error);
         }
         // Agents send the plain command, and the leader chooses the form that enters the log.
         let newer = match command {

@@ -169,6 +169,11 @@ fn check_identity(what: &str, Identity { template, name, .. }: &Identity) -> Res
     let checked = template::find(template)
         .ok_or_else(unknown)?
         .check_name(name);
+    if checked.is_err() && name.is_empty() && what == "Templated policy" {
+        return Err(format!(
+            "{what} {template:?} is missing the name; add -var=name:NAME"
+        ));
+    }
     checked.map_err(|why| format!("{what} {name:?} {why}"))
 }
 

@@ -56,6 +56,17 @@ impl State {
         self.delete_node_tokens(index, restored.values(), &mut Changes::default());
     }
 
+    /// The commands that give another cluster this state's join tokens.
+    pub fn commands_for_join_tokens(&self) -> impl Iterator<Item = crate::Command> {
+        self.enrolment.tokens.iter().map(|(digest, token)| {
+            let change = Box::new(match self.granted_by(digest) {
+                Some(rights) => Change::AddGrantingToken(*digest, token.clone(), rights.clone()),
+                None => Change::AddToken(*digest, token.clone()),
+            });
+            crate::Command::Enrolment(EnrolmentCommand { now_ms: 0, change })
+        })
+    }
+
     /// Follows [`Self::keep_enrolment`]. Gives each current record its current token, and deletes the
     /// records that the backup has of revoked machines, whose names may have been freed. Revoked
     /// machines leave the catalog.

@@ -61,6 +61,26 @@ fn by_token(it: &mut Admission) {
 }
 
 #[test]
+fn successor_gets_the_join_tokens_with_their_rights() {
+    let mut state = State::default();
+    let token = JoinToken {
+        expires_ms: 10,
+        uses: 2,
+        name: String::new(),
+        is_prefix: true,
+    };
+    let granting = Change::AddGrantingToken([7; 32], token.clone(), NodeRights::default());
+    apply(&mut state, 0, granting).unwrap();
+    apply(&mut state, 0, Change::AddToken([8; 32], token)).unwrap();
+    let successor = crate::testing::after(&state.commands_for_join_tokens().collect::<Vec<_>>());
+    assert_eq!(successor.enrolment.tokens(0).count(), 2);
+    assert_eq!(
+        (successor.enrolment, successor.granted),
+        (state.enrolment, state.granted)
+    );
+}
+
+#[test]
 fn join_token_is_single_use_and_retry_is_idempotent() {
     let mut state = State::default();
     let token = JoinToken {

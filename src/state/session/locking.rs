@@ -69,6 +69,19 @@ impl State {
         }
     }
 
+    /// Starts the lock delay of each key whose holder does not hold it in `next`, and cannot know that yet.
+    pub(crate) fn delay_locks_lost_in(&self, next: &Self, changes: &mut Changes) {
+        for (holder, key) in self.tables.locks.held() {
+            if next.tables.locks.get(key.as_str()).session != Some(*holder)
+                && let Some(entry) = self.tables.sessions.get(*holder)
+            {
+                changes
+                    .lock_delays
+                    .push((key.clone(), entry.session.lock_delay));
+            }
+        }
+    }
+
     /// Writes a key and locks it for a session. Returns `Mismatch` if another session holds the
     /// lock.
     pub(crate) fn lock_key(

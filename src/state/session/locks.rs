@@ -62,6 +62,11 @@ impl Locks {
             .map(|(key, _)| key.as_str().to_owned())
     }
 
+    /// All locks that are held.
+    pub(crate) fn held(&self) -> impl Iterator<Item = &(SessionId, Key)> {
+        self.held.iter().map(|(held, ())| held)
+    }
+
     /// The keys that a session holds.
     pub(crate) fn held_by(&self, session: SessionId) -> Vec<Key> {
         let from = (session, Key::from(""));

@@ -181,7 +181,7 @@ async fn rotation_waits_for_a_server_that_is_off_and_can_be_taken_back_until_the
     servers[2].restart();
     prints(
         &["secure-join", "status"],
-        "Error: n1 in dc1 is about to follow; n2 in dc1 is about to follow; n3 in dc1 has another",
+        "n2 in dc1 has not taken the next step yet; n3 in dc1 has another",
     )
     .await;
     for n in 1..=3 {
@@ -233,6 +233,39 @@ async fn datacenter_with_a_secret_command_holds_a_rotation_back_until_it_fetches
     std::fs::copy(&file, stored).unwrap();
     far.logged("completed the rotation").await;
     status_has(&cluster, &["n2 ", "no rotation is under way"]).await;
+}
+
+#[tokio::test]
+async fn status_reads_the_secret_again_before_it_calls_a_rotation_finished() {
+    let world = World::new();
+    let file = world.path("cluster.secret").display().to_string();
+    let run = async |words: &[&str]| {
+        let at = format!("-http-addr={}:8500", world.addr(1));
+        let token = format!("-token={ROOT}");
+        let flags = if words == ["status"] {
+            vec![at.as_str(), &token]
+        } else {
+            vec![file.as_str()]
+        };
+        quorate(&[&["secure-join"], words, &flags].concat(), None).await
+    };
+    run(&["init"]).await;
+    let settings = format!(
+        "-hcl=secure_join {{ secret_command = [\"/bin/cat\", {file:?}] }} acl {{ tokens {{ initial_management = {ROOT:?} }} }}"
+    );
+    let server = world.agent(1, &["-server", "-bootstrap", &settings]);
+    crate::support::ready(&server).await;
+    let digest = run(&["rotate"]).await.stdout;
+    let status = run(&["status"]).await;
+    assert!(status.stdout.contains(&digest[..19]), "{status:?}");
+
+    server.logged("completed the rotation").await;
+    std::fs::remove_file(&file).unwrap();
+    let status = run(&["status"]).await;
+    assert!(
+        status.code == Some(1) && status.stderr.contains("cannot be fetched"),
+        "{status:?}"
+    );
 }
 
 #[tokio::test]

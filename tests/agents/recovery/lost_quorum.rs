@@ -280,6 +280,32 @@ async fn client_follows_a_recovery_and_the_other_survivor_is_refused() {
 }
 
 #[tokio::test]
+async fn recovery_waits_for_the_end_of_the_majority_and_goes_on_above_its_indexes() {
+    let world = World::new();
+    let mut servers = three_with_data(&world).await;
+    servers[0].kill().await;
+    let index = async |server: &Agent| {
+        let index = server.header("/v1/kv/k/0", "x-consul-index").await;
+        index.parse::<u64>().unwrap()
+    };
+    for count in 0..50 {
+        servers[1].write("k/0", &count.to_string()).await;
+    }
+    let issued = index(&servers[1]).await;
+    let refused = recover(&data(&world, 1), "--apply").await;
+    assert!(refused.stderr.contains("n2, n3 answer"), "{refused:?}");
+
+    servers[1].kill().await;
+    servers[2].kill().await;
+    recovered(&data(&world, 1), "--apply").await;
+    servers[0].restart();
+    has_data(&servers[0]).await;
+    let read = index(&servers[0]).await;
+    servers[0].write("k/0", "next").await;
+    assert!(issued < read && read < index(&servers[0]).await);
+}
+
+#[tokio::test]
 async fn recovery_reports_missing_prerequisites() {
     let world = World::new();
     let said = quorate(&["operator", "raft", "recover", "--plan"], None).await;

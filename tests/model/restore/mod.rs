@@ -2,6 +2,7 @@
 
 #[path = "../../../src/autojoin/backup/decide.rs"]
 mod decide;
+#[expect(dead_code, reason = "only the agent asks whether a cluster is known")]
 #[path = "../../../src/autojoin/backup/manifest.rs"]
 mod manifest;
 #[expect(dead_code, reason = "the model's cloud answers at once")]

@@ -255,7 +255,7 @@ fn server_that_runs_again_takes_back_its_stop() {
         backup: None,
     };
     let mut manifest = first_manifest();
-    manifest.note_stop(FIRST, &stop);
+    manifest.note_stop(FIRST, &stop, &[]);
     let seen = Observed {
         member: Some(member(Role::Follower, &own, position(1, 5))),
         ..observed(own, manifest, None)

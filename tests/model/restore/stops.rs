@@ -105,7 +105,7 @@ impl World {
             voters,
             backup,
         };
-        self.manifest.note_stop(FIRST, &stop);
+        self.manifest.note_stop(FIRST, &stop, &[]);
         self.processes[at] = Process::Ended;
     }
 

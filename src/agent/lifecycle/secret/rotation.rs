@@ -8,12 +8,11 @@ use quorate_api::enrolment::Operation;
 use quorate_api::{ApiCaller, NodeError};
 use quorate_base::tls::{ClusterSecret, Stage};
 use quorate_base::types::{Warning, WarningCode, chain, short_list};
-use quorate_gossip::{Key, KeyChange};
+use quorate_gossip::{Key, KeyChange, Keys};
 use quorate_http::Node as _;
 use quorate_raft::Freshness;
 use quorate_server::enrol::{Chore, Status};
 use quorate_server::serve::local::Local;
-use tokio::time::sleep;
 
 use super::source::Source;
 use crate::components::Components;
@@ -27,8 +26,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(components: Arc<Components>, local: Local) {
     let mut source = Source::new(&components);
     loop {
-        sleep(INTERVAL).await;
-        Box::pin(source.reread(&components, &local)).await;
+        let questions = local.issuer().rereads.questions(INTERVAL).await;
+        Box::pin(source.reread(&components, &local, !questions.is_empty())).await;
+        for question in questions {
+            let _has_given_up = question.send(source.outcome.clone());
+        }
         let Some(file) = components.tls.secret() else {
             continue;
         };
@@ -83,8 +85,10 @@ async fn due_chore(components: &Components, local: &Local) -> Option<Chore> {
 /// The servers of this datacenter, and of the linked ones that share the file, that are behind.
 async fn awaited_servers(components: &Arc<Components>, local: &Local, own: &Stage) -> Vec<String> {
     let ask = async |name: String, is_linked: bool| {
-        let mut caller = ApiCaller::default();
-        caller.datacenter = is_linked.then(|| name.as_str().into());
+        let caller = ApiCaller {
+            datacenter: is_linked.then(|| name.as_str().into()),
+            ..ApiCaller::default()
+        };
         let node = AgentNode::new(Arc::clone(components), caller);
         let answer = node.enrolment(Operation::Stages).await.and_then(|json| {
             serde_json::from_value::<Status>(json)
@@ -141,11 +145,13 @@ async fn replace_gossip_key(
 ) -> Result<(), String> {
     let key = Key::new(&file.active.gossip_key_bytes()).map_err(|error| error.to_string())?;
     let mut changes = vec![KeyChange::Install(key.clone()), KeyChange::Use(key.clone())];
-    for old in components.gossip.keys().iter().flat_map(|keys| keys.all()) {
+    for old in components.gossip.keys().iter().flat_map(Keys::all) {
         changes.extend((*old != key).then(|| KeyChange::Remove(old.clone())));
     }
-    let mut caller = ApiCaller::default();
-    caller.token = local.guard().management_token();
+    let caller = ApiCaller {
+        token: local.guard().management_token(),
+        ..ApiCaller::default()
+    };
     let node = AgentNode::new(Arc::clone(components), caller);
     for change in changes {
         for member in node.keyring(Some(change)).await.members {

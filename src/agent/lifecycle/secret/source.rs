@@ -9,6 +9,7 @@ use quorate_base::log::info;
 use quorate_base::tls::ClusterSecret;
 use quorate_base::types::WarningCode;
 use quorate_config::Config;
+use quorate_server::enrol::rereads::PATIENCE;
 use quorate_server::serve::local::Local;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -21,13 +22,18 @@ use crate::settings::secret_history;
 const USUAL_PAUSE: Duration = Duration::from_mins(15);
 /// A failed handshake may come from a new server that already has the next file.
 const PAUSE_AFTER_TLS_FAILURE: Duration = Duration::from_mins(1);
-/// Another server has the next file, or the operator has asked about it.
+/// Another server has the next file.
 const PAUSE_AFTER_QUESTION: Duration = Duration::from_secs(10);
+/// An operator's question does not wait for a slow command, so its result serves the next one.
+const PAUSE_OF_SLOW_COMMAND: Duration = Duration::from_secs(30);
 
 pub(super) struct Source {
     settings: watch::Receiver<Arc<Config>>,
     ran_at: Instant,
     is_asked: bool,
+    was_slow: bool,
+    /// Why the last read has failed, if it has.
+    pub(super) outcome: Result<(), String>,
     /// The file's bytes when it was last accepted. Checking them takes a millisecond.
     accepted: Option<Vec<u8>>,
 }
@@ -38,12 +44,19 @@ impl Source {
             settings: components.settings.watch(),
             ran_at: Instant::now(),
             is_asked: false,
+            was_slow: false,
+            outcome: Ok(()),
             accepted: None,
         }
     }
 
     /// Switches to the source's content if that has changed. An unusable one only raises a warning.
-    pub(super) async fn reread(&mut self, components: &Components, local: &Local) {
+    pub(super) async fn reread(
+        &mut self,
+        components: &Components,
+        local: &Local,
+        operator_waits: bool,
+    ) {
         self.is_asked |= local.issuer().was_asked_for_stage();
         let is_reloaded = self.settings.has_changed().unwrap_or_default();
         let config = Arc::clone(&self.settings.borrow_and_update());
@@ -64,8 +77,12 @@ impl Source {
             taken
         } else if let Some(content) = config.secret.content.clone().filter(|_| is_reloaded) {
             take(components, Ok(content)).await
-        } else if !config.secret.command.0.is_empty() && (is_reloaded || self.is_due(components)) {
+        } else if !config.secret.command.0.is_empty()
+            && (is_reloaded || self.is_due(components, operator_waits))
+        {
+            let began = Instant::now();
             let output = super::run_command(&config).await;
+            self.was_slow = began.elapsed() > PATIENCE / 2;
             (self.ran_at, self.is_asked) = (Instant::now(), false);
             take(
                 components,
@@ -78,16 +95,19 @@ impl Source {
         let warning = taken
             .err()
             .map(|why| secret_history::unusable(&config, &why));
+        self.outcome = warning
+            .as_ref()
+            .map_or(Ok(()), |warning| Err(warning.line.clone()));
         components.warn(WarningCode::SecretFileUnusable, warning);
     }
 
-    fn is_due(&self, components: &Components) -> bool {
-        let has_failed = components
-            .why
-            .warnings
-            .now()
-            .contains_key(&WarningCode::SecretFileUnusable);
-        let pause = if self.is_asked {
+    fn is_due(&self, components: &Components, operator_waits: bool) -> bool {
+        let has_failed = self.outcome.is_err();
+        let pause = if operator_waits && !self.was_slow {
+            Duration::ZERO
+        } else if operator_waits {
+            PAUSE_OF_SLOW_COMMAND
+        } else if self.is_asked {
             PAUSE_AFTER_QUESTION
         } else if has_failed || !components.tls.troubles(PAUSE_AFTER_TLS_FAILURE).is_empty() {
             PAUSE_AFTER_TLS_FAILURE

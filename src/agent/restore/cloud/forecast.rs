@@ -56,7 +56,7 @@ impl<'a> Forecast<'a> {
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn run(mut self) {
         let (backups, config) = (&self.components.backups, &self.components.config);
-        if !backups.restores || !config.cloud.enabled {
+        if !backups.obeys_store || !config.cloud.enabled {
             return;
         }
         loop {

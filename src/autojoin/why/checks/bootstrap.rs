@@ -169,6 +169,12 @@ fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
             "This server has found no backup at {url}. If there should be one, mount the folder or \
              correct backup.url, and do nothing else. {replace}"
         ),
+        Some(url) if facts.is_unknown_to_store => format!(
+            "{url} has backups, but knows nothing of cluster {0}. If that cluster has the newer data, \
+             correct backup.url. Otherwise its clients are strays: run `quorate operator raft \
+             replace-cluster {0}` on this server, which lets them in and the restore go on.",
+            lost.id
+        ),
         Some(url) => format!("Wait: this server is still looking for a backup at {url}."),
     };
     Problem::caused_by(state, WarningCode::ClusterGone, remedy)

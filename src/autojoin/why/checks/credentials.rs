@@ -160,7 +160,7 @@ fn add_credentials(facts: &Facts) -> String {
     let setting = if facts.is_server {
         "set `secure_join.secret_file` to a copy of that file"
     } else {
-        "add a `secure_join` block, or `-join-token` with a token from `quorate secure-join token create`"
+        "run the line that `quorate secure-join admit` prints on a server, or add a `secure_join` block"
     };
     format!(
         "{name} has no credentials, and the others require them. If they are another cluster, correct \

@@ -2,6 +2,7 @@
 //! delays nothing else.
 
 mod follower;
+pub(super) mod last_voter;
 mod prune;
 mod revocations;
 mod schedule;

@@ -9,7 +9,7 @@ use quorate_api::warnings::Warnings;
 use quorate_autojoin::backup::{Machine, Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::host::lock;
-use quorate_base::types::{RaftId, Warning, WarningCode};
+use quorate_base::types::{ClusterId, RaftId, Warning, WarningCode};
 use quorate_config::BackupConfig;
 use quorate_raft::Raft;
 use quorate_state::State;
@@ -27,7 +27,7 @@ pub struct BackupStatus {
     has_moved: AtomicBool,
     /// Whether the store has shown that this server's cluster was replaced.
     is_fenced: AtomicBool,
-    /// The manifest as this member has last read it.
+    /// The manifest as this server has last read it.
     pub manifest: Mutex<Option<Manifest>>,
     /// The errors by destination. That of the manifest has none.
     errors: Mutex<BTreeMap<Option<usize>, Warning>>,
@@ -39,7 +39,8 @@ pub struct BackupStatus {
     pub forecast: Mutex<Option<Warning>>,
     /// This server's machine, once its cloud has named it.
     pub machine: Mutex<Option<Machine>>,
-    pub restores: bool,
+    /// See [`BackupConfig::obeys_store`].
+    pub obeys_store: bool,
     pub finding: Mutex<BackupAvailability>,
     /// The verified backup of the first destination.
     verified: Mutex<Option<Name>>,
@@ -72,7 +73,7 @@ impl BackupStatus {
             machine: Mutex::default(),
             finding: Mutex::default(),
             verified: Mutex::default(),
-            restores: config.restores,
+            obeys_store: config.obeys_store(),
             interval_seconds: config.interval.as_secs(),
             destinations: Mutex::new(
                 destinations
@@ -87,6 +88,14 @@ impl BackupStatus {
 
     pub fn first_url(&self) -> Option<String> {
         Some(lock(&self.destinations).first()?.destination.url.clone())
+    }
+
+    /// Whether the store belongs to a cluster, and has no record of this one.
+    pub fn is_unknown(&self, cluster: ClusterId) -> bool {
+        let manifest = lock(&self.manifest);
+        manifest
+            .as_ref()
+            .is_some_and(|manifest| !manifest.knows(cluster))
     }
 
     pub fn is_successor(&self) -> bool {
@@ -185,7 +194,7 @@ impl BackupStatus {
             raft_id,
             machine: lock(&self.machine).clone(),
             backup_url: self.first_url(),
-            restores: self.restores,
+            restores: self.obeys_store || self.is_successor(),
             finding: *lock(&self.finding),
             verified: self.verified().map(|name| name.to_string()),
         }

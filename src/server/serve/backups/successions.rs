@@ -16,7 +16,6 @@ const READ_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Shows that this cluster has begun from a backup, until the record is old or deleted.
 pub(super) async fn show_restore(backups: &Backups) -> Option<()> {
-    backups.stores.config.restores.then_some(())?;
     let mut cluster = backups.cluster.clone();
     let cluster = (*cluster.wait_for(Option::is_some).await.ok()?)?;
     while backups.status.is_successor() {

@@ -4,12 +4,13 @@ use std::io;
 
 use quorate_api::archive::Archive;
 use quorate_autojoin::backup::stop::{LastBackup, last_backup};
-use quorate_autojoin::backup::{Backup, Name, Position};
+use quorate_autojoin::backup::{Backup, Machine, Name, Position, Server};
+use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
 use quorate_base::host::{Hashed, propagate_panic};
 use quorate_base::log::{info, warn};
 use quorate_base::types::ClusterId;
 use quorate_gossip::{Gossip, Key};
-use quorate_raft::Raft;
+use quorate_raft::{PeerStatus, Raft};
 use quorate_state::State;
 use tokio::task::spawn_blocking;
 
@@ -115,10 +116,10 @@ impl Upload {
         let decision = last_backup(self.position, newest, has_led_since);
         if decision == LastBackup::Covered || header.fingerprint == self.fingerprint {
             bucket.verify(newest.name, &self.keys).await?;
-            // A change of the keyring moves no position.
-            let is_outdated = has_led_since
-                && self.has_other_key_than(&header)
-                && !self.position.lacks(newest.position);
+            // A change of the keyring, of the limits or of enrolment moves no position.
+            let differs =
+                header.fingerprint != self.fingerprint || self.has_other_key_than(&header);
+            let is_outdated = has_led_since && differs && !self.position.lacks(newest.position);
             return Ok(if is_outdated {
                 LastBackup::Store
             } else {
@@ -167,6 +168,23 @@ pub fn position(state: &State, raft: &Raft) -> Position {
         term: Some(term),
         index: state.last_index(),
         keys_index: state.keys_and_acls_index().max(state.restore_index()),
+    }
+}
+
+/// A server with the machine from its entry in the catalog, in case the manifest lacks it.
+pub fn describe(raft: &Raft, server: &PeerStatus) -> Server {
+    let state = raft.shared_state();
+    let meta = |name| {
+        state
+            .node_meta(server.peer.node_id, name)
+            .map(str::to_owned)
+    };
+    let scope = meta(META_SCOPE).unwrap_or_default();
+    let machine = meta(META_CLOUD).zip(meta(META_INSTANCE));
+    Server {
+        raft_id: server.id,
+        name: server.peer.name.clone(),
+        machine: machine.map(|(cloud, id)| Machine { cloud, scope, id }),
     }
 }
 

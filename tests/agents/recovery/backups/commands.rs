@@ -56,7 +56,7 @@ async fn commands_save_inspect_and_restore_by_url() {
 async fn restore_takes_the_replaced_clusters_backup_only_while_the_successor_is_empty() {
     let site = Site::new();
     let id = lose(site.server(1)).await;
-    let empty = site.server_with(2, &["-bootstrap-expect=1"]);
+    let empty = site.rival(2).await;
     verified(&empty, "", 0).await;
     let said = site
         .succeeds(2, &format!("operator raft replace-cluster {id}"))

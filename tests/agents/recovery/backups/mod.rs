@@ -3,6 +3,7 @@
 
 mod commands;
 mod forks;
+mod nights;
 mod restoring;
 mod retired;
 mod stopping;
@@ -50,6 +51,19 @@ impl Site {
         let block = format!(r#"-hcl=backup {{ key = "{KEY}" interval = "1s" retain = 2 }}"#);
         let flags = [&["-server", &url, &block], more].concat();
         self.world.agent_in(n, &flags, self.env.clone())
+    }
+
+    /// Starts a server that does not know of the store.
+    fn unaware(&self, n: u8, more: &[&str]) -> Agent {
+        self.world.agent(n, &[&["-server"], more].concat())
+    }
+
+    /// Starts a cluster of one server, which gets the store only after it has formed.
+    async fn rival(&self, n: u8) -> Agent {
+        let mut unaware = self.unaware(n, &["-bootstrap-expect=1"]);
+        unaware.led().await;
+        unaware.kill().await;
+        self.server_with(n, &["-bootstrap-expect=1"])
     }
 
     /// Starts a server whose URL names the folder `store` below `home`. Servers with different

@@ -39,6 +39,20 @@ async fn new_servers_wait_for_one_command_and_never_show_an_empty_state() {
 }
 
 #[tokio::test]
+async fn new_server_with_only_a_store_serves_no_empty_cluster_beside_its_backups() {
+    let site = Site::new();
+    let id = lose(site.server_with(1, &["-bootstrap-expect=1"])).await;
+    let new = site.server_with(2, &["-bootstrap-expect=1"]);
+    explains(
+        &new,
+        &["founding-blocked", &format!("replace-cluster {id}")],
+    )
+    .await;
+    site.replace(2, &id).await;
+    assert_eq!(first_answer(&new, "k").await, "kept");
+}
+
+#[tokio::test]
 async fn damaged_newest_backup_is_reported_and_an_operator_chooses_another() {
     let site = Site::new();
     let mut old = site.server(1);
@@ -73,7 +87,7 @@ async fn damaged_newest_backup_is_reported_and_an_operator_chooses_another() {
 }
 
 #[tokio::test]
-async fn server_without_the_setting_cannot_make_the_others_form_an_empty_cluster() {
+async fn server_without_the_store_cannot_make_the_others_form_an_empty_cluster() {
     let site = Site::new();
     let id = lose(site.server(1)).await;
     let join = format!("-retry-join={}", site.world.addr(2));
@@ -83,7 +97,7 @@ async fn server_without_the_setting_cannot_make_the_others_form_an_empty_cluster
     restoring
         .logged("recorded the clusters that were replaced")
         .await;
-    let mut other = site.server_with(3, &["-bootstrap-expect=2", LOWEST, &join]);
+    let mut other = site.unaware(3, &["-bootstrap-expect=2", LOWEST, &join]);
     explains(&restoring, &["n3 would not restore it"]).await;
     other.logged("bootstrap attempt aborted").await;
     site.refuses(3, &id, "according to n2").await;
@@ -168,7 +182,7 @@ async fn store_that_hangs_is_not_called_empty() {
 async fn cluster_that_was_replaced_without_its_backup_is_not_formed_empty() {
     let site = Site::new();
     let id = lose(site.server(1)).await;
-    let mut unaware = site.server_with(2, &["-bootstrap-expect=2"]);
+    let mut unaware = site.unaware(2, &["-bootstrap-expect=2"]);
     explains(&unaware, &["waiting-for-servers"]).await;
     let command = format!("operator raft replace-cluster {id}");
     site.succeeds(2, &command).await;
@@ -223,7 +237,7 @@ async fn empty_new_cluster_displaces_nothing() {
     let last = back_up(&old, "k", "kept").await;
     old.kill().await;
 
-    let mut empty = site.server_with(2, &["-bootstrap-expect=1"]);
+    let mut empty = site.rival(2).await;
     empty.led().await;
     for value in ["1", "2", "3"] {
         back_up(&empty, "k", value).await;

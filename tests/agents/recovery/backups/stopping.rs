@@ -55,6 +55,25 @@ async fn followers_store_the_last_writes_if_only_the_leader_lacks_the_store() {
 }
 
 #[tokio::test]
+async fn last_voter_takes_writes_only_while_it_reaches_the_store() {
+    let site = Site::new();
+    let mut servers = three_servers(&site, r#"-hcl=backup { interval = "1s" }"#).await;
+    for n in [3, 2] {
+        site.succeeds(n, "leave").await;
+        servers[usize::from(n) - 1].ended().await;
+    }
+    servers[0].write("k", "stored").await;
+    cut_first_off_from_store(&site);
+    explains(&servers[0], &["backup-failed"]).await;
+    let (status, why) = servers[0].put("/v1/kv/k", "lost").await;
+    assert!(
+        status == 500 && why.contains("cannot store a backup"),
+        "{why}"
+    );
+    assert_eq!(servers[0].put("/v1/session/create", "{}").await.0, 200);
+}
+
+#[tokio::test]
 async fn leader_hands_over_if_only_others_reach_the_store() {
     let site = Site::new();
     let servers = three_servers(&site, r#"-hcl=backup { interval = "1s" }"#).await;

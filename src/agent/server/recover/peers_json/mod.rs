@@ -98,11 +98,16 @@ pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
         )));
     }
     let to = next_cluster(found.cluster, &found.stored, &peers);
+    let upto = if peers.len() == 1 {
+        Upto::Last
+    } else {
+        Upto::Committed
+    };
     let recovery = Recovery::store_intent(dir, path, &found, |from, backup| Intent {
         from,
         to,
         peers,
-        upto: Upto::Committed,
+        upto,
         backup,
         is_from_file: true,
     })?;
