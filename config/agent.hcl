@@ -819,11 +819,10 @@ backup {
   # Former keys, used only to decrypt backups.
   #old_keys = ["..."]
 
-  # After all servers are lost, their replacements restore the newest backup; later writes are
-  # lost. They first wait for confirmation that the old servers are gone: from the cloud with
-  # cloud.enabled, otherwise from an operator. They create no cluster while backup.url cannot be
-  # read.
-  restore_at_bootstrap = false
+  # New servers restore the newest backup once the cloud confirms that the old servers are gone,
+  # or an operator does. With false they always wait for the operator. With true, survivors
+  # without a quorum also take part, and moved disks and replaced clusters stop serving.
+  #restore_at_bootstrap = true
 }
 
 # The configuration block of Consul's snapshot agent. Quorate's leader stores backups in the

@@ -1,6 +1,7 @@
 //! The page with ACLs: the token, refusals and hidden entries.
 
 use crate::chromium::Browser;
+use crate::hidden::{ROOT, secured};
 use crate::made_up::{HOLD, Made, cluster, ready, why};
 use crate::world::World;
 
@@ -54,4 +55,15 @@ async fn token_is_prompted_stored_per_tab_and_sent_only_in_header() {
     tab.click("Forget token").await;
     tab.click("Services").await;
     tab.shows("A token is needed").await;
+}
+
+#[tokio::test]
+async fn token_of_a_link_is_used_and_leaves_the_address() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = secured(&world).await;
+    let tab = browser.tab().await;
+    tab.open(&format!("{}#token={ROOT}", agent.page("settings")))
+        .await;
+    tab.shows("In use").await;
+    assert_eq!(tab.run("location.href").await, agent.page("settings"));
 }

@@ -105,7 +105,7 @@ fn client_with_a_servers_address_blames_no_port() {
 fn missing_setting_is_named() {
     let unlisted = first(&founding(Reason::WaitingForServers, true));
     assert_eq!(unlisted.advice(), Reason::NoSources.advice());
-    for (mut facts, setting) in [(client(), "-join-token"), (server(), "secret_file")] {
+    for (mut facts, setting) in [(client(), "secure-join admit"), (server(), "secret_file")] {
         facts.lacks_credentials = true;
         let advice = first(&refusing(facts, Reason::KeyMismatch)).advice();
         assert!(advice.contains(setting), "{advice}");
