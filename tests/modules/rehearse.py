@@ -4,7 +4,6 @@ import argparse
 import hashlib
 import json
 import re
-import shlex
 import time
 import traceback
 from pathlib import Path

@@ -1,5 +1,5 @@
-//! The commands, flags and routes of every release still exist. Lines are never removed from the
-//! two lists.
+//! The commands, flags and routes of every release still exist. An entry leaves the two lists only
+//! with an upgrade step in the changelog.
 
 use crate::support::{World, quorate};
 

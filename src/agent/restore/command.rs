@@ -119,7 +119,8 @@ impl Command<'_> {
         if let Some(stray) = stray.filter(|_| own.is_none()) {
             return invalid(format!(
                 "the restore cannot begin while this server knows of cluster {stray}, of which the \
-                 store has no record; `quorate info -why` says what to do"
+                 store has no record. If that cluster has the newer data, correct backup.url. \
+                 Otherwise run this command with the id {stray} first, which lets its clients in"
             ));
         }
         let name = wanted.unwrap_or(newest);

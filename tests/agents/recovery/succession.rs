@@ -33,6 +33,7 @@ impl Drill {
         }
         let (_, section) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
         let lines = section.split("\n## ").next().unwrap().lines();
+        let lines = lines.map(|line| line.trim_start_matches("sudo "));
         let commands = lines.filter_map(|line| line.strip_prefix("quorate ")?.split('#').next());
         Self {
             old: servers[0].cluster_id().await,
@@ -141,7 +142,9 @@ async fn clients_and_waiting_servers_follow_a_recovery_from_lost_quorum() {
     assert!(refused.contains("raft recover"), "{refused}");
     drill.servers[0].kill().await;
     drill.next(0).await;
-    drill.next(0).await;
+    let apply = drill.commands.next().unwrap();
+    assert!(drill.run(apply, 1).await.contains("add -force"));
+    drill.run(&format!("{apply} -force"), 0).await;
     drill.servers[0].restart();
     drill.servers[0].led().await;
     has_data(&drill.servers[0]).await;

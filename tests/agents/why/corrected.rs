@@ -28,8 +28,8 @@ fn three(world: &World, expects: [u8; 3], keys: [&str; 3]) -> [Agent; 3] {
 fn holds(dir: &std::path::Path, text: &str) -> bool {
     std::fs::read_dir(dir).unwrap().any(|entry| {
         let path = entry.unwrap().path();
-        if path.is_dir() {
-            return holds(&path, text);
+        if !path.is_file() {
+            return path.is_dir() && holds(&path, text);
         }
         let bytes = std::fs::read(&path).unwrap();
         bytes

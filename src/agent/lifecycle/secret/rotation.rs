@@ -18,15 +18,21 @@ use super::source::Source;
 use crate::components::Components;
 use crate::node::AgentNode;
 
-/// How often a server looks at its file, and during a rotation at the other servers.
+/// How often a server looks at its file and at the other servers during a rotation.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// How often it looks at its file otherwise. Doing so each second would add a fifth to its idle CPU time.
+const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops. One task does all of it, so no step overwrites a newer file.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>, local: Local) {
     let mut source = Source::new(&components);
+    let mut pause = INTERVAL;
     loop {
-        let questions = local.issuer().rereads.questions(INTERVAL).await;
+        let questions = tokio::select! {
+            questions = local.issuer().rereads.questions(pause) => questions,
+            () = source.reloaded() => Vec::new(),
+        };
         Box::pin(source.reread(&components, &local, !questions.is_empty())).await;
         for question in questions {
             let _has_given_up = question.send(source.outcome.clone());
@@ -34,6 +40,8 @@ pub(crate) async fn run(components: Arc<Components>, local: Local) {
         let Some(file) = components.tls.secret() else {
             continue;
         };
+        let is_idle = file.step().next().is_none() && local.issuer().next_chore().is_none();
+        pause = if is_idle { IDLE_INTERVAL } else { INTERVAL };
         let advanced = Box::pin(advance(&components, &local, &file)).await;
         components.warn(WarningCode::RotationWaiting, advanced.err());
         super::refresh_certificate(&components);

@@ -50,6 +50,13 @@ impl Source {
         }
     }
 
+    /// Returns once the settings were reloaded, and leaves that for [`Self::reread`] to notice.
+    pub(super) async fn reloaded(&self) {
+        if self.settings.clone().changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// Switches to the source's content if that has changed. An unusable one only raises a warning.
     pub(super) async fn reread(
         &mut self,

@@ -17,7 +17,9 @@ pub(in crate::why) fn backup(facts: &Facts) -> Outcome {
     ];
     let is_held_up = facts.bootstrap_in(&HELD_UP).is_some() || !facts.not_calling.is_empty();
     let code = WarningCode::RestoreWaiting;
-    let warning = facts.warnings.get(&code).filter(|_| is_held_up);
+    let warning = facts.warnings.get(&code);
+    // A cluster that the store does not know comes first, because it keeps any restore from beginning.
+    let warning = warning.filter(|_| is_held_up && !facts.is_unknown_to_store);
     warning
         .map(|warning| Problem::of_warning(Reason::FoundingBlocked, code, warning))
         .into()
