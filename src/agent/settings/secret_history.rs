@@ -44,10 +44,18 @@ impl History {
         let (known, active) = (Self::of(file).all, digest(&file.active.management_token));
         let is_known = |token: &Secret| known.contains(token);
         let previous = digest(&file.at(Step::Received).in_use().management_token);
+        // A rotation that is skipped may have been the one that shuts a thief out.
+        let continues = self.all.contains(&active)
+            || self.all.first() == Some(&previous)
+            || file.previous_was_stolen && self.all.contains(&previous);
         if !self.all.iter().any(is_known) {
             Err("is not the one that this server's cluster uses")
         } else if !self.all.first().is_some_and(is_known) || self.retired.contains(&active) {
             Err("is from before a rotation, and would bring retired credentials back")
+        } else if !continues {
+            Err(
+                "is more than one rotation ahead of this server, and each rotation has to finish before the next",
+            )
         } else if self.retired.contains(&previous) {
             Ok(Step::Done)
         } else if self.all.first() == Some(&active) {
@@ -155,6 +163,24 @@ mod tests {
             let is_outdated = step(&old).is_err_and(|why| why.contains("before a rotation"));
             assert_eq!(is_outdated, reached > Step::Received);
             assert!(step(&unrelated).unwrap_err().contains("is not the one"));
+        }
+    }
+
+    #[test]
+    fn member_skips_no_rotation() {
+        let (dir, mut file) = (DataDir::memory(), ClusterSecret::new().unwrap());
+        dir.store("cluster", &ClusterId::new(1)).unwrap();
+        let first = file.clone();
+        file.rotate(true).unwrap();
+        let second = file.clone();
+        file.rotate(false).unwrap();
+        for (used, is_next) in [
+            (first, false),
+            (second.at(Step::Received), false),
+            (second.at(Step::Done), true),
+        ] {
+            record(&dir, &used).unwrap();
+            assert_eq!(resume(&dir, &file).is_ok(), is_next);
         }
     }
 

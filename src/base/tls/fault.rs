@@ -198,6 +198,10 @@ fn certificate(why: &CertificateError) -> Rejection {
             // The CA may come from a secret file, a join token or a setting, so the advice names it.
             "it is not signed by a CA that this agent trusts".to_owned()
         }
+        // Servers show this chain to those who know only a stolen CA.
+        CertificateError::Other(why) if why.to_string().contains("PathLenConstraint") => {
+            "its CA has replaced the one that this agent trusts, as after `secure-join rotate -stolen`".to_owned()
+        }
         CertificateError::NotValidForName => "it is for another name".to_owned(),
         CertificateError::NotValidForNameContext {
             expected,

@@ -31,20 +31,17 @@ impl Issuer {
         let secret = self.tls.secret();
         let secret = secret.filter(|file| file.is_rotated() && file.step() == Step::Done)?;
         let is_after_theft = secret.previous_was_stolen;
-        Some(
-            match self
-                .raft
-                .shared_state()
-                .rotation_to(&secret.active.digest())
-            {
-                Some(Milestone::Completed) => return None,
-                None if is_after_theft => Chore::ReplaceTokens,
-                None if !self.unenrolled().is_empty() => Chore::AwaitReview,
-                Some(Milestone::TokensReplaced) => Chore::AwaitReview,
-                _ if is_after_theft && !self.nodes_lacking().is_empty() => Chore::AwaitNodes,
-                None | Some(Milestone::Reviewed) => Chore::ReplaceKeys,
-            },
-        )
+        let state = self.raft.shared_state();
+        Some(match state.rotation_to(&secret.active.digest()) {
+            Some(Milestone::Completed) => return None,
+            None if is_after_theft => Chore::ReplaceTokens,
+            None if state.awaits_review_of_theft() || !self.unenrolled().is_empty() => {
+                Chore::AwaitReview
+            }
+            Some(Milestone::TokensReplaced) => Chore::AwaitReview,
+            _ if is_after_theft && !self.nodes_lacking().is_empty() => Chore::AwaitNodes,
+            None | Some(Milestone::Reviewed) => Chore::ReplaceKeys,
+        })
     }
 
     /// Gives each stored group one new token in place of all that it has.

@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::issuer::JOINING_MS;
 use super::{Chore, Issuer};
 
+const FOLLOWS: &str = "has not taken the next step yet";
+
 /// The body of `/v1/secure-join/status`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -58,9 +60,7 @@ impl Status {
             let why = match &server.error {
                 Some(error) => format!("does not answer ({error})"),
                 None if !own.waits_for(&server.stage) => return None,
-                None if own.has_same_file(&server.stage) => {
-                    "has not taken the next step yet".to_owned()
-                }
+                None if own.has_same_file(&server.stage) => FOLLOWS.to_owned(),
                 None if own.cas.first() == server.stage.cas.first() => {
                     "has a file with another token or gossip key".to_owned()
                 }
@@ -68,7 +68,12 @@ impl Status {
             };
             Some(format!("{} in {} {why}", server.name, self.datacenter))
         };
-        self.servers.iter().filter_map(reason).collect()
+        let mut all: Vec<_> = self.servers.iter().filter_map(reason).collect();
+        // Those servers wait too, and would hide the one that needs attention.
+        if all.iter().any(|line| !line.ends_with(FOLLOWS)) {
+            all.retain(|line| !line.ends_with(FOLLOWS));
+        }
+        all
     }
 }
 

@@ -70,6 +70,12 @@ impl State {
         &self.server_chain.certificates
     }
 
+    /// Whether the last rotation has followed a theft, and nobody has reviewed the members since.
+    pub fn awaits_review_of_theft(&self) -> bool {
+        let note = self.server_chain.rotation.as_ref();
+        note.is_some_and(|note| note.reached == Milestone::TokensReplaced)
+    }
+
     /// How far the leader has come with the rotation to the CA with this digest.
     pub fn rotation_to(&self, ca: &str) -> Option<Milestone> {
         let note = self.server_chain.rotation.as_ref()?;

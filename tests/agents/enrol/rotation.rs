@@ -179,11 +179,7 @@ async fn rotation_waits_for_a_server_that_is_off_and_can_be_taken_back_until_the
     }
     prints(&["status"], "waits: n3 in dc1 does not answer").await;
     servers[2].restart();
-    prints(
-        &["secure-join", "status"],
-        "n2 in dc1 has not taken the next step yet; n3 in dc1 has another",
-    )
-    .await;
+    prints(&["secure-join", "status"], "Error: n3 in dc1 has another").await;
     for n in 1..=3 {
         assert_eq!(as_root(n, &["kv", "put", "a", "1"]).await.code, Some(0));
     }

@@ -174,7 +174,7 @@ async fn replace_gossip_key(
 
 fn review(file: &ClusterSecret, unenrolled: &[String]) -> Warning {
     let names = short_list(unenrolled);
-    if file.previous_was_stolen {
+    if file.previous_was_stolen || unenrolled.is_empty() {
         return waiting(
             "the stolen file no longer works, and the new gossip key would go to all members",
             "Remove the thief's ACL tokens, groups and nodes, and block the members that `quorate \
