@@ -24,7 +24,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops. One task does all of it, so no step overwrites a newer file.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>, local: Local) {
     let mut source = Source::new(&components);
     let mut pause = INTERVAL;
