@@ -34,7 +34,7 @@ def with_two_cards(fleet: Fleet, name: str, number: int, files: dict[str, str]) 
 
 
 def by_provider(command: str) -> str:
-    return re.sub(r"(-retry-join=\S+ *)+", PROVIDER, command)
+    return re.sub(r"(-retry-join=\S+ *)+", f"{PROVIDER} ", command)
 
 
 def choose(program: Path, boot: Boot, has_provider: bool) -> None:

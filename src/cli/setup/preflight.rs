@@ -40,7 +40,7 @@ pub(super) async fn run(
         .out
         .lines(ignored_lines(&fs::read(VARIABLES).unwrap_or_default()));
     world.out.flush();
-    let rows = check(plan)
+    let rows = check(plan, world)
         .await
         .map_err(|error| format!("cannot run preflight: {error}"))?;
     let has = |row: &Row, outcome: Outcome| row.outcome == outcome.as_str();
@@ -92,7 +92,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-async fn check(plan: &Plan) -> io::Result<Vec<Row>> {
+async fn check(plan: &Plan, world: &mut World) -> io::Result<Vec<Row>> {
     // Until the agent's user exists, any user without rights stands for it.
     let user = Owner::named(USER).unwrap_or(Owner::NOBODY);
     let copy = tempfile::Builder::new()
@@ -118,6 +118,10 @@ async fn check(plan: &Plan) -> io::Result<Vec<Row>> {
             errors.trim()
         ))
     })?;
+    // A `secret_command` says there why it has failed.
+    for line in String::from_utf8_lossy(&output.stderr).lines() {
+        world.out.problem(line);
+    }
     Ok(report.checks)
 }
 

@@ -121,12 +121,12 @@ async fn commands_say_how_to_get_a_token_when_acls_may_hide_or_refuse() {
     ] {
         let without = run(&server, "", line).await.stderr;
         assert_eq!(
-            without.matches("management-token").count(),
+            without.matches("Pass a token").count(),
             1,
             "{line}: {without}"
         );
         let with = run(&server, ROOT, line).await.stderr;
-        assert!(!with.contains("management-token"), "{line}: {with}");
+        assert!(!with.contains("Pass a token"), "{line}: {with}");
     }
     for line in ["catalog|datacenters", "acl|bootstrap"] {
         let without = run(&server, "", line).await.stderr;

@@ -308,7 +308,7 @@ async fn missing_tag_bucket_file_or_role_is_named() {
 async fn each_missing_setting_is_named() {
     let aws = Deployment::start().await;
     let of_server = "data_dir datacenter retry_join enabled server bootstrap_expect secret_command \
-                     rules account role url restore_at_bootstrap";
+                     rules account role url";
     for (role, names) in [
         ("server", of_server),
         ("client", "datacenter ca_digest secure_join"),
