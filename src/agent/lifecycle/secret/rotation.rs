@@ -20,7 +20,7 @@ use crate::node::AgentNode;
 
 /// How often a server looks at its file and at the other servers during a rotation.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often it looks at its file otherwise. Doing so each second would add a fifth to its idle CPU time.
+/// How often it looks at its file otherwise. Each look wakes two threads of an idle server.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until the agent stops. One task does all of it, so no step overwrites a newer file.
