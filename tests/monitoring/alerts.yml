@@ -1,7 +1,8 @@
 # For `promtool test rules`: a healthy cluster raises no alert, and each fault raises its own.
 rule_files: [../../config/monitoring/quorate-alerts.yml]
 tests:
-  - input_series:
+  - interval: 1m
+    input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x20 0x20}
       - {series: 'quorate_ready{instance="a"}', values: 1x20 0x20}
       - {series: 'quorate_fleet_warning{instance="a", code="wrong-clock"}', values: 0x20 2x20}
