@@ -138,7 +138,8 @@ async fn destinations_of_consuls_snapshot_agent_each_get_backups() {
     server.led().await;
     back_up(server, "k", "1").await;
     eventually("each folder has one backup", || async {
-        let all = site.list().await;
+        let mut all = site.list().await;
+        all.sort();
         let is_in = |(url, folder): (&String, _)| self::file(url).starts_with(folder);
         (all.len() == 2 && all.iter().zip(&folders).all(is_in)).then_some(())
     })
