@@ -132,7 +132,7 @@ impl Issuer {
     }
 
     /// Lets the cluster remember the rotations of the secret file, and shows them all to joiners.
-    async fn keep_server_chain(
+    pub(super) async fn keep_server_chain(
         &self,
         server: &impl Server,
         is_leader: bool,

@@ -81,6 +81,8 @@ impl Issuer {
 
     /// Replaces the node CA. The caller has replaced the gossip key.
     pub async fn complete_rotation(&self, server: &impl Server) -> Result<(), NodeError> {
+        // The next rotation may follow at once, and the file holds only the last few signatures.
+        self.keep_server_chain(server, true).await?;
         self.rotate_ca(server).await?;
         self.note(server, Milestone::Completed).await?;
         info!(target: "agent.server", "completed the rotation of the secret file");
