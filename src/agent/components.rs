@@ -52,7 +52,7 @@ pub(crate) struct Components {
     /// What the join sources have listed.
     pub(crate) evidence: watch::Receiver<Evidence>,
     /// Set on a client that gets its certificate from the servers.
-    pub(crate) joiner: Option<Arc<quorate_server::enrol::Joiner>>,
+    pub(crate) joiner: Option<Arc<quorate_enrol::Joiner>>,
     /// The services registered with this agent.
     pub(crate) services: Services,
     /// Where the machine is, and whether it is about to end.

@@ -105,7 +105,7 @@ mod tests {
             ("quorate_gossip", "quorate::gossip"),
             ("quorate_gossip::driver", "quorate::gossip::driver"),
             ("quorate_base::tls::node", "quorate::tls::node"),
-            ("quorate_server::enrol", "quorate::enrol"),
+            ("quorate_server::rpc", "quorate::rpc"),
             ("quorate_services::run", "quorate::services::run"),
         ] {
             assert_eq!(Target::of(module_path).as_str(), target);

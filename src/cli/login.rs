@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::builder::{StringValueParser, TypedValueParser as _};
 use quorate_api::login::{Credentials, Signer};
 use quorate_base::acl::Secret;
+use quorate_enrol::proof::{aws_credentials, read_token};
 use quorate_providers::Io;
 use quorate_providers::internal::{AwsSource, aws_region, detect_cloud};
-use quorate_server::enrol::proof::{aws_credentials, read_token};
 use reqwest::Url;
 use serde_json::{Value, json};
 

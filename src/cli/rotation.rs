@@ -4,8 +4,8 @@ use std::error::Error;
 
 use quorate_base::tls::Step;
 use quorate_base::types::short_list;
+use quorate_enrol::{Chore, Status};
 use quorate_http::{Client, ClientError};
-use quorate_server::enrol::{Chore, Status};
 
 use super::{World, table};
 

@@ -10,7 +10,7 @@ use quorate_base::datadir::DataDir;
 use quorate_base::host::{Host as _, Real, open_regular};
 use quorate_base::tls::{ClusterSecret, Expiry, Settings};
 use quorate_config::{self as config, CommandLine, Config, Mode};
-use quorate_server::enrol::Rules;
+use quorate_enrol::Rules;
 
 use super::agent::check_query;
 use super::process::command_as;

@@ -5,13 +5,11 @@
 //! | [`rpc`] | connections and frames |
 //! | [`protocol`] | the requests and responses, and the cluster version |
 //! | [`serve`] | checks a request's token and limits, and answers it from the state or writes it to the log |
-//! | [`enrol`] | gives a client that proves its identity a certificate, the gossip keys and a token |
 //! | [`bucket`] | writes and reads backups in an object store |
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
 pub mod bucket;
-pub mod enrol;
 pub mod protocol;
 pub mod rpc;
 pub mod serve;

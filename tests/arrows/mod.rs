@@ -52,13 +52,7 @@ const GROUPS: &[(&str, Levels)] = &[
     ("src/server", SERVER_MODULES),
 ];
 
-const SERVER_MODULES: Levels = &[
-    ("bucket", 0),
-    ("rpc", 0),
-    ("enrol", 1),
-    ("protocol", 2),
-    ("serve", 3),
-];
+const SERVER_MODULES: Levels = &[("bucket", 0), ("rpc", 0), ("protocol", 1), ("serve", 2)];
 
 /// Modules of the providers crate with their levels; any other is a provider.
 const PROVIDER_MODULES: Levels = &[
@@ -294,6 +288,14 @@ fn walk(dir: &Path, visit: &mut impl FnMut(&Path)) {
 mod scanner {
     use super::*;
 
+    const LEVELS: Levels = &[
+        ("bucket", 0),
+        ("rpc", 0),
+        ("middle", 1),
+        ("protocol", 2),
+        ("serve", 3),
+    ];
+
     fn source(module: &str, parts: &[&str], text: &str) -> Source {
         Source {
             path: PathBuf::from(module),
@@ -304,11 +306,11 @@ mod scanner {
     }
 
     fn wrong(module: &str, text: &str) -> bool {
-        let others = ["bucket", "rpc", "enrol", "protocol", "serve"]
-            .map(|module| source(module, &["mod"], ""));
+        let others =
+            ["bucket", "rpc", "protocol", "serve"].map(|module| source(module, &["mod"], ""));
         let mut all: Vec<Source> = others.into_iter().collect();
         all.push(source(module, &["deep", "serve"], text));
-        !judge(&all, |module| level_in(SERVER_MODULES, module)).is_empty()
+        !judge(&all, |module| level_in(LEVELS, module)).is_empty()
     }
 
     #[test]
@@ -323,7 +325,7 @@ mod scanner {
             "use super::{store, protocol::Pool};",
             "use crate::serve;",
         ] {
-            assert!(wrong("enrol", text), "{text}");
+            assert!(wrong("middle", text), "{text}");
         }
     }
 
@@ -331,7 +333,7 @@ mod scanner {
     fn allowed_imports_pass() {
         for text in [
             "use crate::rpc::NodeId; use crate::bucket;",
-            "use crate::enrol::Peer;",
+            "use crate::middle::Peer;",
             "use crate::{rpc::{protocol, NodeId}, bucket::Engine};",
             "// crate::protocol\n/* crate::protocol */ \"crate::protocol\"; r#\"crate::protocol\"#",
             "use super::serve::X;",
@@ -339,7 +341,7 @@ mod scanner {
             "othercrate::protocol::x();",
             "fn f<'a>(c: char) { c == '\"' } // crate::protocol",
         ] {
-            assert!(!wrong("enrol", text), "{text}");
+            assert!(!wrong("middle", text), "{text}");
         }
     }
 

@@ -285,7 +285,7 @@ impl Tokens {
     }
 }
 
-impl quorate_server::enrol::AgentToken for Tokens {
+impl quorate_enrol::AgentToken for Tokens {
     fn secret(&self) -> String {
         let agent = ApiCaller::of(TokenSetting::Agent);
         self.now().identify(&agent).secret().to_owned()

@@ -17,10 +17,10 @@ use quorate_base::log::{info, warn};
 use quorate_base::types::{
     Health, MemberStatus, NOT_A_MEMBER, NodeId, Warning, WarningCode, duration,
 };
+use quorate_enrol::MachineList;
 use quorate_gossip::Roster;
 use quorate_providers::{MachineAnswer, MachineId, MachineState, OwnCloud};
 use quorate_raft::{Freshness, Raft};
-use quorate_server::enrol::MachineList;
 use quorate_state::enrolment::GroupMember;
 use quorate_state::{Command, SERF_HEALTH, State};
 use tokio::time::Instant;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use quorate_base::types::{ExponentialBackoff, Warning, WarningCode};
 use quorate_config::JoinSource;
+use quorate_enrol::{Joiner, read_list};
 use quorate_providers::{Io, Place, Query};
-use quorate_server::enrol::{Joiner, read_list};
 use quorate_state::enrolment::ListedMachine;
 use tokio::time::sleep;
 

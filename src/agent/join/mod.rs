@@ -36,10 +36,10 @@ use quorate_base::host::Host;
 use quorate_base::log::{error, warn};
 use quorate_base::types::{Address, FleetInterval, NodeId, chain};
 use quorate_config::Config;
+use quorate_enrol::Joiner;
 use quorate_gossip::{Gossip, Roster};
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
-use quorate_server::enrol::Joiner;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 

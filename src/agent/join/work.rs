@@ -10,9 +10,9 @@ use futures_util::future::join_all;
 use quorate_autojoin::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
 use quorate_autojoin::why::{Listing, LookupNotes, Refused};
 use quorate_base::types::{Address, chain};
+use quorate_enrol::{JoinFailure, Joiner};
 use quorate_gossip::{Gossip, GossipError, JoinReport};
 use quorate_providers::{Kind, Retry as LookupRetry};
-use quorate_server::enrol::{JoinFailure, Joiner};
 use rand::RngExt as _;
 use tokio_util::sync::CancellationToken;
 

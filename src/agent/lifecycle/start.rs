@@ -16,13 +16,13 @@ use quorate_base::log::warn;
 use quorate_base::tls::Tls;
 use quorate_base::types::{ClusterId, NodeId, NodeName, Warning, WarningCode, chain};
 use quorate_config::{Config, Mode, ProofKind};
-use quorate_gossip::Gossip;
-use quorate_providers::Io;
-use quorate_raft::view::RaftView;
-use quorate_server::enrol::{
+use quorate_enrol::{
     AgentToken as _, Client, Joiner, Rules, StoredCredentials, former_name, has_same_sources,
     unused_enrolment,
 };
+use quorate_gossip::Gossip;
+use quorate_providers::Io;
+use quorate_raft::view::RaftView;
 use quorate_server::protocol::generations::Generations;
 use quorate_server::rpc::{Identity, Limits, Pool};
 use quorate_server::serve::backups::BackupStatus;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_base::tls::Tls;
 use quorate_config::ProofKind;
-use quorate_server::enrol::{Client, NoToken, Rules};
+use quorate_enrol::{Client, NoToken, Rules};
 
 use super::{Check, CheckResult, Subject, patiently};
 
@@ -36,7 +36,7 @@ pub(super) fn client(subject: &Subject, tls: Tls) -> Option<Client> {
 
 fn has_enrolled(subject: &Subject) -> bool {
     let dir = subject.config.data_dir.as_deref();
-    dir.is_some_and(quorate_server::enrol::has_enrolled)
+    dir.is_some_and(quorate_enrol::has_enrolled)
 }
 
 /// Something that would stop a first enrolment. A client that has enrolled may do without it.

@@ -16,8 +16,8 @@ use quorate_base::log::{error, info, warn};
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::{Warning, WarningCode};
 use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use quorate_enrol::{Issuer, Rules};
 use quorate_gossip::{Gossip, Keys};
-use quorate_server::enrol::{Issuer, Rules};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -196,7 +196,7 @@ impl Settings {
         (reload.set_log_level)(next.log_level);
         let next = Arc::new(reloaded(&before, next, has_new_keys));
         if let Some(issuer) = &self.issuer {
-            issuer.reload(quorate_server::enrol::Policy::new(Arc::clone(&next), rules));
+            issuer.reload(quorate_enrol::Policy::new(Arc::clone(&next), rules));
         }
         self.now.send_replace(next);
         info!(target: "agent", settings = names(&applied), "settings reloaded");

@@ -23,7 +23,7 @@ use quorate_api::warnings::TICK;
 use quorate_base::host::every;
 use quorate_base::types::Warning;
 use quorate_base::types::WarningCode as Code;
-use quorate_server::enrol::Issuer;
+use quorate_enrol::Issuer;
 
 use self::mistakes::versions;
 use crate::components::Components;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use quorate_base::host::open_regular;
 use quorate_base::tls::ClusterSecret;
 use quorate_config::{CommandLine, Config, Mode, Setting, Unchecked};
-use quorate_server::enrol::Rules;
+use quorate_enrol::Rules;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;

@@ -21,13 +21,13 @@ use serde_json::{Value, json};
 use super::audit::Outcome;
 use super::local::Local;
 use super::majority;
-use crate::enrol::{Digests, Issuer, Server, Status};
 use crate::protocol::{Request, Response, call};
 use crate::rpc::Enrolments;
+use quorate_enrol::{Digests, Issuer, Server, Status};
 
 /// How long the leader waits for a server's stage. The server may have to run its `secret_command`.
 const STAGE_TIMEOUT: Duration =
-    crate::enrol::rereads::PATIENCE.saturating_add(Duration::from_secs(1));
+    quorate_enrol::rereads::PATIENCE.saturating_add(Duration::from_secs(1));
 
 /// How long it waits for one that verifies a proof, which may take two calls to the platform.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(9);

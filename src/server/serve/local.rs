@@ -36,10 +36,10 @@ use super::transfers::Transfers;
 use super::voters;
 use super::warnings::Reports;
 use super::writes::Writes;
-use crate::enrol::Issuer;
 use crate::protocol::{Payload, Response, Time, call};
 use crate::rpc::Pool;
 use crate::serve::backups::BackupStatus;
+use quorate_enrol::Issuer;
 
 /// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]

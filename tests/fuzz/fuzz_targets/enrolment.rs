@@ -10,7 +10,7 @@ use libfuzzer_sys::fuzz_target;
 
 #[path = "../../../src/base/types/id.rs"]
 mod id;
-#[path = "../../../src/server/enrol/message.rs"]
+#[path = "../../../src/enrol/message.rs"]
 mod message;
 #[path = "../../../src/base/types/name.rs"]
 mod name;

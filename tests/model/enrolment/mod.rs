@@ -1,12 +1,12 @@
 //! The life cycle of enrolled nodes. The product's own code makes the decisions.
 
-#[path = "../../../src/server/enrol/decide.rs"]
+#[path = "../../../src/enrol/decide.rs"]
 #[expect(dead_code, reason = "the model has no unknown tokens")]
 mod decide;
 mod histories;
-#[path = "../../../src/server/enrol/machine_list.rs"]
+#[path = "../../../src/enrol/machine_list.rs"]
 mod machine_list;
-#[path = "../../../src/server/enrol/proving.rs"]
+#[path = "../../../src/enrol/proving.rs"]
 mod proving;
 pub(crate) mod stand_ins;
 mod stored;

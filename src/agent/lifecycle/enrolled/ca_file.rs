@@ -14,7 +14,7 @@ use quorate_base::host::{LogLimiter, replace_file};
 use quorate_base::log::warn;
 use quorate_base::tls::make::certificate_pem;
 use quorate_base::types::FleetInterval;
-use quorate_server::enrol::Backoff;
+use quorate_enrol::Backoff;
 use quorate_server::protocol::call;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};

@@ -12,8 +12,8 @@ use quorate_base::acl::{ApiCaller, Authorizer, Grant, Secret};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Fault;
 use quorate_base::types::{ErrorKind, NodeId, NodeName, chain};
+use quorate_enrol::{Backoff, JoinFailure, Joiner};
 use quorate_gossip::members::alive_servers;
-use quorate_server::enrol::{Backoff, JoinFailure, Joiner};
 use quorate_server::protocol::call;
 use tokio::time::{Instant, sleep};
 

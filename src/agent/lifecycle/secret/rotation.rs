@@ -8,10 +8,10 @@ use quorate_api::enrolment::Operation;
 use quorate_api::{ApiCaller, NodeError};
 use quorate_base::tls::{ClusterSecret, Stage};
 use quorate_base::types::{Warning, WarningCode, chain, short_list};
+use quorate_enrol::{Chore, Status};
 use quorate_gossip::{Key, KeyChange, Keys};
 use quorate_http::Node as _;
 use quorate_raft::Freshness;
-use quorate_server::enrol::{Chore, Status};
 use quorate_server::serve::local::Local;
 
 use super::source::Source;

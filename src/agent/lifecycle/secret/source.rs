@@ -9,7 +9,7 @@ use quorate_base::log::info;
 use quorate_base::tls::ClusterSecret;
 use quorate_base::types::WarningCode;
 use quorate_config::Config;
-use quorate_server::enrol::rereads::PATIENCE;
+use quorate_enrol::rereads::PATIENCE;
 use quorate_server::serve::local::Local;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -36,6 +36,7 @@ fn agent(number: u8, cluster: Option<u128>) -> (Identity, watch::Sender<Option<C
 mod bounds;
 mod cancel;
 mod encrypted;
+mod enrolled;
 mod exchange;
 mod faults;
 mod handshake;

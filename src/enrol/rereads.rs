@@ -22,7 +22,7 @@ pub struct Rereads {
 }
 
 impl Rereads {
-    pub(crate) async fn ask(&self) -> Result<(), NodeError> {
+    pub async fn ask(&self) -> Result<(), NodeError> {
         let (question, answer) = oneshot::channel();
         lock(&self.questions).push(question);
         self.asked.notify_one();

@@ -11,6 +11,8 @@
 //! enrolled.
 //!
 //! A proof or a key never appears in a log or an error.
+//!
+//! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
 mod admin;
 mod admission;

@@ -82,7 +82,7 @@ const SCOPES: [&str; 18] = [
 /// The keys that choose machines by the one that asks.
 const RELATIVE: [&str; 2] = ["group_of", "instance_id"];
 
-pub(in crate::enrol) fn rule_of(
+pub(crate) fn rule_of(
     name: &str,
     group: &Group,
     config: &Config,

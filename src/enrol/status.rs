@@ -39,7 +39,7 @@ pub struct Status {
 #[serde(rename_all = "PascalCase")]
 pub struct ServerStatus {
     pub name: String,
-    pub(crate) address: SocketAddr,
+    pub address: SocketAddr,
     /// Empty if the server has no secret file, or has not answered.
     #[serde(flatten)]
     pub stage: Stage,

@@ -35,7 +35,7 @@ impl Issuer {
     /// # Errors
     /// `NoLeader` if nothing was done because this server is not the leader.
     #[expect(clippy::cognitive_complexity, reason = "one arm for each operation")]
-    pub(crate) async fn operate(
+    pub async fn operate(
         &self,
         server: &impl Server,
         operation: &Operation,

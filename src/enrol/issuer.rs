@@ -95,7 +95,7 @@ pub struct Issuer {
     pub(super) raft: Raft,
     pub(super) gossip: Gossip,
     pub(super) clock: Arc<Clock>,
-    pub(crate) tls: Tls,
+    pub tls: Tls,
     pub(super) io: Io,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
@@ -270,7 +270,7 @@ impl Issuer {
     }
 
     /// Serves one enrolment.
-    pub(crate) async fn serve(&self, server: &impl Server, channel: Channel, from: SocketAddr) {
+    pub async fn serve(&self, server: &impl Server, channel: Channel, from: SocketAddr) {
         let Channel {
             mut stream,
             challenge,
